@@ -16,6 +16,7 @@ mod handlers;
 mod http;
 mod http_clients;
 mod http_cluster;
+mod http_connections;
 mod http_limits;
 mod http_rest;
 mod limits;

@@ -49,6 +49,10 @@ impl Api for ConsulApi {
         self.config.rules.headers()
     }
 
+    fn is_finite(&self, path: &str) -> bool {
+        path == "/v1/control/query"
+    }
+
     async fn answer(&self, request: Request) -> Answer {
         answer(self, request).await
     }

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::access::reads;
 use super::admission::{Admitted, UnderWay};
 use super::answer::{self, Answer, Body};
+use super::half_close::ClientStream;
 use super::limits::Limits;
 use super::live::{Outgoing, Payload};
 use super::params::Params;
@@ -29,15 +30,17 @@ pub(crate) struct Style {
 /// A response, and what is to be dropped when it has been sent.
 pub(super) type Sent = (Response<Outgoing>, Option<oneshot::Sender<()>>);
 
-/// Reads a request to its end and writes its answer out.
+/// Reads a request to its end and writes its answer out. `None`: the client hung up during a blocking query.
 pub(super) async fn respond<A: Api>(
     api: &A,
     admitted: &Admitted,
+    stream: &ClientStream,
     from: Peer,
     limits: Limits,
     style: Style,
     request: http::Request<Incoming>,
-) -> Sent {
+) -> Option<Sent> {
+    stream.set_endless(false);
     let (head, body) = request.into_parts();
     let params = Params::parse(head.uri.query().unwrap_or_default());
     let pretty = style.pretty || params.has("pretty");
@@ -46,6 +49,7 @@ pub(super) async fn respond<A: Api>(
     let path = head.uri.path().to_owned();
     let known = Head { from, method: &head.method, path: &path, headers: &head.headers, params: &params };
     let has_body = !body.is_end_stream();
+    let is_blocking = is_blocking(&known);
     let mut under_way = None;
     let body = match admit(api, admitted, &known, &mut under_way) {
         Ok(()) => read(body, limits).await,
@@ -64,13 +68,18 @@ pub(super) async fn respond<A: Api>(
                 as_metrics,
                 passed_on_by: None,
             };
-            api.answer(request).await
+            tokio::select! {
+                biased;
+                answer = api.answer(request) => answer,
+                () = stream.hung_up(), if is_blocking => return None,
+            }
         }
         Err(refusal) => refusal,
     };
     if let (true, Some(under_way)) = (answer.is_stream(), &mut under_way) {
         answer = under_way.wait().err().unwrap_or(answer);
     }
+    stream.set_endless(answer.is_stream() && !api.is_finite(head.uri.path()));
     // Where nothing is served, nothing is said of it, either.
     let common = if answer.is_unknown() { &[] } else { api.headers() };
     let is_overloaded = answer.status == StatusCode::TOO_MANY_REQUESTS;
@@ -80,7 +89,7 @@ pub(super) async fn respond<A: Api>(
     if is_refused && has_body || is_overloaded && admitted.is_in_excess() {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
-    (response.map(|payload| Outgoing::new(payload, under_way)), last)
+    Some((response.map(|payload| Outgoing::new(payload, under_way)), last))
 }
 
 /// Decides about a request before its body is read.
@@ -97,8 +106,11 @@ fn admit<A: Api>(
     if let Some(refusal) = api.refusal(head) {
         return Err(refusal);
     }
-    let waits = reads(head.method) && matches!(head.params.waiting(), Ok(Some(_)));
-    if waits { under_way.wait() } else { Ok(()) }
+    if is_blocking(head) { under_way.wait() } else { Ok(()) }
+}
+
+fn is_blocking(head: &Head<'_>) -> bool {
+    reads(head.method) && matches!(head.params.waiting(), Ok(Some(_)))
 }
 
 /// The body of a request.

@@ -5,6 +5,7 @@ mod admission;
 pub(crate) mod answer;
 mod drain;
 mod exchange;
+mod half_close;
 mod heads;
 mod limits;
 mod live;

@@ -56,6 +56,11 @@ pub(crate) trait Api: Send + Sync + 'static {
         &[]
     }
 
+    /// Whether the stream that is served at this path ends by itself.
+    fn is_finite(&self, _path: &str) -> bool {
+        false
+    }
+
     /// Answers a request that was read to its end.
     fn answer(&self, request: Request) -> impl Future<Output = Answer> + Send;
 }

@@ -1,6 +1,6 @@
 //! Connections: accepted within limits, requests read to their end, answers written out.
 
-use std::convert::Infallible;
+use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,6 +19,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::admission::{Admission, Admitted};
 use super::exchange::{Style, respond};
+use super::half_close::ClientStream;
 use super::heads::{Heads, Place};
 use super::limits::Limits;
 use super::request::{Api, Peer};
@@ -90,6 +91,7 @@ async fn connection<A: Api>(
     admitted: Admitted,
 ) {
     let Some((stream, certified)) = secured(stream, tls, limits).await else { return };
+    let stream = &ClientStream::new(stream);
     let from = Peer { addr: admitted.ip(), certified };
     // Dropped with the connection, which tells the agent that its last answer has been sent.
     let (kept, asked, place) = (Mutex::new(None), AtomicBool::new(false), Place::new(limits.read_time));
@@ -98,16 +100,18 @@ async fn connection<A: Api>(
         place.head_was_read(request.body().size_hint().exact());
         let (api, kept, admitted) = (api.clone(), &kept, &admitted);
         async move {
-            let (response, last) = respond(&*api, admitted, from, limits, style, request).await;
+            let sent = respond(&*api, admitted, stream, from, limits, style, request).await;
+            let (response, last) = sent.ok_or(io::ErrorKind::ConnectionReset)?;
             if last.is_some() {
                 *kept.lock().unwrap_or_else(PoisonError::into_inner) = last;
             }
-            Ok::<_, Infallible>(response)
+            Ok::<_, io::Error>(response)
         }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_MAX)
+        .half_close(true)
         // Some clients look for `X-Consul-Index` in just these letters.
         .title_case_headers(true)
         .serve_connection(TokioIo::new(Heads::new(stream, place.clone())), service);
@@ -131,11 +135,16 @@ async fn connection<A: Api>(
         biased;
         // A client that goes away, or talks nonsense, has been told what there was to tell.
         _ = &mut connection => {}
+        () = stream.unsubscribed() => {}
         () = silence => {}
         () = admitted.evicted() => {
             // A request that has come in the same moment is answered.
             connection.as_mut().graceful_shutdown();
-            let _ = connection.await;
+            tokio::select! {
+                biased;
+                _ = connection => {}
+                () = stream.unsubscribed() => {}
+            }
         }
     }
 }

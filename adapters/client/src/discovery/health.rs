@@ -84,7 +84,8 @@ async fn serve(listener: TcpListener, asked: Arc<Mutex<Instant>>) {
                 async move { Ok::<_, Infallible>(answer) }
             });
             let mut builder = http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(HEAD_TIME);
+            // A client that has closed its side may still read (RFC 9112, section 9.6).
+            builder.half_close(true).timer(TokioTimer::new()).header_read_timeout(HEAD_TIME);
             let _ = builder.serve_connection(TokioIo::new(stream), answer).await;
             drop(place);
         });
@@ -101,4 +102,28 @@ fn answer(request: &Request<Incoming>, asked: &Mutex<Instant>) -> Response<Full<
         *response.body_mut() = Full::from(r#"{"error": "there is only /health"}"#);
     }
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_half_closed_client_is_answered() {
+        let server = HealthServer::start((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        for _ in 0..2 * CONNECTIONS {
+            // Blocking calls: the request and its end are both there when the server reads.
+            let mut stream = std::net::TcpStream::connect(server.addr).unwrap();
+            stream.write_all(b"GET /health HTTP/1.1\r\n\r\n").unwrap();
+            stream.shutdown(std::net::Shutdown::Write).unwrap();
+            stream.set_nonblocking(true).unwrap();
+            let mut response = String::new();
+            tokio::net::TcpStream::from_std(stream).unwrap().read_to_string(&mut response).await.unwrap();
+            assert!(response.starts_with("HTTP/1.1 200 OK"), "{response:?}");
+        }
+    }
 }

@@ -1,0 +1,88 @@
+//! How HTTP clients connect and disconnect.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crate::support::Process;
+use crate::support::web::{parse, request};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// An agent with one slot for blocking queries, and the path of such a query.
+fn start(dir: &Path) -> (Process, SocketAddr, String) {
+    std::fs::write(dir.join("a.json"), r#"{"limits": {"http_max_conns_per_client": 1}}"#).unwrap();
+    let agent =
+        Process::alpha(dir, &["-http-addr=127.0.0.1:0", "-store", "-data-dir=d", "-config-file=a.json"]);
+    let addr = agent.shown("HTTP addr");
+    request(addr, "PUT", "/v1/kv/x", "old");
+    let index = &request(addr, "GET", "/v1/kv/x", "").headers["x-consul-index"];
+    (agent, addr, format!("/v1/kv/x?raw&index={index}"))
+}
+
+fn send(addr: SocketAddr, text: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(addr).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.write_all(text.as_bytes()).unwrap();
+    stream
+}
+
+fn half_close(addr: SocketAddr, text: &str) -> TcpStream {
+    let stream = send(addr, text);
+    stream.shutdown(Shutdown::Write).unwrap();
+    stream
+}
+
+fn read_all(stream: TcpStream) -> String {
+    std::io::read_to_string(stream).unwrap()
+}
+
+fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !is_so() {
+        assert!(start.elapsed() < TIMEOUT, "timed out: {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+#[test]
+fn half_closed_clients_are_answered() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_agent, addr, blocking) = start(dir.path());
+    let write = "PUT /v1/kv/y HTTP/1.1\r\nContent-Length: 1\r\n\r\n1";
+    let pipelined = format!("{write}GET {blocking}&wait=30ms HTTP/1.1\r\n\r\n{write}");
+    for _ in 0..10 {
+        let response = read_all(half_close(addr, "GET /v1/status/leader HTTP/1.0\r\n\r\n"));
+        assert!(response.starts_with("HTTP/1.0 200 OK\r\n"), "{response:?}");
+        let responses = read_all(half_close(addr, &pipelined));
+        let each = responses.split("HTTP/1.1 200 OK\r\n").skip(1);
+        let bodies: Vec<&str> = each.map(|it| it.split_once("\r\n\r\n").unwrap().1).collect();
+        assert_eq!(bodies, ["true", "old", "true"], "{responses:?}");
+    }
+    let waiting = half_close(addr, &format!("GET {blocking} HTTP/1.1\r\n\r\n"));
+    waiting.peek(&mut [0]).unwrap();
+    request(addr, "PUT", "/v1/kv/x", "new");
+    assert_eq!(parse(read_all(waiting).as_bytes()).text(), "new");
+}
+
+#[test]
+fn a_client_that_hangs_up_frees_its_slot() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_agent, addr, blocking) = start(dir.path());
+    let status = || request(addr, "GET", &format!("{blocking}&wait=1ms"), "").status;
+    for path in [&blocking, "/v1/agent/monitor?loglevel=error"] {
+        let mut client = None;
+        // The request that looks for a free slot may have taken it first.
+        until("the slot is taken", || {
+            client = Some(send(addr, &format!("GET {path} HTTP/1.1\r\n\r\n")));
+            status() == 429
+        });
+        let mut client = client.unwrap();
+        // With unread bytes it would reset the connection, which is the easy case.
+        client.set_nonblocking(true).unwrap();
+        let _ = client.read(&mut [0; 4096]);
+        drop(client);
+        until("the slot is free", || status() == 200);
+    }
+}
