@@ -37,7 +37,7 @@
 //! | `catalog` | the catalog that follows the node; registrations as they are written |
 //! | `config` | files and flags in, a checked configuration out |
 //! | `web`, `tls`, `filter`, `log` | HTTP as such, certificates, filter expressions, the log |
-//! | `text`, `files`, `children`, `clients` | what all use: text from outside, files that are rewritten, programs that are run, connections of clients |
+//! | `text`, `files`, `children`, `clients`, `socket` | what all use: text from outside, files that are rewritten, programs that are run, connections of clients |
 #![forbid(unsafe_code)]
 
 pub mod blued;
@@ -68,6 +68,7 @@ mod output;
 pub mod quote;
 mod released;
 pub mod rpc;
+mod socket;
 pub mod start;
 pub mod store;
 mod text;

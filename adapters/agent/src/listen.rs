@@ -26,7 +26,7 @@ const FILES_FOR_SHORT: u64 = 64;
 /// The address of what has no port.
 pub(crate) const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
-/// Where RPC is served.
+/// Where RPC or HTTP is served.
 pub(crate) enum Door {
     Tcp(TcpListener),
     Unix(UnixListener, SocketFile),
@@ -128,7 +128,11 @@ impl Drop for SocketFile {
     }
 }
 
-fn unix(path: &Path, mode: u32) -> Result<Door, ListenError> {
+/// Opens a socket file with these permissions.
+///
+/// # Errors
+/// Why it cannot be opened.
+pub(crate) fn unix(path: &Path, mode: u32) -> Result<Door, ListenError> {
     let failed = |source| ListenError::Unix { path: path.to_owned(), source };
     let open = || {
         if !path.is_absolute() {

@@ -2,7 +2,10 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::Process;
@@ -85,4 +88,28 @@ fn a_client_that_hangs_up_frees_its_slot() {
         drop(client);
         until("the slot is free", || status() == 200);
     }
+}
+
+#[test]
+fn http_is_served_on_a_socket_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("http.sock");
+    let url = format!("unix://{}", path.display());
+    let agent = Process::alpha(dir.path(), &[&format!("-http-addr={url}"), "-store", "-data-dir=d"]);
+    assert_eq!(agent.shown::<String>("HTTP addr"), url);
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    std::fs::remove_file(&path).unwrap();
+    agent.wait_for("The socket file was removed", 1);
+
+    let mut stream = UnixStream::connect(&path).unwrap();
+    stream.write_all(b"PUT /v1/kv/x HTTP/1.0\r\nContent-Length: 2\r\n\r\nok").unwrap();
+    assert_eq!(parse(std::io::read_to_string(stream).unwrap().as_bytes()).text(), "true");
+    for words in ["kv get x", "lock a echo ok", "elect b echo ok"] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
+        command.args(words.split(' ')).env("CONSUL_HTTP_ADDR", &url).stderr(Stdio::piped());
+        assert_eq!(Process::spawn(&mut command).end(), (Some(0), "ok\n".to_owned()), "{words}");
+    }
+    agent.signal("INT");
+    assert_eq!(agent.end().0, Some(0));
+    assert!(!path.exists());
 }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::errors::reason;
 use crate::text::is_numeric;
+use crate::tls::Connection;
 
 /// How long an address may be silent until the next one is tried as well; RFC 8305, section 8.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -40,6 +41,20 @@ pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, Stri
         return Err(format!("dial tcp: lookup {host}: no such host"));
     }
     race(in_turns(found), deadline).await
+}
+
+/// Connects to a socket file.
+#[cfg(unix)]
+pub(crate) async fn connect_unix(path: &str) -> Result<Connection, String> {
+    match tokio::net::UnixStream::connect(path).await {
+        Ok(stream) => Ok(Box::new(stream)),
+        Err(error) => Err(format!("dial unix {path}: connect: {}", reason(&error))),
+    }
+}
+
+#[cfg(not(unix))]
+pub(crate) async fn connect_unix(path: &str) -> Result<Connection, String> {
+    Err(format!("dial unix {path}: this system has no socket files"))
 }
 
 /// Why a name has no address.

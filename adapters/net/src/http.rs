@@ -51,8 +51,8 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// The server at `host:port`, which is connected to when it is asked for something. `security`: over TLS. Bodies of
-    /// more than `answer_max` bytes are refused.
+    /// The server at `host:port` or `unix:///path`, which is connected to at the first request. `security`: over TLS, for
+    /// a port. Bodies of more than `answer_max` bytes are refused.
     #[must_use]
     pub fn new(addr: impl Into<String>, security: Option<Security>, answer_max: usize) -> Client {
         let (addr, headers, idle) = (addr.into(), HeaderMap::new(), Mutex::default());
@@ -104,7 +104,8 @@ impl Client {
         body: Bytes,
         patience: Duration,
     ) -> Result<Reply, String> {
-        let mut request = Request::builder().method(method).uri(path).header("host", &self.0.addr);
+        let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
+        let mut request = Request::builder().method(method).uri(path).header("host", host);
         if let Some(headers) = request.headers_mut() {
             headers.extend(self.0.headers.clone());
         }
@@ -135,6 +136,10 @@ impl Client {
         Ok(Reply { status: head.status, headers: head.headers, body })
     }
 
+    fn socket(&self) -> Option<&str> {
+        self.0.addr.strip_prefix("unix://")
+    }
+
     fn idle(&self) -> Option<SendRequest<Full<Bytes>>> {
         let mut idle = self.0.idle.lock().unwrap_or_else(PoisonError::into_inner);
         idle.retain(|(used, sender)| used.elapsed() < IDLE_TIME && !sender.is_closed());
@@ -143,10 +148,12 @@ impl Client {
 
     async fn connect(&self, deadline: Instant) -> Result<SendRequest<Full<Bytes>>, String> {
         let addr = &self.0.addr;
-        let stream = dial::connect(addr, deadline).await?;
-        let stream: Connection = match &self.0.security {
-            None => Box::new(stream),
-            Some(security) => {
+        let stream: Connection = match (self.socket(), &self.0.security) {
+            (Some(_), Some(_)) => return Err(format!("{addr} is a socket file, which is used without TLS")),
+            (Some(path), None) => dial::connect_unix(path).await?,
+            (None, None) => Box::new(dial::connect(addr, deadline).await?),
+            (None, Some(security)) => {
+                let stream = dial::connect(addr, deadline).await?;
                 let host = addr.rsplit_once(':').map_or(&**addr, |(host, _)| host);
                 security.connect(stream, host, b"http/1.1").await?
             }
@@ -158,7 +165,7 @@ impl Client {
     }
 
     fn unheard(&self, error: &hyper::Error) -> String {
-        if error.is_parse() && self.0.security.is_none() {
+        if error.is_parse() && self.socket().is_none() && self.0.security.is_none() {
             let addr = &self.0.addr;
             return format!("{addr} does not speak plain HTTP; if it is served over TLS, use https://{addr}");
         }

@@ -52,6 +52,7 @@ use self::routers::{Checksum, Routers};
 use crate::catalog::Directory;
 use crate::config::RestConfig;
 use crate::control::Control;
+use crate::socket::Listener;
 use crate::web::{Limits, Style, serve};
 
 /// Requests about as many addresses are carried out at the same time.
@@ -375,7 +376,7 @@ impl Rest {
         let tasks = [
             tokio::spawn(blued.clone().listen(events)),
             tokio::spawn(blued.clone().sweep()),
-            serve(listener, Arc::new(blued.clone()), limits, Style { pretty: false }, None),
+            serve(Listener::Tcp(listener), Arc::new(blued.clone()), limits, Style { pretty: false }, None),
         ];
         Ok(Rest { blued, addr, tasks })
     }

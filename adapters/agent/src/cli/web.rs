@@ -10,6 +10,7 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tidings_client::socket_path;
 use tidings_net::http::Client;
 use tidings_net::tls::Security;
 
@@ -75,6 +76,9 @@ impl WebFlags {
         let addr = self.http_addr.clone();
         let addr = addr.or_else(|| terminal.variable(&["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"]));
         let addr = addr.unwrap_or_else(|| "127.0.0.1:8500".to_owned());
+        if let Some(path) = socket_path(&addr) {
+            return (false, format!("unix://{}", path.display()));
+        }
         let wants_tls = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::truth(&text));
         let (secure, addr) = match addr.split_once("://") {
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("https") => (true, addr),
@@ -88,6 +92,9 @@ impl WebFlags {
     pub(crate) fn setting(&self, name: &str, terminal: &Terminal<'_>) -> Option<String> {
         if name == "TIDINGS_HTTP_ADDR" {
             let (secure, addr) = self.server(terminal);
+            if socket_path(&addr).is_some() {
+                return Some(addr);
+            }
             return Some(format!("{}://{addr}", if secure { "https" } else { "http" }));
         }
         self.variable(name).or_else(|| (terminal.env)(name))
@@ -259,8 +266,10 @@ impl WebClient {
     ) -> Result<Reply, Trouble> {
         let asked = self.0.ask(method, path, body, limit).await;
         let reply = asked.map_err(|error| {
-            let advice = if error.contains("connection refused") {
+            let advice = if error.contains("connection refused") || error.contains("connect: no such file") {
                 "; an agent serves this if it is started with -http-addr or -dev"
+            } else if error.starts_with("dial unix") && error.ends_with("permission denied") {
+                "; the socket is its owner's: 'rpc_socket_mode' of the agent lets others use it"
             } else {
                 ""
             };

@@ -14,7 +14,7 @@ const RPC_SOCKET_MODE: u32 = 0o600;
 /// What was given; zero, empty and `false` mean "not given".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ControlSettings {
-    /// Permissions of the socket file of RPC, in octal; `0600` by default.
+    /// Permissions of the socket files of RPC and HTTP, in octal; `0600` by default.
     pub rpc_socket_mode: String,
     /// `false` in a file: the agent is not commanded below `/v1/control/`.
     pub http_control: Option<bool>,

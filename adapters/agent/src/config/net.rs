@@ -21,6 +21,9 @@ pub(super) fn resolve_address(text: &str) -> Result<SocketAddr, String> {
 /// # Errors
 /// Why it is no address, in the words of the original.
 pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, String> {
+    if text.starts_with("unix:/") {
+        return Err(format!("address {text}: only -http-addr and -rpc-addr take a socket file"));
+    }
     let (host, port) = split_host_port(text, default)?;
     if host.is_empty() {
         return Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port));

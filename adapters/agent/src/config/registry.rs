@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidings_client::socket_path;
 use tidings_core::Config;
 use tidings_core::registry::node::NodeInfo;
 
@@ -31,7 +32,7 @@ const DATACENTER_MAX: usize = 63;
 /// How HTTP is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpConfig {
-    /// Where it listens.
+    /// Where it listens; port 0 of the loopback if that is a socket file.
     pub addr: SocketAddr,
     /// The token that every request needs; `None`: none.
     pub token: Option<String>,
@@ -156,8 +157,15 @@ impl RegistryConfig {
 
     /// The keys that `later` sets otherwise, and that are read only when an agent starts.
     pub(crate) fn only_at_start(&self, later: &Self) -> Vec<&'static str> {
-        let http = |it: &Self| it.http.clone().map(|http| HttpConfig { rules: Rules::default(), ..http });
-        let rules = |it: &Self| it.http.as_ref().map(|http| http.rules.clone().with_access(false, None));
+        let http = |it: &Self| {
+            it.http.clone().map(|http| HttpConfig {
+                rules: Rules::default().with_socket(http.rules.socket().map(Path::to_owned)),
+                ..http
+            })
+        };
+        let rules = |it: &Self| {
+            it.http.as_ref().map(|http| http.rules.clone().with_access(false, None).with_socket(None))
+        };
         let access = |it: &Self| {
             it.http.as_ref().map(|http| (http.rules.is_open(), http.rules.client_ca().map(Path::to_owned)))
         };
@@ -288,12 +296,31 @@ fn http(settings: &Settings) -> Result<Option<HttpConfig>, ConfigError> {
         let reason = "-http-client-ca-file needs TLS: set -http-cert-file and -http-key-file, too".to_owned();
         return Err(ConfigError::Setting { key: "http_client_ca_file", reason });
     }
+    let socket = http_socket(settings, tls.is_some()).map_err(ConfigError::setting("http_addr"))?;
+    let text = if socket.is_some() { "127.0.0.1:0" } else { text };
     let (addr, token) = served(settings, "HTTP", text, HTTP_PORT, tls.is_some())
         .map_err(ConfigError::setting("http_addr"))?;
     let ui = settings.ui || settings.dev;
-    let rules = rules.with_access(settings.http_open, client_ca);
+    let rules = rules.with_access(settings.http_open, client_ca).with_socket(socket);
     let rules = rules.with_control(settings.control.http_control != Some(false));
     Ok(Some(HttpConfig { addr, token, tls, pretty: settings.dev, ui, rules }))
+}
+
+/// The socket file on which HTTP is served, if its address names one.
+fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String> {
+    let Some(path) = socket_path(&settings.http_addr) else { return Ok(None) };
+    let problem = if !path.is_absolute() {
+        "the path of a socket begins with a slash: unix:///run/tidings.sock"
+    } else if socket2::SockAddr::unix(path).is_err() {
+        "the path is too long for a socket, which takes about 100 bytes"
+    } else if socket_path(&settings.rpc_addr) == Some(path) {
+        "RPC is served there; give each a socket file of its own"
+    } else if tls {
+        "a socket file is served without TLS; leave out -http-cert-file and -http-key-file"
+    } else {
+        return Ok(Some(path.to_owned()));
+    };
+    Err(format!("Invalid HTTP address: {}: {problem}", settings.http_addr))
 }
 
 fn rest(settings: &Settings) -> Result<Option<RestConfig>, ConfigError> {

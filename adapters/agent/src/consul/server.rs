@@ -21,6 +21,7 @@ use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
 use crate::dns::Counts;
 use crate::operations::Operator;
+use crate::socket::Listener;
 use crate::store;
 use crate::store::elsewhere::Forwarder;
 use crate::tls::Certificates;
@@ -76,19 +77,19 @@ impl Server {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start(listener: TcpListener, setup: impl Into<Setup>) -> std::io::Result<Server> {
-        Server::start_with(Some(listener), setup.into(), None, None)
+        Server::start_with(Some(Listener::Tcp(listener)), setup.into(), None, None)
     }
 
     /// The same, or without a port; also answers the requests that other agents pass on to this one, and lets clients
     /// command the agent.
     pub(crate) fn start_with(
-        listener: Option<TcpListener>,
+        listener: Option<Listener>,
         setup: Setup,
         passed_on: Option<mpsc::Receiver<MemberRequest>>,
         operator: Option<Operator>,
     ) -> std::io::Result<Server> {
         let nowhere = Ok(SocketAddr::from(([0; 4], 0)));
-        let addr = listener.as_ref().map_or(nowhere, TcpListener::local_addr)?;
+        let addr = listener.as_ref().map_or(nowhere, Listener::local_addr)?;
         let Setup {
             config,
             registry,
@@ -141,7 +142,7 @@ impl Server {
         }
     }
 
-    /// Where it listens.
+    /// Where it listens; port 0 if that is a socket file.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr

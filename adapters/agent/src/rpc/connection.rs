@@ -17,9 +17,9 @@ use tokio::time::Instant;
 
 use super::Shared;
 use super::feed::{self, Feed, Feeds, PendingQueries, Record};
-use super::socket::Socket;
 use crate::clients::Client;
 use crate::log::Level;
+use crate::socket::Socket;
 
 /// Bytes of one request object: a table of all routers that an agent takes over, if their names are not
 /// among the longest.

@@ -7,7 +7,6 @@ mod discovery;
 mod feed;
 mod hub;
 mod members;
-mod socket;
 mod stats;
 
 use std::io;
@@ -24,7 +23,6 @@ use self::complaints::Complaints;
 pub use self::hub::Hub;
 use self::members::MembersCache;
 pub(crate) use self::members::{Filter, to_protocol as member};
-use self::socket::Listener;
 pub(crate) use self::stats::response as stats;
 use crate::blued::Blued;
 use crate::clients::Clients;
@@ -33,6 +31,7 @@ use crate::handlers::EventScript;
 use crate::listen::{Door, NOWHERE};
 use crate::log::Level;
 use crate::operations::{Operator, Process};
+use crate::socket::Listener;
 
 /// Clients at the same time; then idle ones give way to further ones. With the streams of gossip this stays
 /// below the 1024 files that systems let a process open by default.

@@ -157,6 +157,9 @@ fn check_served(config: &AgentConfig, found: &mut Findings) {
         found.add(&StartError::listen(Interface::Rpc)(error), None);
     }
     let http = config.registry.http.as_ref();
+    if let Some(path) = http.and_then(|http| http.rules.socket()) {
+        check_writable(path, found);
+    }
     if let Some((http, (cert, key))) = http.and_then(|http| Some((http, http.tls.as_ref()?)))
         && let Err(error) = Certificates::load_with_clients(cert, key, http.rules.client_ca())
     {

@@ -20,9 +20,10 @@ use crate::checks;
 use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, Live, RegistryConfig, StoreConfig};
 use crate::consul::{ReloadRequest, Server, Setup};
 use crate::dns::{self, NamesTooLong, Sockets};
-use crate::listen;
+use crate::listen::{self, Door};
 use crate::log::Log;
 use crate::operations::Operator;
+use crate::socket::Listener;
 use crate::store::etcd::Etcd;
 use crate::store::local::Local;
 use crate::store::{self, Keeper, announce};
@@ -39,7 +40,7 @@ const PASSED_ON: usize = 1024;
 /// What is ready before the node is.
 pub(super) struct Starting {
     probes: Option<mpsc::Receiver<CheckRequest>>,
-    http: Option<TcpListener>,
+    http: Option<Door>,
     rest: Option<TcpListener>,
     dns: Option<Sockets>,
     certificates: Option<Arc<Certificates>>,
@@ -71,12 +72,13 @@ impl Starting {
             .map(|((cert, key), clients)| Certificates::load_with_clients(cert, key, clients))
             .transpose()?;
         let certificates = certificates.map(Arc::new);
-        let bind = |addr: Option<SocketAddr>, interface| {
-            let listener = addr.map(|addr| listen::tcp(&addr.to_string())).transpose();
-            listener.map_err(StartError::listen(interface))
-        };
-        let http = bind(registry.http.as_ref().map(|http| http.addr), Interface::Http)?;
-        let rest = bind(registry.rest.as_ref().map(|rest| rest.addr), Interface::Rest)?;
+        let http = registry.http.as_ref().map(|http| match http.rules.socket() {
+            Some(path) => listen::unix(path, config.rpc_socket_mode),
+            None => listen::tcp(&http.addr.to_string()).map(Door::Tcp),
+        });
+        let http = http.transpose().map_err(StartError::listen(Interface::Http))?;
+        let rest = registry.rest.as_ref().map(|rest| listen::tcp(&rest.addr.to_string())).transpose();
+        let rest = rest.map_err(StartError::listen(Interface::Rest))?;
         let dns = registry.dns.as_ref().map(|dns| Sockets::bind(dns.addr)).transpose();
         let dns = dns.map_err(StartError::listen(Interface::Dns))?;
         if registry.rest.is_some() {
@@ -236,7 +238,7 @@ impl Starting {
             reload,
             store: store::Handle(self.keeper),
         };
-        let listener = self.http.map(tokio::net::TcpListener::from_std).transpose();
+        let listener = self.http.map(Listener::new).transpose();
         let served = listener.and_then(|it| Server::start_with(it, setup, passed_on, Some(operator.clone())));
         let served = served.map_err(StartError::listen(Interface::Http))?;
         *(if http.is_some() { &mut registry.http } else { &mut registry.unserved }) = Some(served);

@@ -179,10 +179,15 @@ fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
         console.detail(&format!("Advertise addr: '{advertise}'"));
     }
     line("RPC addr", &format!("'{}'", config.rpc_addr));
-    if let Some(http) = agent.http() {
+    let socket = config.registry.http.as_ref().and_then(|http| http.rules.socket());
+    if let Some(path) = socket {
+        line("HTTP addr", &format!("'unix://{}'", path.display()));
+    } else if let Some(http) = agent.http() {
         line("HTTP addr", &format!("'{}'", http.addr()));
     }
-    if let (Some(http), Some(HttpConfig { ui: true, tls, .. })) = (agent.http(), &config.registry.http) {
+    if let (Some(http), Some(HttpConfig { ui: true, tls, .. })) = (agent.http(), &config.registry.http)
+        && socket.is_none()
+    {
         let scheme = if tls.is_some() { "https" } else { "http" };
         line("Web page", &format!("{scheme}://{}/ui/", reachable(http.addr())));
     }

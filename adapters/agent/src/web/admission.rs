@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::StatusCode;
-use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::answer::Answer;
 use crate::clients::{Client, ClientSlot, Clients};
 use crate::listen::{Files, files_left};
 use crate::log::{ConditionLog, Log};
+use crate::socket::Socket;
 
 /// Connections at the same time whose clients are only told that there are too few files. Further ones are closed.
 const REFUSED_MAX: usize = 32;
@@ -85,7 +85,7 @@ impl Admission {
     }
 
     /// Takes a connection, in the place of an idle one if files are short. `None`: it is to be closed.
-    pub(super) fn admit(self: &Arc<Self>, stream: &TcpStream, from: SocketAddr) -> Option<Admitted> {
+    pub(super) fn admit(self: &Arc<Self>, stream: &Socket, from: SocketAddr) -> Option<Admitted> {
         let mut files = files_left(stream);
         let mut refused = None;
         if files == Files::None {

@@ -27,6 +27,8 @@ pub struct Rules {
     old_status: bool,
     /// The agent itself cannot be commanded below `/v1/control/`.
     without_control: bool,
+    /// The socket file that is served in place of a port.
+    socket: Option<PathBuf>,
 }
 
 /// The addresses that begin with so many bits of this one.
@@ -76,6 +78,14 @@ impl Rules {
 
     pub(crate) fn with_control(self, on: bool) -> Rules {
         Rules { without_control: !on, ..self }
+    }
+
+    pub(crate) fn with_socket(self, socket: Option<PathBuf>) -> Rules {
+        Rules { socket, ..self }
+    }
+
+    pub(crate) fn socket(&self) -> Option<&Path> {
+        self.socket.as_deref()
     }
 
     pub(crate) const fn has_control(&self) -> bool {

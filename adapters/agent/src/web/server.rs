@@ -12,7 +12,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use tidings_net::tls::Connection;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
@@ -23,15 +22,18 @@ use super::half_close::ClientStream;
 use super::heads::{Heads, Place};
 use super::limits::Limits;
 use super::request::{Api, Peer};
+use crate::socket::{Listener, Socket};
 use crate::tls::Certificates;
 
 /// Time after which an idle connection is closed. Clients close theirs sooner (Go's after 90 s): a request
 /// that meets the closing is lost.
 const IDLE_MAX: Duration = Duration::from_secs(120);
+/// Interval at which a socket file that was removed is created again.
+const RESTORE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Accepts connections, over TLS if there are certificates, until the task is aborted.
 pub(crate) fn serve<A: Api>(
-    listener: TcpListener,
+    listener: Listener,
     api: Arc<A>,
     limits: Limits,
     style: Style,
@@ -41,7 +43,7 @@ pub(crate) fn serve<A: Api>(
 }
 
 async fn accept<A: Api>(
-    listener: TcpListener,
+    mut listener: Listener,
     api: Arc<A>,
     limits: Limits,
     style: Style,
@@ -49,11 +51,14 @@ async fn accept<A: Api>(
 ) {
     let admission = Admission::new(limits.connections_per_client, api.log().clone());
     let mut connections = tokio::task::JoinSet::new();
+    let mut restore = tokio::time::interval(RESTORE_INTERVAL);
+    let has_file = matches!(listener, Listener::Unix { .. });
+    let mut is_lost = false;
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, from)) => {
-                    if let Some(admitted) = admission.admit(&stream, from) {
+                Ok((stream, _)) => {
+                    if let Some(admitted) = stream.peer_addr().ok().and_then(|from| admission.admit(&stream, from)) {
                         let tls = certificates.as_ref().map(|it| it.current());
                         connections.spawn(connection(stream, tls, api.clone(), limits, style, admitted));
                     }
@@ -62,6 +67,15 @@ async fn accept<A: Api>(
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             },
             Some(_) = connections.join_next() => {}
+            _ = restore.tick(), if has_file => {
+                let (restored, log) = (listener.restore(), api.log());
+                match &restored {
+                    Ok(true) => log.warn("agent.http", format_args!("The socket file was removed, and is there again")),
+                    Err(error) if !is_lost => log.error("agent.http", format_args!("The socket file was removed: {error}")),
+                    _ => {}
+                }
+                is_lost = restored.is_err();
+            }
         }
     }
 }
@@ -69,13 +83,12 @@ async fn accept<A: Api>(
 /// A connection as it is to be talked on, and whether the client has shown a certificate; `None`: it does not agree in
 /// time on how to encrypt.
 async fn secured(
-    stream: TcpStream,
+    stream: Socket,
     tls: Option<Arc<ServerConfig>>,
     limits: Limits,
 ) -> Option<(Connection, bool)> {
-    // Small answers go out at once.
-    let _ = stream.set_nodelay(true);
-    let Some(config) = tls else { return Some((Box::new(stream), false)) };
+    let stream = stream.into_stream();
+    let Some(config) = tls else { return Some((stream, false)) };
     let accepted = tokio::time::timeout(limits.read_time, TlsAcceptor::from(config).accept(stream)).await;
     let stream = accepted.ok()?.ok()?;
     let certified = stream.get_ref().1.peer_certificates().is_some_and(|shown| !shown.is_empty());
@@ -83,7 +96,7 @@ async fn secured(
 }
 
 async fn connection<A: Api>(
-    stream: TcpStream,
+    stream: Socket,
     tls: Option<Arc<ServerConfig>>,
     api: Arc<A>,
     limits: Limits,

@@ -7,6 +7,7 @@ use super::error::Error;
 use super::store::Store;
 use super::store::agent::Agent;
 use super::store::etcd::Etcd;
+use crate::socket_path;
 
 /// Where the agent on this machine serves HTTP.
 const AGENT: &str = "127.0.0.1:8500";
@@ -42,14 +43,13 @@ pub(super) fn vars(vars: impl Fn(&str) -> Option<String>) -> Result<Arc<dyn Stor
     let named = ["DISCOVERD", "TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"];
     let (name, agent) =
         named.into_iter().find_map(|name| Some((name, var(name)?))).unwrap_or(("", AGENT.to_owned()));
-    let (scheme, host) =
-        agent.split_once("://").map_or((None, &*agent), |(scheme, host)| (Some(scheme), host));
+    let scheme = agent.split_once("://").map(|(scheme, _)| scheme);
     // Whatever else is named is an agent, which the variables below are about.
     let others = ["etcd", "etcds", "zookeeper", "exhibitor"];
     if scheme.is_some_and(|scheme| others.contains(&&*scheme.to_ascii_lowercase())) {
         return url(&agent).map_err(|error| of(name, error));
     }
-    let agent = agent_address(scheme, host, var).map_err(|error| of(name, error))?;
+    let agent = agent_address(&agent, var).map_err(|error| of(name, error))?;
     address(agent).map_err(|error| of(name, error))
 }
 
@@ -58,18 +58,19 @@ pub(super) fn agent(vars: impl Fn(&str) -> Option<String>) -> Result<Agent, Erro
     let var = |name: &str| vars(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
     let agent = ["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"].into_iter().find_map(var);
     let agent = agent.unwrap_or_else(|| AGENT.to_owned());
-    let (scheme, host) =
-        agent.split_once("://").map_or((None, &*agent), |(scheme, host)| (Some(scheme), host));
-    Agent::open(agent_address(scheme, host, var)?)
+    Agent::open(agent_address(&agent, var)?)
 }
 
 /// An agent with what the environment has for it: a token, and how to speak to it.
-fn agent_address(
-    scheme: Option<&str>,
-    host: &str,
-    var: impl Fn(&str) -> Option<String>,
-) -> Result<Address, Error> {
-    let mut agent = Address::parse(&format!("tidings://{host}"))?;
+fn agent_address(addr: &str, var: impl Fn(&str) -> Option<String>) -> Result<Address, Error> {
+    let (scheme, mut agent) = match (socket_path(addr), addr.split_once("://")) {
+        (Some(path), _) => {
+            let hosts = vec![format!("unix://{}", path.display())];
+            (Some("unix"), Address { scheme: "tidings".to_owned(), hosts, ..Address::default() })
+        }
+        (None, Some((scheme, host))) => (Some(scheme), Address::parse(&format!("tidings://{host}"))?),
+        (None, None) => (None, Address::parse(&format!("tidings://{addr}"))?),
+    };
     let is_true = |value: String| matches!(&*value.to_lowercase(), "1" | "t" | "true");
     // Said in any case: a file of authorities alone would mean TLS.
     let tls = match scheme {

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::super::Version;
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
+use crate::socket_path;
 
 /// Where agents serve HTTP if no port is given.
 const PORT: u16 = 8500;
@@ -200,7 +201,8 @@ impl Hosts {
     }
 
     fn url(&self, at: usize) -> String {
-        format!("{}://{}", self.scheme, self.clients[at].addr())
+        let addr = self.clients[at].addr();
+        if socket_path(addr).is_some() { addr.to_owned() } else { format!("{}://{addr}", self.scheme) }
     }
 
     /// Who gave an answer, for errors.
@@ -285,8 +287,11 @@ impl Drop for Awaited<'_> {
     }
 }
 
-/// `host:port`
+/// `host:port`, or a socket file as it is.
 fn with_port(host: &str) -> Result<String, Error> {
+    if socket_path(host).is_some() {
+        return Ok(host.to_owned());
+    }
     // What stands behind a colon may be the password of a user whose host is missing.
     let shown = host.split(':').next().unwrap_or_default();
     let wrong = || {

@@ -1,19 +1,22 @@
 //! A client's connection, whichever door it came by.
 
 use std::io;
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, RawFd};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use socket2::{SockRef, TcpKeepalive};
+use tidings_net::tls::Connection;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use crate::listen::{Door, SocketFile, leaves_files};
+use crate::listen::{Door, NOWHERE, SocketFile, leaves_files};
 
 /// Silence after which a client's host is asked whether it is still there.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
 /// Where clients come in.
-pub(super) enum Listener {
+pub(crate) enum Listener {
     Tcp(TcpListener),
     Unix {
         listener: UnixListener,
@@ -23,7 +26,7 @@ pub(super) enum Listener {
 }
 
 /// A client's end of a connection.
-pub(super) enum Socket {
+pub(crate) enum Socket {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
@@ -39,7 +42,7 @@ macro_rules! either {
 }
 
 impl Listener {
-    pub(super) fn new(door: Door) -> io::Result<Listener> {
+    pub(crate) fn new(door: Door) -> io::Result<Listener> {
         Ok(match door {
             Door::Tcp(listener) => Listener::Tcp(TcpListener::from_std(listener)?),
             Door::Unix(listener, file) => {
@@ -48,11 +51,19 @@ impl Listener {
         })
     }
 
+    /// Its address; port 0 for a socket file.
+    pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Listener::Tcp(listener) => listener.local_addr(),
+            Listener::Unix { .. } => Ok(NOWHERE),
+        }
+    }
+
     /// Makes another socket file if it was removed. Returns whether it was.
     ///
     /// # Errors
     /// It cannot be made.
-    pub(super) fn restore(&mut self) -> io::Result<bool> {
+    pub(crate) fn restore(&mut self) -> io::Result<bool> {
         let Listener::Unix { listener, file } = self else { return Ok(false) };
         let Some((next, next_file)) = file.restored().map_err(io::Error::other)? else { return Ok(false) };
         *listener = UnixListener::from_std(next)?;
@@ -62,7 +73,7 @@ impl Listener {
     }
 
     /// The next client, and who it is, for the log.
-    pub(super) async fn accept(&self) -> io::Result<(Socket, String)> {
+    pub(crate) async fn accept(&self) -> io::Result<(Socket, String)> {
         match self {
             Listener::Tcp(listener) => {
                 let (socket, from) = listener.accept().await?;
@@ -83,19 +94,37 @@ impl Listener {
     }
 }
 
+impl AsRawFd for Socket {
+    fn as_raw_fd(&self) -> RawFd {
+        either!(self, it => it.as_raw_fd())
+    }
+}
+
 impl Socket {
+    /// The client's address. Clients of a socket file count as clients on the loopback.
+    pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Socket::Tcp(stream) => stream.peer_addr(),
+            Socket::Unix(_) => Ok(([127, 0, 0, 1], 0).into()),
+        }
+    }
+
+    pub(crate) fn into_stream(self) -> Connection {
+        either!(self, it => Box::new(it))
+    }
+
     /// Whether there are enough files left besides this one.
-    pub(super) fn leaves_files(&self) -> bool {
+    pub(crate) fn leaves_files(&self) -> bool {
         either!(self, it => leaves_files(it))
     }
 
     /// Writes what there is room for now.
-    pub(super) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+    pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         either!(self, it => it.try_write(bytes))
     }
 
     /// Writes as soon as there is room. Cancel safe.
-    pub(super) async fn write(&self, bytes: &[u8]) -> io::Result<usize> {
+    pub(crate) async fn write(&self, bytes: &[u8]) -> io::Result<usize> {
         loop {
             either!(self, it => it.writable().await)?;
             match self.try_write(bytes) {
@@ -106,7 +135,7 @@ impl Socket {
     }
 
     /// Appends what arrives next; nothing: the client has finished. Cancel safe.
-    pub(super) async fn read(&self, into: &mut BytesMut) -> io::Result<usize> {
+    pub(crate) async fn read(&self, into: &mut BytesMut) -> io::Result<usize> {
         loop {
             either!(self, it => it.readable().await)?;
             match either!(self, it => it.try_read_buf(into)) {
