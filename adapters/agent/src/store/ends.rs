@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::registry::catalog::{Catalog, Node};
+use tidings_core::registry::catalog::Node;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
-use tidings_core::store::{Session, SessionId};
 
 use super::Keeper;
 use super::local::Local;
@@ -68,43 +67,12 @@ pub(crate) async fn run(directory: Directory, keeper: Arc<Keeper>, log: Log) {
 
 /// Ends the sessions on a node that must end. Returns whether that was possible.
 async fn end_on(directory: &Directory, local: &Local, node: &Text, log: &Log) -> bool {
-    let checks = local.checks_on(node);
-    let ended: Vec<(Vec<SessionId>, String)> = {
-        let catalog = directory.catalog();
-        match catalog.node(node) {
-            None => vec![(local.sessions_on(node), format!("node {node} is no more"))],
-            Some(found) => {
-                let failed = checks.iter().filter_map(|check| Some((check, fault(found, check)?)));
-                failed.map(|(check, reason)| (local.sessions_with(node, check), reason)).collect()
-            }
+    let invalid = local.invalid_sessions(&directory.catalog(), node);
+    for (id, reason) in invalid {
+        if local.end(id).await.is_err() {
+            return false;
         }
-    };
-    for (sessions, reason) in ended {
-        for id in sessions {
-            if local.end(id).await.is_err() {
-                return false;
-            }
-            log.info("store", format_args!("Session {id} ends: {reason}"));
-        }
+        log.info("store", format_args!("Session {id} ends: {reason}"));
     }
     true
-}
-
-/// Why a check ends the sessions that name it, if it does.
-fn fault(node: &Node, check: &str) -> Option<String> {
-    match health(node, check) {
-        None => Some(format!("check '{check}' is no more")),
-        Some(Health::Critical) => Some(format!("check '{check}' is critical")),
-        Some(_) => None,
-    }
-}
-
-/// The sessions that must end, and why.
-pub(super) fn reasons(catalog: &Catalog, node: &str, sessions: &[Session]) -> Vec<(SessionId, String)> {
-    let Some(found) = catalog.node(node) else {
-        let reason = format!("node {node} is no more");
-        return sessions.iter().map(|session| (session.id, reason.clone())).collect();
-    };
-    let failed = |session: &Session| session.all_checks().find_map(|check| fault(found, check));
-    sessions.iter().filter_map(|session| Some((session.id, failed(session)?))).collect()
 }

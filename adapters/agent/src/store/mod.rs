@@ -5,7 +5,7 @@
 //! | `local` | on this machine |
 //! | `disk` | its log |
 //! | `etcd` | in etcd |
-//! | `ends` | ends sessions with their checks and nodes |
+//! | `ends`, `nodes` | ends sessions with their checks and nodes |
 //! | `announce`, `elsewhere` | which agent has the store, and requests that it answers for another one |
 
 pub(crate) mod announce;
@@ -14,6 +14,7 @@ pub(crate) mod elsewhere;
 pub(crate) mod ends;
 pub(crate) mod etcd;
 pub(crate) mod local;
+mod nodes;
 
 use std::sync::Arc;
 

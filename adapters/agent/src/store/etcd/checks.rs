@@ -7,7 +7,6 @@ use tidings_net::etcd::EtcdError;
 
 use super::Etcd;
 use crate::catalog::Directory;
-use crate::store::ends::reasons;
 
 /// Time between attempts to end a session that cannot be ended now.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -40,14 +39,10 @@ impl Etcd {
     }
 
     async fn end_on(&self, directory: &Directory, node: &str, has_changed: bool) -> Result<(), EtcdError> {
-        let sessions = self.backend.known.in_care_of(&self.backend.node, node);
-        if sessions.is_empty() {
-            return Ok(());
-        }
         let ends = match directory.catalog() {
             // It was never there as far as this agent knows, which may just know little.
             catalog if !has_changed && catalog.node(node).is_none() => Vec::new(),
-            catalog => reasons(&catalog, node, &sessions),
+            catalog => self.backend.known.invalid_sessions(&catalog, &self.backend.node, node),
         };
         let mut done = Ok(());
         for (id, reason) in ends {

@@ -155,7 +155,7 @@ impl Backend {
                 error => left_over.extend(refusal(error)?.map(|error| (id, error))),
             }
         }
-        self.known.replace(living, names);
+        self.known.replace(&living, names);
         for id in gone {
             left_over.extend(refusal(self.clear_up(id).await)?.map(|error| (id, error)));
         }

@@ -1,11 +1,14 @@
 //! The sessions and nodes in etcd, as the guard sees them come and go: a check that fails is to end sessions at once,
 //! without reading all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
+use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Session, SessionId};
 use tokio::sync::Notify;
+
+use crate::store::nodes::Nodes;
 
 /// For one reader.
 #[derive(Default)]
@@ -16,7 +19,7 @@ pub(super) struct Known {
 
 #[derive(Default)]
 struct State {
-    sessions: BTreeMap<SessionId, Session>,
+    sessions: Nodes,
     /// Nodes whose agents speak to etcd.
     nodes: BTreeSet<String>,
     /// Nodes that have got sessions which nobody has looked at yet.
@@ -31,12 +34,11 @@ impl Known {
     }
 
     /// All that there is.
-    pub(super) fn replace(&self, sessions: Vec<Session>, nodes: BTreeSet<String>) {
+    pub(super) fn replace(&self, sessions: &[Session], nodes: BTreeSet<String>) {
         self.with(|state| {
-            // One that belongs to no node ends with none.
-            let sessions: Vec<_> = sessions.into_iter().filter(|session| !session.node.is_empty()).collect();
-            state.fresh.extend(sessions.iter().map(|session| session.node.clone()));
-            state.sessions = sessions.into_iter().map(|session| (session.id, session)).collect();
+            state.sessions = Nodes::default();
+            sessions.iter().for_each(|session| state.sessions.begin(session));
+            state.fresh.extend(state.sessions.all().cloned());
             state.nodes = nodes;
         });
         self.more.notify_one();
@@ -47,14 +49,14 @@ impl Known {
             return;
         }
         self.with(|state| {
-            state.fresh.insert(session.node.clone());
-            state.sessions.insert(session.id, session);
+            state.sessions.begin(&session);
+            state.fresh.insert(session.node);
         });
         self.more.notify_one();
     }
 
     pub(super) fn end(&self, id: SessionId) {
-        self.with(|state| state.sessions.remove(&id));
+        self.with(|state| state.sessions.end(id));
     }
 
     pub(super) fn node(&self, node: &str, lives: bool) {
@@ -91,14 +93,19 @@ impl Known {
         }
     }
 
-    /// The sessions of a node whose checks this agent has to look at: its own, and those of nodes whose agents do not
-    /// speak to etcd.
-    pub(super) fn in_care_of(&self, own: &str, node: &str) -> Vec<Session> {
+    /// The sessions of a node that this agent has to end, and why. It looks after its own, and those of nodes whose agents
+    /// do not use etcd.
+    pub(super) fn invalid_sessions(
+        &self,
+        catalog: &Catalog,
+        own: &str,
+        node: &str,
+    ) -> Vec<(SessionId, String)> {
         self.with(|state| {
             if node != own && state.nodes.contains(node) {
                 return Vec::new();
             }
-            state.sessions.values().filter(|session| session.node == node).cloned().collect()
+            state.sessions.invalid_sessions(catalog, node)
         })
     }
 }
@@ -124,10 +131,10 @@ mod tests {
             modify_index: 1,
         };
         let known = Known::default();
-        known.replace(vec![session(1, "a"), session(2, "b")], ["a".to_owned(), "b".to_owned()].into());
+        known.replace(&[session(1, "a"), session(2, "b")], ["a".to_owned(), "b".to_owned()].into());
         known.begin(session(3, "c"));
         assert_eq!(known.fresh().await, ["a", "b", "c"].map(str::to_owned).into());
-        let count = |node: &str| known.in_care_of("a", node).len();
+        let count = |node: &str| known.invalid_sessions(&Catalog::new(1), "a", node).len();
         assert_eq!([count("a"), count("b"), count("c"), count("d")], [1, 0, 1, 0]);
         known.end(SessionId::from_bytes([1; 16]));
         known.node("b", false);

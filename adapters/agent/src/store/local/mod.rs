@@ -4,7 +4,6 @@
 //! what they changed is on disk; readers see the other one, which has nothing but that. If the disk refuses a write,
 //! the first becomes like the second again. Without a disk there is one.
 
-mod nodes;
 mod pending;
 mod waiting;
 mod writer;
@@ -17,15 +16,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::fcntl::Flock;
 use tidings_core::Time;
+use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Change, Commit, Operation, Outcome, Session, SessionId, Store};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::nodes::Nodes;
 use self::pending::{Pending, Ticket};
 use self::waiting::Waiting;
 use super::disk::{Disk, LogError, Opened};
+use super::nodes::Nodes;
 use super::{INDEX_MAX, Reading, Since, StoreError, What};
 use crate::log::{Level, Log};
 
@@ -197,19 +197,9 @@ impl Local {
         self.shared.lock().nodes.all().cloned().collect()
     }
 
-    /// The sessions of a node.
-    pub(super) fn sessions_on(&self, node: &str) -> Vec<SessionId> {
-        self.shared.lock().nodes.sessions_on(node).collect()
-    }
-
-    /// The checks of a node that sessions end with.
-    pub(super) fn checks_on(&self, node: &str) -> Vec<String> {
-        self.shared.lock().nodes.checks_on(node).cloned().collect()
-    }
-
-    /// The sessions that end with a check of a node.
-    pub(super) fn sessions_with(&self, node: &str, check: &str) -> Vec<SessionId> {
-        self.shared.lock().nodes.sessions_with(node, check).collect()
+    /// The sessions of a node that must end, and why.
+    pub(super) fn invalid_sessions(&self, catalog: &Catalog, node: &str) -> Vec<(SessionId, String)> {
+        self.shared.lock().nodes.invalid_sessions(catalog, node)
     }
 }
 

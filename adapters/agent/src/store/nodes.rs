@@ -2,7 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use tidings_core::registry::catalog::Catalog;
+use tidings_core::registry::check::Health;
 use tidings_core::store::{Change, Commit, Session, SessionId, Store};
+
+use super::ends::SERF_HEALTH;
 
 /// Follows a store, so that a check that changes costs as much as there are checks that sessions name, not as there are
 /// sessions.
@@ -36,7 +40,7 @@ impl Nodes {
         }
     }
 
-    fn begin(&mut self, session: &Session) {
+    pub(super) fn begin(&mut self, session: &Session) {
         // One that belongs to no node ends with none.
         if session.node.is_empty() {
             return;
@@ -50,7 +54,7 @@ impl Nodes {
         self.of.insert(session.id, (session.node.clone(), checks));
     }
 
-    fn end(&mut self, id: SessionId) {
+    pub(super) fn end(&mut self, id: SessionId) {
         let Some((node, checks)) = self.of.remove(&id) else { return };
         let Some(on) = self.on.get_mut(&node) else { return };
         on.all.remove(&id);
@@ -72,18 +76,29 @@ impl Nodes {
         self.on.keys()
     }
 
-    /// The sessions of a node.
-    pub(super) fn sessions_on(&self, node: &str) -> impl Iterator<Item = SessionId> {
-        self.on.get(node).into_iter().flat_map(|on| on.all.iter().copied())
-    }
-
-    /// The checks of a node that sessions end with.
-    pub(super) fn checks_on(&self, node: &str) -> impl Iterator<Item = &String> {
-        self.on.get(node).into_iter().flat_map(|on| on.by_check.keys())
-    }
-
-    /// The sessions that end with a check of a node.
-    pub(super) fn sessions_with(&self, node: &str, check: &str) -> impl Iterator<Item = SessionId> {
-        self.on.get(node).and_then(|on| on.by_check.get(check)).into_iter().flatten().copied()
+    /// The sessions of a node that must end, each once, and why.
+    pub(super) fn invalid_sessions(&self, catalog: &Catalog, name: &str) -> Vec<(SessionId, String)> {
+        let Some(on) = self.on.get(name) else { return Vec::new() };
+        let Some(node) = catalog.node(name) else {
+            return on.all.iter().map(|id| (*id, format!("node {name} is no more"))).collect();
+        };
+        // The catalog finds no check by its ID: one pass serves all, and ends when they are found.
+        let membership = node.membership().map(|health| (SERF_HEALTH, health));
+        let checks = node.checks().filter_map(|it| Some((&**it.id(), it.record().check()?.status)));
+        let all = membership.into_iter().chain(checks.filter(|(id, _)| *id != SERF_HEALTH));
+        let named = all.filter(|(id, _)| on.by_check.contains_key(*id));
+        let health: HashMap<&str, Health> = named.take(on.by_check.len()).collect();
+        let mut invalid = BTreeMap::new();
+        for (check, sessions) in &on.by_check {
+            let state = match health.get(&**check) {
+                None => "no more",
+                Some(Health::Critical) => "critical",
+                Some(_) => continue,
+            };
+            for id in sessions {
+                invalid.entry(*id).or_insert_with(|| format!("check '{check}' is {state}"));
+            }
+        }
+        invalid.into_iter().collect()
     }
 }
