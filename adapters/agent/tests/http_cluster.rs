@@ -299,7 +299,7 @@ async fn paths_that_are_tricks_lead_nowhere() {
         ("/v1/agent/service/a%00b", 400),
         ("/v1/agent/service/a%0d%0ab", 400),
         ("/v1/agent/services%2f", 404),
-        ("/v1/agent/service/%ff%fe", 404),
+        ("/v1/agent/service/%ff%fe", 400),
         ("/v2/agent/services", 404),
     ] {
         assert_eq!(get(alpha, path).await.status, status, "{path}");

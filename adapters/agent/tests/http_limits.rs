@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::http::Agent;
-use crate::support::web::{Answer, ask, get, parse, put};
+use crate::support::web::{Answer, ask, ask_bytes, get, parse, put};
 use crate::support::{Spec, agent, is_here};
 
 const LIMITS: Limits =
@@ -215,4 +215,26 @@ async fn requests_that_wait_keep_out_nothing_but_each_other() {
         assert_eq!(client.await.unwrap().text(), "2");
     }
     assert_eq!(waiting("10ms").await.status, 200, "there is room again");
+}
+
+#[tokio::test]
+async fn names_that_are_not_utf8_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = format!("-data-dir={}", dir.path().display());
+    let agent = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-store", &data])).await;
+    let addr = agent.http().unwrap().addr();
+    for (path, body) in [
+        ("/v1/txn", &b"[{\"KV\":{\"Verb\":\"set\",\"Key\":\"m\xfcll\"}}]"[..]),
+        ("/v1/txn", br#"[{"KV":{"Verb":"set","Key":"m\udcfcll"}}]"#),
+        (REGISTER, b"{\"Name\":\"m\xfcll\"}"),
+        (REGISTER, b"{\"Name\":\"a\",\"Tags\":[\"m\xfcll\"]}"),
+        ("/v1/catalog/register", b"{\"Node\":\"m\xfcll\",\"Address\":\"127.0.0.1\"}"),
+        ("/v1/event/fire/m%FCll", b""),
+        ("/v1/event/fire/a?node=m%FCll", b""),
+    ] {
+        let answer = ask_bytes(addr, "PUT", path, &[], body).await;
+        assert!(answer.status == 400 && answer.text().contains("UTF-8"), "{path}: {}", answer.text());
+    }
+    assert_eq!(get(addr, "/v1/kv/?keys").await.status, 404);
+    assert_eq!(put(addr, REGISTER, "{\"Name\":\"\u{fffd}\"}").await.status, 200, "it is a character itself");
 }

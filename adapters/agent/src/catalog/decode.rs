@@ -82,23 +82,52 @@ fn said(kind: &str) -> &'static str {
     }
 }
 
-/// A body as JSON, in any encoding that files may have. In the place of what is no character stands U+FFFD, as in Go:
-/// the output of a check is often cut somewhere.
+/// Fields with text for people, which is often cut somewhere or in a program's own encoding.
+const FREE_TEXT: [&str; 2] = ["Output", "Notes"];
+
+/// A body as JSON, in any encoding that files may have. In [`FREE_TEXT`], U+FFFD replaces what is no character, as in Go.
+/// Elsewhere that is refused: two different names would become one.
 ///
 /// # Errors
 /// It is none; in Go's words where clients may look for them.
 pub(crate) fn body(bytes: &[u8]) -> Result<Value, Undecodable> {
-    let text = text::decode_lossy(bytes);
+    let strict = text::decode(bytes);
+    let mut is_lossy = strict.is_err();
+    let text = strict.unwrap_or_else(|_| text::decode_lossy(bytes));
     if text.trim().is_empty() {
         return Err(Undecodable::Json("EOF".into()));
     }
     let read = serde_json::from_str(&text).or_else(|error| match in_characters(&text) {
-        Some(text) => serde_json::from_str(&text),
+        Some(text) => {
+            is_lossy = true;
+            serde_json::from_str(&text)
+        }
         None => Err(error),
     });
-    read.map_err(|error: serde_json::Error| {
+    let value = read.map_err(|error: serde_json::Error| {
         Undecodable::Json(if error.is_eof() { "unexpected EOF".into() } else { format!("json: {error}") })
-    })
+    })?;
+    if is_lossy && let Some(field) = replaced_in("body", &value) {
+        return Err(Undecodable::Json(format!(
+            "{field:?} has text that is not valid UTF-8; send the body as UTF-8"
+        )));
+    }
+    Ok(value)
+}
+
+/// The name of the first field that has U+FFFD outside of free text.
+fn replaced_in<'a>(field: &'a str, value: &'a Value) -> Option<&'a str> {
+    match value {
+        Value::String(text) => {
+            let is_free = FREE_TEXT.iter().any(|name| name.eq_ignore_ascii_case(field));
+            (!is_free && text.contains('\u{fffd}')).then_some(field)
+        }
+        Value::Array(list) => list.iter().find_map(|item| replaced_in(field, item)),
+        Value::Object(fields) => fields.iter().find_map(|(name, value)| {
+            if name.contains('\u{fffd}') { Some(field) } else { replaced_in(name, value) }
+        }),
+        _ => None,
+    }
 }
 
 /// JSON with U+FFFD for escaped halves of characters; `None`: it has none.
@@ -419,20 +448,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_character_is_replaced() {
+    fn what_is_no_character_is_replaced_in_free_text() {
         for (sent, expected) in [
-            (&b"{\"a\":\"K\xfchl\"}"[..], "K\u{fffd}hl"),
-            (br#"{"a":"\ud83d"}"#, "\u{fffd}"),
-            (br#"{"a":"x\ude00y"}"#, "x\u{fffd}y"),
-            (br#"{"a":"\ud83d\ude00"}"#, "\u{1f600}"),
-            (br#"{"a":"\ud83d\ud83d\ude00"}"#, "\u{fffd}\u{1f600}"),
-            (br#"{"a":"\ud83d\n\\ud83d"}"#, "\u{fffd}\n\\ud83d"),
-            (b"{\"a\":\"\xf0\x9f\x98\"}", "\u{fffd}"),
-            (b"\xef\xbb\xbf{\"a\":\"marked\"}", "marked"),
+            (&b"{\"Output\":\"K\xfchl\"}"[..], "K\u{fffd}hl"),
+            (br#"{"Output":"\ud83d"}"#, "\u{fffd}"),
+            (br#"{"Output":"x\ude00y"}"#, "x\u{fffd}y"),
+            (br#"{"Output":"\ud83d\ude00"}"#, "\u{1f600}"),
+            (br#"{"Output":"\ud83d\ud83d\ude00"}"#, "\u{fffd}\u{1f600}"),
+            (br#"{"Output":"\ud83d\n\\ud83d"}"#, "\u{fffd}\n\\ud83d"),
+            (b"{\"Output\":\"\xf0\x9f\x98\"}", "\u{fffd}"),
+            (b"\xef\xbb\xbf{\"Output\":\"marked\"}", "marked"),
         ] {
-            assert_eq!(body(sent), Ok(json!({ "a": expected })), "{}", String::from_utf8_lossy(sent));
+            assert_eq!(body(sent), Ok(json!({ "Output": expected })), "{}", String::from_utf8_lossy(sent));
         }
-        assert!(body(b"{\"a\":\"\xfc\"").is_err(), "its end is still missing");
+        assert!(body(b"{\"Output\":\"\xfc\"").is_err(), "its end is still missing");
     }
 
     #[test]

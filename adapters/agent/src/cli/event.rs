@@ -112,7 +112,8 @@ pub(super) fn name_and_payload(
         [] => Err(Failure::Usage(Some(missing))),
         [name, payload @ ..] if payload.len() < 2 => {
             let payload = payload.first().map(|payload| payload.as_encoded_bytes().to_vec());
-            Ok((name.to_string_lossy().into_owned(), payload.unwrap_or_default().into()))
+            let name = name.to_str().ok_or(Failure::Usage(Some("The name is not valid UTF-8.")))?;
+            Ok((name.to_owned(), payload.unwrap_or_default().into()))
         }
         _ => Err(Failure::Usage(Some(
             "Too many command line arguments. Only a name and payload must be specified.",

@@ -97,6 +97,9 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
                 _ => error(format!("flag provided but not defined: -{name}")),
             });
         };
+        if word.to_str().is_none() {
+            return Err(error(format!("the value of -{name} is not valid UTF-8")));
+        }
         let needs_none = known.get_num_args().is_some_and(|values| values.min_values() == 0);
         let value = match value {
             Some(value) => value,
@@ -125,7 +128,7 @@ fn mistyped(command: &Command, word: &OsStr) -> Option<String> {
 
 /// Splits a flag into its name and the value behind `=`, if there is one; `None`: it is no flag.
 fn flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
-    // Flags are texts; other bytes become an unknown name, or a value with a replacement character.
+    // Flags are texts; other bytes become an unknown name, or a value that is refused.
     let text = word.to_string_lossy();
     let text = text.strip_prefix('-').filter(|text| !text.is_empty() && *text != "-")?;
     let text = text.strip_prefix('-').unwrap_or(text);

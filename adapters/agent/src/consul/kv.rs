@@ -21,7 +21,7 @@ use crate::web::request::{Head, Request};
 use crate::web::{Limits, Written};
 
 /// Below it are the keys.
-const KEYS: &str = "/v1/kv/";
+pub(super) const KEYS: &str = "/v1/kv/";
 /// What a session that is no UUID is answered with.
 pub(super) const NO_UUID: &str = "failed session lookup: index error: UUID must be 36 characters";
 

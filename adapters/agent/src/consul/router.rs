@@ -77,6 +77,10 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     if let Some(refusal) = refuse_params(api, &request.params) {
         return refusal;
     }
+    // Keys are bytes; all other names are text.
+    if !request.path.starts_with(kv::KEYS) && !params::is_utf8(argument) {
+        return Answer::bad("the name in the path is not valid UTF-8");
+    }
     let request = Request { argument: params::argument(argument), ..request };
     // What is kept in memory is for this agent alone, and etcd is reached by each of them.
     if endpoint.stored && (api.keeper.is_none() || api.announces()) {

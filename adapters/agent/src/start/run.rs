@@ -51,6 +51,10 @@ struct Outputs {
 }
 
 fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
+    if let Some(at) = words.iter().position(|word| word.to_str().is_none()) {
+        outputs.out.headline(&format!("Argument {} of the agent is not valid UTF-8", at + 1));
+        return 1;
+    }
     let words = words.iter().map(|word| word.to_string_lossy());
     let flags = match Flags::parse(words) {
         Ok(flags) => flags,

@@ -15,7 +15,7 @@ use super::answer::{self, Answer, Body};
 use super::half_close::ClientStream;
 use super::limits::Limits;
 use super::live::{Outgoing, Payload};
-use super::params::Params;
+use super::params::{self, Params};
 use super::progress::Progress;
 use super::request::{Api, Head, Peer, Request};
 use super::written::{compress, indented};
@@ -52,7 +52,10 @@ pub(super) async fn respond<A: Api>(
     let is_blocking = is_blocking(&known);
     let mut under_way = None;
     let body = match admit(api, admitted, &known, &mut under_way) {
-        Ok(()) => read(body, limits).await,
+        Ok(()) => match head.uri.query().and_then(params::find_invalid) {
+            Some(name) => Err(Answer::bad(format!("the parameter {name:?} is not valid UTF-8"))),
+            None => read(body, limits).await,
+        },
         Err(refusal) => Err(refusal),
     };
     let is_refused = body.is_err();

@@ -151,6 +151,17 @@ impl Params {
     }
 }
 
+/// Whether a part of a URL is UTF-8 once it is decoded.
+pub(crate) fn is_utf8(part: &str) -> bool {
+    percent_encoding::percent_decode_str(part).decode_utf8().is_ok()
+}
+
+/// The first parameter that is not UTF-8, and so would be taken for another name. Notes for people may be anything.
+pub(super) fn find_invalid(query: &str) -> Option<&str> {
+    let invalid = query.split('&').filter(|pair| !is_utf8(pair));
+    invalid.filter_map(|pair| pair.split('=').next()).find(|name| !matches!(*name, "note" | "reason"))
+}
+
 /// An argument in a path, without its percent signs. What makes no sense stays as it is.
 pub(crate) fn argument(path: &str) -> String {
     percent_encoding::percent_decode_str(path).decode_utf8_lossy().into_owned()
