@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use hyper::body::Body as _;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, timeout};
@@ -125,8 +126,16 @@ impl Client {
             }
         };
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, self.0.answer_max).collect().await;
-        let body = body.map_err(|error| error.to_string())?.to_bytes();
+        let (addr, max) = (&self.0.addr, self.0.answer_max);
+        let too_large = || format!("the response of {addr} is larger than the limit of {max} bytes");
+        if body.size_hint().lower() > max as u64 {
+            return Err(too_large());
+        }
+        let body = match Limited::new(body, max).collect().await {
+            Ok(body) => body.to_bytes(),
+            Err(error) if error.is::<LengthLimitError>() => return Err(too_large()),
+            Err(error) => return Err(error.to_string()),
+        };
         if sender.ready().await.is_ok() {
             let mut idle = self.0.idle.lock().unwrap_or_else(PoisonError::into_inner);
             if idle.len() < IDLE_MAX {

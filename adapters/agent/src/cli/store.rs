@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -22,7 +22,9 @@ const STORE_WAIT: Duration = Duration::from_secs(30);
 /// Pause before it is repeated.
 const RETRY: Duration = Duration::from_millis(500);
 /// Bytes of a value that every agent takes.
-const VALUE_MAX: usize = 512 << 10;
+pub(super) const VALUE_MAX: usize = 512 << 10;
+/// Bytes of a key in a path: agents take URLs of 64 KiB.
+const PATH_MAX: usize = 60_000;
 /// What stands in a path as it is.
 const IN_PATHS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
 
@@ -33,6 +35,9 @@ pub(super) struct Entry {
     #[serde(default)]
     pub(super) lock_index: u64,
     pub(super) key: String,
+    /// The exact key, if it is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key_base64: Option<String>,
     #[serde(default)]
     pub(super) flags: u64,
     /// In base64; none if it is empty.
@@ -59,6 +64,15 @@ impl Entry {
     }
 }
 
+/// Entries that were read at one moment.
+pub(super) struct Page {
+    pub(super) entries: Vec<Entry>,
+    /// No change below the prefix had a greater index then.
+    pub(super) index: u64,
+    /// The cursor of the next page, if there is one.
+    pub(super) next: Option<String>,
+}
+
 /// What must hold for a value to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition<'a> {
@@ -81,13 +95,17 @@ pub(super) struct Store {
     missing: watch::Sender<Option<String>>,
 }
 
-/// A key as the rest of a path. `None`: on its way it would become another key, so that only a transaction can name it.
-pub(super) fn in_path(key: &str) -> Option<String> {
+/// A key as the rest of a path. `None`: on its way it would become another key, or it is too long, so that only a
+/// transaction can name it.
+pub(super) fn in_path(bytes: impl AsRef<[u8]>) -> Option<String> {
+    let key = String::from_utf8_lossy(bytes.as_ref());
     let is_changed = key.starts_with('/')
         || key.contains("//")
         || key.split('/').any(|part| part == "." || part == "..")
         || key.chars().any(char::is_control);
-    (!is_changed).then(|| utf8_percent_encode(key, IN_PATHS).to_string())
+    (!is_changed)
+        .then(|| percent_encode(bytes.as_ref(), IN_PATHS).to_string())
+        .filter(|path| path.len() <= PATH_MAX)
 }
 
 /// The agent's answer to a condition.
@@ -141,7 +159,7 @@ impl Store {
     /// What stands at a key; nothing if it is not there.
     pub(super) async fn get(&self, key: &str) -> Result<Option<Entry>, Trouble> {
         match in_path(key) {
-            Some(path) => Ok(self.read(&format!("{path}?")).await?.pop()),
+            Some(path) => Ok(self.read(&format!("{path}?")).await?.entries.pop()),
             None => match self.transact(&[json!({ "Verb": "get", "Key": key })]).await? {
                 Ok(mut entries) => Ok(entries.pop()),
                 Err(_) => Ok(None),
@@ -151,22 +169,25 @@ impl Store {
 
     /// All entries whose keys begin so.
     pub(super) async fn below(&self, prefix: &str) -> Result<Vec<Entry>, Trouble> {
-        match in_path(prefix) {
-            Some(path) => self.read(&format!("{path}?recurse=")).await,
-            None => match self.transact(&[json!({ "Verb": "get-tree", "Key": prefix })]).await? {
-                Ok(entries) => Ok(entries),
-                Err(errors) => Err(Trouble::Refused(errors.join("; "))),
-            },
+        let (mut entries, mut next) = (Vec::new(), Some(String::new()));
+        while let Some(cursor) = next {
+            let page = self.page(prefix, &cursor).await?;
+            entries.extend(page.entries);
+            next = page.next;
         }
+        Ok(entries)
     }
 
-    /// The index that the last change of a key that begins so had at most, deleted ones included.
-    pub(super) async fn index_below(&self, prefix: &str) -> Result<u64, Trouble> {
-        // A prefix that no path can name is part of all keys.
-        let path = in_path(prefix).unwrap_or_default();
-        let path = format!("/v1/kv/{path}?keys=&separator=%2F");
-        let reply = self.ask(Method::GET, &path, "", LONG).await?;
-        if reply.status == StatusCode::NOT_FOUND { Ok(reply.index) } else { Ok(reply.success()?.index) }
+    /// A page of those entries; the cursor of the first is empty. Consul has no pages, and sends all as one.
+    pub(super) async fn page(&self, prefix: &str, cursor: &str) -> Result<Page, Trouble> {
+        if let Some(path) = in_path(prefix) {
+            return self.read(&format!("{path}?recurse=&page={cursor}")).await;
+        }
+        // A prefix that no path can name is part of a shorter one.
+        let plain: String = prefix.chars().take_while(|c| c.is_alphanumeric()).take(100).collect();
+        let mut page = self.read(&format!("{}?recurse=&page={cursor}", part(&plain))).await?;
+        page.entries.retain(|entry| entry.key.starts_with(prefix));
+        Ok(page)
     }
 
     /// Has the store give all later changes an index above this one. Returns the index that it has reached; 0: it does not
@@ -177,13 +198,13 @@ impl Store {
     }
 
     /// Reads with parameters that stand in the path already.
-    async fn read(&self, path: &str) -> Result<Vec<Entry>, Trouble> {
+    async fn read(&self, path: &str) -> Result<Page, Trouble> {
         let reply = self.ask(Method::GET, &format!("/v1/kv/{path}"), "", LONG).await?;
+        let (index, next) = (reply.index, reply.next_page.clone());
         // An agent without a store says 501, and one that knows no such path says why in its body.
-        if reply.status == StatusCode::NOT_FOUND && reply.body.is_empty() {
-            return Ok(Vec::new());
-        }
-        reply.success()?.json()
+        let is_empty = reply.status == StatusCode::NOT_FOUND && reply.body.is_empty();
+        let entries = if is_empty { Vec::new() } else { reply.success()?.json()? };
+        Ok(Page { entries, index, next })
     }
 
     /// The keys that begin so, each cut behind the first separator that follows.
@@ -209,12 +230,14 @@ impl Store {
     /// Writes a value; false: the condition does not hold, and nothing was written.
     pub(super) async fn put(
         &self,
-        key: &str,
+        key: &[u8],
         value: Vec<u8>,
         flags: u64,
         condition: Condition<'_>,
     ) -> Result<bool, Trouble> {
         let Some(path) = in_path(key) else {
+            let key =
+                str::from_utf8(key).map_err(|_| Trouble::Refused("the key is not valid UTF-8".to_owned()))?;
             return self.put_by_transaction(key, &value, flags, condition).await;
         };
         let condition = match condition {

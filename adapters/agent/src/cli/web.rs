@@ -150,6 +150,8 @@ pub(crate) struct Reply {
     pub(crate) status: StatusCode,
     /// Where a later request may wait from; 0 if the answer does not say it.
     pub(crate) index: u64,
+    /// The cursor of the next page, if there is one.
+    pub(crate) next_page: Option<String>,
     pub(crate) body: Bytes,
 }
 
@@ -276,7 +278,9 @@ impl WebClient {
             Trouble::Away(format!("{error}{advice}"))
         })?;
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
-        Ok(Reply { status: reply.status, index: index.unwrap_or(0), body: reply.body })
+        let next_page =
+            reply.headers.get("x-tidings-next-page").and_then(|value| value.to_str().ok()).map(part);
+        Ok(Reply { status: reply.status, next_page, index: index.unwrap_or(0), body: reply.body })
     }
 }
 

@@ -3,18 +3,18 @@
 use std::borrow::Cow;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use tidings_core::store::{Condition, Entry, Failure, Operation, SessionId};
 
 use super::ConsulApi;
 use super::reading;
 use super::router::{cleaned, moved, not_allowed};
 use crate::quote::Quoted;
-use crate::store::{Reading, Since, StoreError, What};
+use crate::store::{PAGE_BYTES, Reading, Since, StoreError, What, page_size};
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{self, Params};
 use crate::web::request::{Head, Request};
@@ -77,6 +77,9 @@ pub(super) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Answer> {
 pub(super) struct Shown<'a> {
     lock_index: u64,
     key: Cow<'a, str>,
+    /// In pages, a key that is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
     flags: u64,
     /// Nothing in place of an empty one.
     value: Option<String>,
@@ -91,12 +94,28 @@ impl<'a> From<&'a Entry> for Shown<'a> {
         Shown {
             lock_index: entry.lock_index,
             key: String::from_utf8_lossy(&entry.key),
+            key_base64: None,
             flags: entry.flags,
             value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
             session: entry.session.map(|session| session.to_string()),
             create_index: entry.create_index,
             modify_index: entry.modify_index,
         }
+    }
+}
+
+/// Entries that are encoded one at a time, as they are written.
+struct Listing<'a> {
+    entries: &'a [Entry],
+    is_page: bool,
+}
+
+impl Serialize for Listing<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.entries.iter().map(|entry| {
+            let is_binary = self.is_page && str::from_utf8(&entry.key).is_err();
+            Shown { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry.into() }
+        }))
     }
 }
 
@@ -130,7 +149,12 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
     if key.is_empty() && !keys && !recurse {
         return Err(Answer::bad("Missing key name"));
     }
-    let what = if keys || recurse { What::Below(key.clone()) } else { What::Key(key.clone()) };
+    let what = match params.get("page") {
+        _ if keys => What::Names(key.clone()),
+        Some(cursor) if recurse => return page(api, params, key, cursor).await,
+        _ if recurse => What::Below(key.clone()),
+        _ => What::Key(key.clone()),
+    };
     let Reading { index, entries, .. } = look(api, params, what).await?;
     if entries.is_empty() {
         return Ok(Answer { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) });
@@ -147,7 +171,22 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
             .with("x-content-type-options", "nosniff")
             .with("content-security-policy", "sandbox"));
     }
-    Ok(told(index, &entries.iter().map(Shown::from).collect::<Vec<_>>()))
+    Ok(told(index, &Listing { entries: &entries, is_page: false }))
+}
+
+/// One page of the entries below a prefix, and the cursor of the next one.
+async fn page(api: &ConsulApi, params: &Params, prefix: Bytes, cursor: &str) -> Result<Answer, Answer> {
+    let invalid = |_| Answer::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
+    let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
+    let Reading { index, entries, .. } = look(api, params, What::Page { prefix, from }).await?;
+    let is_full = entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
+    let (true, [.., last, next]) = (is_full, &entries[..]) else {
+        return Ok(told(index, &Listing { entries: &entries, is_page: true }));
+    };
+    // The shortest cursor between the two: a key may be longer than a URL.
+    let shared = last.key.iter().zip(&next.key).take_while(|(a, b)| a == b).count();
+    let answer = told(index, &Listing { entries: &entries[..entries.len() - 1], is_page: true });
+    Ok(answer.with("x-tidings-next-page", URL_SAFE_NO_PAD.encode(&next.key[..=shared])))
 }
 
 /// The keys, each cut behind the first separator that stands behind so many bytes.

@@ -33,6 +33,14 @@ use crate::log::Log;
 /// which all numbers are floating-point.
 pub(crate) const INDEX_MAX: u64 = 1 << 52;
 
+/// Size at which a page of entries is full, as [`page_size`] counts. It holds several of the largest entries.
+pub(crate) const PAGE_BYTES: usize = 16 << 20;
+
+/// Bytes that an entry counts in a page: its key, its value, and about what its other fields take in JSON.
+pub(crate) fn page_size(entry: &Entry) -> usize {
+    entry.key.len() + entry.value.len() + 128
+}
+
 /// What an agent keeps of keys and sessions; by default nothing. Clones share it.
 #[derive(Clone, Default)]
 pub struct Handle(pub(crate) Option<Arc<Keeper>>);
@@ -50,6 +58,10 @@ pub(crate) enum What {
     Key(Bytes),
     /// All entries whose keys begin so.
     Below(Bytes),
+    /// The same, of which only the keys are needed.
+    Names(Bytes),
+    /// The entries below a prefix from a key on, until they have [`PAGE_BYTES`] or more.
+    Page { prefix: Bytes, from: Bytes },
     /// One session.
     Session(SessionId),
     /// All of them.

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use crate::etcd::server::{Etcd, is_installed};
 use crate::support::recordings::start;
 use crate::support::web::{get, put, request};
 use serde_json::{Value, json};
@@ -144,5 +145,59 @@ async fn who_waits_for_an_index_of_another_store_or_agent_is_answered_at_once() 
         // Coordinates move by themselves.
         let is_still = !path.starts_with("/v1/coordinate");
         assert!(begun.elapsed() >= Duration::from_millis(100) || !is_still, "{path} does not wait");
+    }
+}
+
+/// Exports more than a page, with small and large values.
+fn export_in_pages(store: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let (_agent, http) = start(dir.path(), "a", &[store]);
+    let sizes = (0..140).map(|n| (format!("p/{n:03}"), if (70..105).contains(&n) { 170_000 } else { n }));
+    for (key, size) in sizes.clone().chain([("o".to_owned(), 1), ("q".to_owned(), 1)]) {
+        assert_eq!(request(http, "PUT", &format!("/v1/kv/{key}"), &"abc".repeat(size)).status, 200);
+    }
+    assert!(request(http, "GET", "/v1/kv/p/?recurse&page=", "").headers.contains_key("x-tidings-next-page"));
+    let entries: Vec<Value> = serde_json::from_str(&run(http, &["kv", "export", "p/"]).0).unwrap();
+    assert_eq!(entries.len(), 140);
+    for (entry, (key, size)) in entries.iter().zip(sizes) {
+        assert!(entry["key"] == key && entry["value"] == "YWJj".repeat(size), "{key}");
+    }
+}
+
+#[test]
+fn an_export_spans_pages() {
+    export_in_pages("-store");
+}
+
+#[test]
+fn an_export_from_etcd_spans_pages() {
+    if is_installed() {
+        let etcd = Etcd::alone(&[]);
+        export_in_pages(&format!("-store=etcd://{}", etcd.addr));
+    }
+}
+
+#[test]
+fn keys_that_are_not_utf8_survive_an_export() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_agent, http) = start(dir.path(), "a", &["-store"]);
+    let keys = ["a", "m%FCll", "m%E4ll", "z"];
+    for key in keys {
+        request(http, "PUT", &format!("/v1/kv/{key}"), key);
+    }
+    run(http, &["kv", "import", "-prefix=copy/", &run(http, &["kv", "export"]).0]);
+    for key in keys {
+        assert_eq!(request(http, "GET", &format!("/v1/kv/copy/{key}?raw"), "").text(), key);
+    }
+}
+
+#[test]
+fn an_import_beyond_a_limit_writes_nothing() {
+    let store = crate::commands::Store::start();
+    for (key, size) in [("z", 180_000), ("z//z", 150_000)] {
+        let file = json!([{"key": "a", "value": "MQ=="}, {"key": key, "value": "YWJj".repeat(size)}]);
+        let (exit, _, stderr) = store.run(&["kv", "import", &file.to_string()]);
+        assert!(exit == 1 && stderr.contains("entry 2") && stderr.contains("at most 52"), "{stderr}");
+        assert!(store.entries().is_empty());
     }
 }

@@ -30,7 +30,7 @@ pub struct Found {
 }
 
 impl Client {
-    /// Reads ranges as they stand at one moment.
+    /// Reads ranges as they stand at one moment, unless they name a revision.
     pub async fn ranges(&self, ranges: Vec<RangeRequest>, manner: Manner) -> Result<Found, EtcdError> {
         let mut found = Found { revision: 0, ranges: Vec::with_capacity(ranges.len()) };
         let mut rest = &ranges[..];
@@ -38,7 +38,7 @@ impl Client {
             let some;
             (some, rest) = rest.split_at(fitting(rest));
             let at = |range: &RangeRequest| RangeRequest {
-                revision: found.revision,
+                revision: if range.revision == 0 { found.revision } else { range.revision },
                 serializable: manner == Manner::Stale,
                 ..range.clone()
             };

@@ -230,8 +230,10 @@ impl Answers {
     /// # Errors
     /// The call ended otherwise than in order.
     pub async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, CallError> {
+        // gRPC's `ResourceExhausted`. It is final: another attempt would get the same message.
+        let exhausted = |words| CallError::Status(Status { code: 8, words });
         loop {
-            if let Some(message) = unframed(&mut self.received).map_err(CallError::Lost)? {
+            if let Some(message) = unframed(&mut self.received).map_err(exhausted)? {
                 let message = A::decode(message);
                 return message.map(Some).map_err(|error| CallError::Lost(error.to_string()));
             }

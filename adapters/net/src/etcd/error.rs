@@ -58,8 +58,9 @@ impl Status {
 
     /// For whoever asked.
     pub fn error(self) -> EtcdError {
-        // The last ones are gRPC's, for what is larger still.
-        let says = ["too many operations", "request is too large", "message larger than max"];
+        // The last ones are gRPC's, for what is larger still, and ours for a response.
+        let says =
+            ["too many operations", "request is too large", "message larger than max", "an answer has"];
         if says.iter().any(|words| self.words.contains(words)) {
             return EtcdError::TooLarge(self.words);
         }

@@ -1,11 +1,11 @@
 //! `kv export`: all keys that begin with a prefix, in the file format of Consul's command.
 
-use clap::Parser;
-use serde::Serialize as _;
-use serde_json::json;
-use serde_json::ser::{PrettyFormatter, Serializer};
+use std::io::Write as _;
 
-use super::super::store::Store;
+use clap::Parser;
+use serde_json::Value;
+
+use super::super::store::{Entry, Store};
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::WebFlags;
 use super::key;
@@ -30,24 +30,39 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         _ => return Err(Failure::Usage(Some("One prefix can be given; put one with spaces in quotes."))),
     };
     let store = Store::new(flags.web.client(terminal)?);
-    let entries = store.wait(terminal, store.below(prefix)).await?;
-    // Read later, it covers all that was read.
-    let index = store.index_below(prefix).await?;
-    if entries.iter().any(|entry| entry.key.contains('\u{fffd}')) {
-        terminal
-            .warn("some keys are no UTF-8; \u{fffd} stands in the file for what cannot be written in JSON");
+    let mut page = store.wait(terminal, store.page(prefix, "")).await?;
+    let (first_index, mut is_empty, mut is_lossy) = (page.index, true, false);
+    loop {
+        let mut text = Vec::new();
+        for entry in page.entries {
+            is_lossy |= entry.key.contains('\u{fffd}');
+            text.push(if is_empty { b'[' } else { b',' });
+            is_empty = false;
+            write_entry(&mut text, entry, page.index)?;
+        }
+        terminal.stdout.write_all(&text)?;
+        let Some(cursor) = page.next else { break };
+        // After a failure the list stays open, so that no import takes it for complete.
+        page = store.wait(terminal, store.page(prefix, &cursor)).await?;
     }
-    let entries = entries.into_iter();
-    // Consul's command passes over the index, from which the store goes on that imports this.
-    let entries = entries.map(|it| {
-        json!({ "key": it.key, "flags": it.flags, "value": it.value.unwrap_or_default(), "index": index })
-    });
-    let mut text = Vec::new();
-    let mut serializer = Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"\t"));
-    let written = entries.collect::<Vec<_>>().serialize(&mut serializer);
-    written.map_err(|error| Failure::because("Error exporting", error))?;
-    text.push(b'\n');
-    terminal.stdout.write_all(&text)?;
-    terminal.stdout.flush()?;
+    terminal.line(if is_empty { "[]" } else { "\n]" })?;
+    if is_lossy {
+        terminal.warn(
+            "some keys are no UTF-8; only `tidings kv import` restores them, from their field key_base64",
+        );
+    }
+    if page.index != first_index {
+        terminal.warn("the store was written to during the export, so its parts are from different moments");
+    }
     Ok(0)
+}
+
+/// Consul's command ignores the index, from which the store goes on that imports this.
+fn write_entry(out: &mut Vec<u8>, entry: Entry, index: u64) -> std::io::Result<()> {
+    let (key, value) = (Value::from(entry.key), Value::from(entry.value.unwrap_or_default()));
+    write!(out, "\n\t{{\n\t\t\"flags\": {},\n\t\t\"index\": {index},\n\t\t\"key\": {key},", entry.flags)?;
+    if let Some(exact) = entry.key_base64 {
+        write!(out, "\n\t\t\"key_base64\": {},", Value::from(exact))?;
+    }
+    write!(out, "\n\t\t\"value\": {value}\n\t}}")
 }

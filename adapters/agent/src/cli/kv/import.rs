@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Parser;
 use serde_json::{Value, json};
 
-use super::super::store::{Condition, Store, set};
+use super::super::store::{Condition, Store, VALUE_MAX, in_path, set};
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::{Trouble, WebFlags};
 use super::{key, put};
@@ -41,7 +41,7 @@ pub(crate) struct Flags {
 /// What an export holds.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Export {
-    entries: BTreeMap<String, Given>,
+    entries: BTreeMap<Vec<u8>, Given>,
     /// The largest index that an entry names; 0: none does.
     index: u64,
 }
@@ -58,12 +58,15 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let format = flags.web.format()?;
     let [word] = flags.words.as_slice() else { return Err(Failure::Usage(Some("One file must be given."))) };
     let bytes = match word.as_str() {
-        "-" => put::given(b"-")?,
-        word if word.starts_with('@') || word.trim_start().starts_with('[') => put::given(word.as_bytes())?,
-        file => put::read(file)?,
+        "-" => put::given(b"-", u64::MAX)?,
+        word if word.starts_with('@') || word.trim_start().starts_with('[') => {
+            put::given(word.as_bytes(), u64::MAX)?
+        }
+        file => put::read(file.as_ref(), u64::MAX)?,
     };
     let export =
         read(&bytes, key(&flags.prefix)).map_err(|why| Failure::because("Error: cannot import", why))?;
+    drop(bytes);
     let Export { entries: given, index } = export;
     let all = given.len();
     let store = Store::new(flags.web.client(terminal)?);
@@ -93,9 +96,14 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
         let failed = |why: &str| format!("entry {} {why}", place + 1);
         let Value::Object(fields) = entry else { return Err(failed("is no object")) };
         let (mut key, mut flags, mut value) = (None, 0, String::new());
+        let mut exact = None;
         for (name, field) in fields {
             match (name.to_ascii_lowercase().as_str(), field) {
-                ("key", Value::String(text)) => key = Some(text),
+                ("key", Value::String(text)) => key = Some(text.into_bytes()),
+                ("key_base64" | "keybase64", Value::String(text)) => {
+                    exact =
+                        Some(BASE64_STANDARD.decode(text).map_err(|_| failed("has an invalid key_base64"))?);
+                }
                 ("flags", given) if whole(&given).is_some() => flags = whole(&given).unwrap_or(0),
                 ("value", Value::String(text)) => value = text,
                 ("index" | "modifyindex", given) if whole(&given).is_some() => {
@@ -108,15 +116,37 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
                 _ => {}
             }
         }
-        let key = key.map(|key| format!("{prefix}{key}")).filter(|key| !key.is_empty());
+        let key = exact.or(key).map(|key| [prefix.as_bytes(), &key].concat()).filter(|key| !key.is_empty());
         let key = key.ok_or_else(|| failed("has no key"))?;
-        if let Err(error) = BASE64_STANDARD.decode(&value) {
-            return Err(failed(&format!("('{}') has a value that is no base64: {error}", Tame(&key))));
-        }
+        check(&key, &value).map_err(|why| failed(&format!("('{}') {why}", abridged(&key))))?;
         // Of a key that is there twice, the last one counts, as if they were written one after the other.
         export.entries.insert(key, Given { flags, value });
     }
     Ok(export)
+}
+
+/// Checks an entry against the limits of agents, so that none is refused after others were written.
+fn check(key: &[u8], value: &str) -> Result<(), String> {
+    let decoded = BASE64_STANDARD.decode(value);
+    let size = decoded.map_err(|error| format!("has a value that is no base64: {error}"))?.len();
+    if size > VALUE_MAX {
+        return Err(format!("has a value of {size} bytes; at most {VALUE_MAX} are allowed"));
+    }
+    if in_path(key).is_some() {
+        return Ok(());
+    }
+    let key = str::from_utf8(key).map_err(|_| "has a key that neither a URL nor JSON can hold")?;
+    match set(key, value, 0).to_string().len() {
+        ..=BODY_MAX => Ok(()),
+        size => Err(format!(
+            "has a key that only a transaction can write, and takes {size} bytes of it; at most {BODY_MAX} are allowed"
+        )),
+    }
+}
+
+/// A key as errors show it.
+fn abridged(key: &[u8]) -> String {
+    Tame(&String::from_utf8_lossy(&key[..key.len().min(200)])).to_string()
 }
 
 /// A whole number, also as programs write it for which numbers have 53 bits.
@@ -126,14 +156,17 @@ fn whole(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok()).or_else(float)
 }
 
-/// Entries that fit into one transaction; one that is too large for any comes alone.
+/// Entries that fit into one transaction; one that is too large for any, or whose key is not UTF-8, comes alone.
 struct Batches<I: Iterator>(std::iter::Peekable<I>);
 
-impl<I: Iterator<Item = (String, Given)>> Iterator for Batches<I> {
-    type Item = Vec<(String, Given)>;
+impl<I: Iterator<Item = (Vec<u8>, Given)>> Iterator for Batches<I> {
+    type Item = Vec<(Vec<u8>, Given)>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let size = |(key, given): &(String, Given)| 6 * key.len() + given.value.len() + OPERATION;
+        let size = |(key, given): &(Vec<u8>, Given)| match str::from_utf8(key) {
+            Ok(key) => 6 * key.len() + given.value.len() + OPERATION,
+            Err(_) => BODY_MAX,
+        };
         let first = self.0.next()?;
         let mut bytes = size(&first);
         let mut batch = vec![first];
@@ -148,7 +181,7 @@ impl<I: Iterator<Item = (String, Given)>> Iterator for Batches<I> {
 }
 
 /// Writes all, several requests at once, and counts what is written.
-async fn write(store: &Store, given: BTreeMap<String, Given>, written: &Cell<usize>) -> Result<(), Trouble> {
+async fn write(store: &Store, given: BTreeMap<Vec<u8>, Given>, written: &Cell<usize>) -> Result<(), Trouble> {
     let batches = RefCell::new(Batches(given.into_iter().peekable()));
     let next = || batches.borrow_mut().next();
     let work = || async {
@@ -162,17 +195,19 @@ async fn write(store: &Store, given: BTreeMap<String, Given>, written: &Cell<usi
     tokio::try_join!(work(), work(), work(), work(), work(), work(), work(), work()).map(|_| ())
 }
 
-async fn write_batch(store: &Store, batch: Vec<(String, Given)>) -> Result<(), Trouble> {
+async fn write_batch(store: &Store, batch: Vec<(Vec<u8>, Given)>) -> Result<(), Trouble> {
     if let [(key, given)] = batch.as_slice() {
         let value = BASE64_STANDARD.decode(&given.value).unwrap_or_default();
         let put = store.put(key, value, given.flags, Condition::Always).await;
         return put.map(|_| ()).map_err(|trouble| match trouble {
-            Trouble::Refused(why) => Trouble::Refused(format!("key '{}': {why}", Tame(key))),
+            Trouble::Refused(why) => Trouble::Refused(format!("key '{}': {why}", abridged(key))),
             away => away,
         });
     }
-    let operations: Vec<Value> =
-        batch.iter().map(|(key, given)| set(key, &given.value, given.flags)).collect();
+    let operations: Vec<Value> = batch
+        .iter()
+        .map(|(key, given)| set(&String::from_utf8_lossy(key), &given.value, given.flags))
+        .collect();
     store.transact(&operations).await?.map(|_| ()).map_err(|errors| Trouble::Refused(errors.join("; ")))
 }
 
@@ -181,7 +216,11 @@ mod tests {
     use super::*;
 
     fn entries(bytes: &[u8]) -> Result<Vec<(String, u64, String)>, String> {
-        Ok(read(bytes, "")?.entries.into_iter().map(|(key, it)| (key, it.flags, it.value)).collect())
+        Ok(read(bytes, "")?
+            .entries
+            .into_iter()
+            .map(|(key, it)| (String::from_utf8(key).unwrap(), it.flags, it.value))
+            .collect())
     }
 
     #[test]
@@ -224,12 +263,14 @@ mod tests {
     fn a_transaction_is_never_larger_than_agents_take() {
         let given = |size: usize| Given { flags: u64::MAX, value: "x".repeat(size) };
         let sizes = (0..300).map(|at| if at % 50 == 7 { 600_000 } else { at * 300 });
-        let all = sizes.enumerate().map(|(at, size)| (format!("\u{1}\"{at}"), given(size)));
+        let all = sizes.enumerate().map(|(at, size)| (format!("\u{1}\"{at}").into_bytes(), given(size)));
         let mut count = 0;
         for batch in Batches(all.peekable()) {
             count += batch.len();
-            let operations: Vec<Value> =
-                batch.iter().map(|(key, it)| json!({ "KV": set(key, &it.value, it.flags) })).collect();
+            let operations: Vec<Value> = batch
+                .iter()
+                .map(|(key, it)| json!({ "KV": set(str::from_utf8(key).unwrap(), &it.value, it.flags) }))
+                .collect();
             let size = Value::from(operations).to_string().len();
             assert!(batch.len() == 1 || batch.len() <= 64 && size <= 512 << 10, "{} {size}", batch.len());
         }

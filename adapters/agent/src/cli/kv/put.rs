@@ -1,18 +1,23 @@
 //! `kv put`: writes a value, perhaps under a condition.
 
-use std::ffi::OsString;
-use std::io::Read as _;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt as _;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::{ArgAction, Parser};
 
 use super::super::flags::boolean;
-use super::super::store::{Condition, Store};
+use super::super::store::{Condition, Store, VALUE_MAX};
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::WebFlags;
 use super::key;
 use crate::errors::reason;
 use crate::quote::Tame;
+
+/// Bytes that are read of a value. Below this the agent decides: Consul can be set to take more than is usual.
+const INPUT_MAX: u64 = 32 << 20;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -76,7 +81,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let condition = flags.condition()?;
     let (key, value) = match flags.words.as_slice() {
         [word] => (word, Vec::new()),
-        [word, value] => (word, given(value.as_encoded_bytes())?),
+        [word, value] => (word, given(value.as_encoded_bytes(), INPUT_MAX)?),
         [] => return Err(Failure::Usage(Some("A key must be given."))),
         _ => {
             let words = "A key and one value can be given: put a value with spaces in quotes, and flags before \
@@ -97,7 +102,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         value
     };
     let store = Store::new(flags.web.client(terminal)?);
-    let is_written = store.wait(terminal, store.put(key, value, flags.flags, condition)).await?;
+    let is_written = store.wait(terminal, store.put(key.as_bytes(), value, flags.flags, condition)).await?;
     let key = Tame(key);
     let (done, refused) = match condition {
         Condition::Always => ("Data written to", "it was not written"),
@@ -112,21 +117,28 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     format.print(terminal, &true, || format!("Success! {done}: {key}"))
 }
 
-/// What a word stands for: itself, a file, or the standard input.
-pub(super) fn given(word: &[u8]) -> Result<Vec<u8>, Failure> {
+/// What a word stands for: itself, a file, or the standard input. Reading stops after `max` bytes.
+pub(super) fn given(word: &[u8], max: u64) -> Result<Vec<u8>, Failure> {
     match word {
-        b"-" => {
-            let mut input = Vec::new();
-            let read = std::io::stdin().lock().read_to_end(&mut input);
-            read.map_err(|error| Failure::because("Error reading standard input", reason(&error)))?;
-            Ok(input)
-        }
-        [b'@', file @ ..] => read(&String::from_utf8_lossy(file)),
+        b"-" => read_at_most(io::stdin().lock(), max)
+            .map_err(|error| Failure::because("Error reading standard input", reason(&error))),
+        [b'@', file @ ..] => read(OsStr::from_bytes(file), max),
         word => Ok(word.to_vec()),
     }
 }
 
-pub(super) fn read(file: &str) -> Result<Vec<u8>, Failure> {
-    std::fs::read(file)
-        .map_err(|error| Failure::Line(format!("Error reading '{}': {}", Tame(file), reason(&error))))
+pub(super) fn read(file: &OsStr, max: u64) -> Result<Vec<u8>, Failure> {
+    File::open(file).and_then(|file| read_at_most(file, max)).map_err(|error| {
+        Failure::Line(format!("Error reading '{}': {}", Tame(&file.to_string_lossy()), reason(&error)))
+    })
+}
+
+fn read_at_most(input: impl Read, max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(max).read_to_end(&mut bytes)? as u64 == max {
+        return Err(io::Error::other(format!(
+            "it is too large for a value, which may have {VALUE_MAX} bytes"
+        )));
+    }
+    Ok(bytes)
 }

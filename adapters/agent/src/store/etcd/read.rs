@@ -8,11 +8,13 @@ use tidings_net::etcd::{EtcdError, Manner};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Backend;
-use super::records::{read_entry, read_session};
-use crate::store::{Reading, Since, What};
+use super::records::{read_entry, read_name, read_session};
+use crate::store::{PAGE_BYTES, Reading, Since, What, page_size};
 
 /// The longest pause before a watch that broke off is taken up again.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Values of a page that are read at once. etcd limits a response by count alone, and each may be large.
+const VALUES_AT_ONCE: usize = 64;
 
 /// How a wait came to its end.
 enum Wait {
@@ -78,17 +80,27 @@ impl Backend {
         match what {
             What::Key(key) => one(self.places.key(key)),
             What::Below(prefix) => below(self.places.key(prefix)),
+            What::Names(prefix) => RangeRequest { keys_only: true, ..below(self.places.key(prefix)) },
+            What::Page { prefix, from } => {
+                RangeRequest { key: self.places.key(prefix.max(from)), ..below(self.places.key(prefix)) }
+            }
             What::Session(id) => one(self.places.session(*id)),
             What::Sessions => below(self.places.sessions()),
         }
     }
 
     async fn look(&self, what: &What, range: &RangeRequest, manner: Manner) -> Result<Seen, EtcdError> {
+        if matches!(what, What::Page { .. }) {
+            return self.read_page(range.clone(), manner).await;
+        }
         let found = self.client.ranges(vec![range.clone()], manner).await?;
         let (mut entries, mut sessions) = (Vec::new(), Vec::new());
         for kv in found.ranges.iter().flatten() {
             match what {
-                What::Key(_) | What::Below(_) => entries.push(read_entry(&self.places, kv)?),
+                What::Names(_) => entries.push(read_name(&self.places, kv)),
+                What::Key(_) | What::Below(_) | What::Page { .. } => {
+                    entries.push(read_entry(&self.places, kv)?)
+                }
                 What::Session(_) | What::Sessions => sessions.push(read_session(&self.places, kv)?.session),
             }
         }
@@ -103,6 +115,38 @@ impl Backend {
             revision: found.revision,
             is_exact: own.is_some(),
         })
+    }
+
+    /// Reads the first page of a range, at one revision. etcd walks the whole range for each request, whatever its limit: so
+    /// keys are listed in few, growing steps, and values are read by short ranges.
+    async fn read_page(&self, mut rest: RangeRequest, manner: Manner) -> Result<Seen, EtcdError> {
+        let (mut entries, mut size, mut limit) = (Vec::new(), 0, VALUES_AT_ONCE as i64);
+        'page: loop {
+            let keys = RangeRequest { keys_only: true, limit, ..rest.clone() };
+            let listed = self.client.ranges(vec![keys], manner).await?;
+            if rest.revision == 0 {
+                rest.revision = listed.revision;
+            }
+            for keys in listed.ranges[0].chunks(VALUES_AT_ONCE) {
+                let range_end = [&keys[keys.len() - 1].key[..], &[0]].concat().into();
+                let values = RangeRequest { range_end, ..rest.clone() };
+                rest.key = values.range_end.clone();
+                for kv in &self.client.ranges(vec![values], manner).await?.ranges[0] {
+                    let entry = read_entry(&self.places, kv)?;
+                    size += page_size(&entry);
+                    entries.push(entry);
+                }
+                if size >= PAGE_BYTES {
+                    break 'page;
+                }
+            }
+            if (listed.ranges[0].len() as i64) < limit {
+                break;
+            }
+            limit *= 4;
+        }
+        let reading = Reading { index: rest.revision.unsigned_abs(), entries, sessions: Vec::new() };
+        Ok(Seen { reading, revision: rest.revision, is_exact: false })
     }
 
     /// Waits until something in the range has changed at this revision or later.

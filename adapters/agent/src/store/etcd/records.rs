@@ -222,6 +222,20 @@ pub(super) fn read_entry(places: &Places, kv: &KeyValue) -> Result<Entry, EtcdEr
     })
 }
 
+/// An entry that was read without its value: only the key is set.
+pub(super) fn read_name(places: &Places, kv: &KeyValue) -> Entry {
+    let key = places.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
+    Entry {
+        key,
+        value: Bytes::new(),
+        flags: 0,
+        lock_index: 0,
+        session: None,
+        create_index: 0,
+        modify_index: 0,
+    }
+}
+
 pub(super) fn write_session(session: &Session, node_revision: i64) -> Bytes {
     written(&SessionRecord {
         name: session.name.clone(),

@@ -26,7 +26,7 @@ use self::pending::{Pending, Ticket};
 use self::waiting::Waiting;
 use super::disk::{Disk, LogError, Opened};
 use super::nodes::Nodes;
-use super::{INDEX_MAX, Reading, Since, StoreError, What};
+use super::{INDEX_MAX, PAGE_BYTES, Reading, Since, StoreError, What, page_size};
 use crate::log::{Level, Log};
 
 /// Time between attempts to end sessions while the disk refuses writes.
@@ -308,7 +308,9 @@ impl State {
     fn index(&self, what: &What) -> u64 {
         match what {
             What::Key(key) => self.shown().index_of(key),
-            What::Below(prefix) => self.shown().index_below(prefix),
+            What::Below(prefix) | What::Names(prefix) | What::Page { prefix, .. } => {
+                self.shown().index_below(prefix)
+            }
             What::Session(_) | What::Sessions => self.shown().sessions_index(),
         }
     }
@@ -317,7 +319,16 @@ impl State {
         let (store, mut entries, mut sessions) = (self.shown(), Vec::new(), Vec::new());
         match what {
             What::Key(key) => entries.extend(store.get(key).cloned()),
-            What::Below(prefix) => entries.extend(store.below(prefix).cloned()),
+            What::Below(prefix) | What::Names(prefix) => entries.extend(store.below(prefix).cloned()),
+            What::Page { prefix, from } => {
+                let (mut rest, mut size) = (store.below(prefix).skip_while(|entry| entry.key < *from), 0);
+                while size < PAGE_BYTES
+                    && let Some(entry) = rest.next()
+                {
+                    size += page_size(entry);
+                    entries.push(entry.clone());
+                }
+            }
             What::Session(id) => sessions.extend(store.session(*id).cloned()),
             What::Sessions => sessions.extend(store.sessions().cloned()),
         }

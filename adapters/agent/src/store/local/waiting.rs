@@ -24,7 +24,9 @@ impl Waiting {
     pub(super) fn bell(&mut self, what: &What) -> Arc<Notify> {
         let bell = match what {
             What::Key(key) => self.keys.entry(key.clone()).or_default(),
-            What::Below(prefix) => self.prefixes.entry(prefix.clone()).or_default(),
+            What::Below(prefix) | What::Names(prefix) | What::Page { prefix, .. } => {
+                self.prefixes.entry(prefix.clone()).or_default()
+            }
             What::Session(id) => self.session.entry(*id).or_default(),
             What::Sessions => &self.sessions,
         };
@@ -36,7 +38,9 @@ impl Waiting {
         let deserted = |bell: &Arc<Notify>| Arc::strong_count(bell) == 1;
         match what {
             What::Key(key) if self.keys.get(key).is_some_and(deserted) => drop(self.keys.remove(key)),
-            What::Below(prefix) if self.prefixes.get(prefix).is_some_and(deserted) => {
+            What::Below(prefix) | What::Names(prefix) | What::Page { prefix, .. }
+                if self.prefixes.get(prefix).is_some_and(deserted) =>
+            {
                 self.prefixes.remove(prefix);
             }
             What::Session(id) if self.session.get(id).is_some_and(deserted) => drop(self.session.remove(id)),
