@@ -290,3 +290,38 @@ fn what_files_say_of_dns_is_read_again_and_questions_are_counted() {
     let metrics = request(addr, "GET", "/metrics", "").text();
     assert!(metrics.contains("\ntidings_dns_domain_query 3\n"), "{metrics}");
 }
+
+#[test]
+fn what_exceeds_a_limit_is_refused_before_any_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let services = |names: &[&str], port: u16| {
+        let list: Vec<Value> = names.iter().map(|name| json!({"name": name, "port": port})).collect();
+        write(dir.path(), "a.json", &json!({ "services": list }));
+    };
+    write(dir.path(), "limit.json", &json!({"timings": {"registry": {"own_records_max": 4}}}));
+    services(&["a"], 1);
+    let agent = Process::alpha(dir.path(), &FLAGS);
+    let addr = agent.shown("HTTP addr");
+    let index = || request(addr, "GET", "/v1/catalog/services", "").headers["x-consul-index"].clone();
+    let before = index();
+    for (names, expected) in [
+        (&["b", "c", "d", "e"][..], "at most 4 are allowed"),
+        (&["b", &"x".repeat(2000)], "has 2000 bytes"),
+        (&["b", "tidings-store"], "announced by agents"),
+    ] {
+        services(names, 1);
+        let (status, output) = Process::alpha(dir.path(), &[FLAGS[1], "-check-config"]).end();
+        assert!(status == Some(1) && output.contains(expected), "{output}");
+        let reloaded = request(addr, "PUT", "/v1/agent/reload", "").text();
+        assert!(reloaded.contains(expected), "{reloaded}");
+        let register = ["register", &format!("-http-addr={addr}"), "conf/a.json"].map(str::to_owned);
+        assert_eq!(Process::start(dir.path(), &register).end().0, Some(1));
+        assert_eq!(index(), before, "{expected}");
+    }
+    // With its node these are just the limit, at which they can still be changed.
+    for port in [1, 2] {
+        services(&["b", "c", "d"], port);
+        put(addr, "/v1/agent/reload", "");
+        assert_eq!(ports(addr), json!({"b": port, "c": port, "d": port}));
+    }
+}

@@ -238,3 +238,17 @@ async fn names_that_are_not_utf8_are_refused() {
     assert_eq!(get(addr, "/v1/kv/?keys").await.status, 404);
     assert_eq!(put(addr, REGISTER, "{\"Name\":\"\u{fffd}\"}").await.status, 200, "it is a character itself");
 }
+
+#[tokio::test]
+async fn a_transaction_with_an_invalid_service_writes_no_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = format!("-data-dir={}", dir.path().display());
+    let agent = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0", "-store", &data])).await;
+    let addr = agent.http().unwrap().addr();
+    for (node, name, port) in [("alpha", "a", 80_800), ("alpha", &"a".repeat(2000), 80), ("none", "a", 80)] {
+        let service = json!({"Verb": "set", "Node": node, "Service": {"Service": name, "Port": port}});
+        let body = json!([{"KV": {"Verb": "set", "Key": "k"}}, {"Service": service}]);
+        assert_ne!(put(addr, "/v1/txn", &body.to_string()).await.status, 200);
+        assert_eq!(get(addr, "/v1/kv/k").await.status, 404, "{node} {port}");
+    }
+}

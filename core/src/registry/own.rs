@@ -23,6 +23,7 @@ mod checks;
 mod external;
 mod health;
 mod register;
+mod validate;
 
 pub use self::checks::OwnCheck;
 pub use self::register::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
@@ -233,12 +234,18 @@ impl Own {
         self.write(cx, table, key, Body::Node(NodeInfo { floor, ..info }.into()));
     }
 
-    /// Whether so many more records may be registered here.
+    /// Whether records with these keys may be registered here. One that replaces another needs no room.
     ///
     /// # Errors
     /// [`RegistryError::TooMany`].
-    pub(crate) fn has_room(&self, cx: &Context, more: usize) -> Result<(), RegistryError> {
+    pub(crate) fn has_room(
+        &self,
+        cx: &Context,
+        table: &Table,
+        keys: impl IntoIterator<Item = Key>,
+    ) -> Result<(), RegistryError> {
         let max = cx.config.registry.own_records_max;
-        if self.records + more > max { Err(RegistryError::TooMany(max)) } else { Ok(()) }
+        let more = keys.into_iter().filter(|key| table.get(key).is_none()).count();
+        if more > 0 && self.records + more > max { Err(RegistryError::TooMany(max)) } else { Ok(()) }
     }
 }

@@ -144,6 +144,13 @@ impl Directory {
         &self.0.node
     }
 
+    /// How many records of the catalog this agent owns: nodes, instances and checks.
+    pub(crate) fn own_records(&self) -> usize {
+        let (catalog, name) = (self.catalog(), self.node().config().name.as_str());
+        let own = catalog.nodes().filter(|node| **node.owner() == *name);
+        own.map(|node| 1 + node.services().count() + node.checks().count()).sum()
+    }
+
     /// The catalog as it is now. It is not brought up to date while the guard is held: be brief.
     pub fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
         self.0.catalog.read().unwrap_or_else(PoisonError::into_inner)

@@ -5,16 +5,19 @@ use std::ffi::OsString;
 use clap::{ArgAction, Parser};
 use serde_json::{Map, Value, json};
 use tidings_client::discovery::Registration;
+use tidings_core::Config;
 
 use super::discovery::StoreFlag;
 use super::flags::{self, Order, boolean, port};
 use super::terminal::{Context as _, Failure, Terminal};
-use super::web::{self, WebFlags};
+use super::web::{self, WebClient, WebFlags};
 use super::{Manners, keep, tag};
-use crate::catalog::Allowed;
+use crate::catalog::{Allowed, SCRIPTS_OFF};
 use crate::config::{Defined, Definition, DefinitionKind, parse_as};
 use crate::duration;
+use crate::listen::NOWHERE;
 use crate::quote::Tame;
+use crate::store::announce::SERVICE;
 use crate::text;
 
 #[derive(Debug, Parser)]
@@ -100,15 +103,15 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             "-store needs -keep and a command: such a store forgets who is not kept.",
         )));
     }
+    let client = flags.web.client(terminal)?;
     let services = match (flags.words.as_slice(), flags.name.is_empty()) {
-        ([file], true) if flags.describe_nothing() => read(&file.to_string_lossy())?,
+        ([file], true) if flags.describe_nothing() => read(&file.to_string_lossy(), &client).await?,
         ([_], true) => {
             return Err(Failure::Usage(Some("A file says all of an instance: leave out the flags.")));
         }
         ([], false) => vec![(String::new(), described(&flags)?)],
         _ => return Err(Failure::Usage(Some("Either a file or -name must be given."))),
     };
-    let client = flags.web.client(terminal)?;
     for (place, service) in services {
         let name =
             service.as_object().into_iter().flatten().find(|(key, _)| key.eq_ignore_ascii_case("name"));
@@ -126,14 +129,47 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 /// The instances of a file, each with its place, if all of them can be registered.
-fn read(file: &str) -> Result<Vec<(String, Value)>, Failure> {
+async fn read(file: &str, client: &WebClient) -> Result<Vec<(String, Value)>, Failure> {
     let services: Vec<Definition> = stanzas(file)?
         .into_iter()
         .map(|(key, value)| Definition { kind: DefinitionKind::Service, file: file.into(), key, value })
         .collect();
-    // What the agent itself does not allow, it says.
-    Defined::read(&services, Allowed::ALL).map_err(|error| Failure::Line(error.to_string()))?;
+    let defined = Defined::read(&services, Allowed::ALL).map_err(|error| Failure::Line(error.to_string()))?;
+    // A single one is refused as a whole anyway.
+    if services.len() > 1
+        && let Some(why) = find_refusal(&defined, client).await
+    {
+        return Err(Failure::Line(format!("Error in '{file}': {}; nothing was registered", Tame(&why))));
+    }
     Ok(services.into_iter().map(|it| (it.place(), it.value)).collect())
+}
+
+/// Why the agent would refuse some of the instances, as far as it shows its limits. Consul shows none.
+async fn find_refusal(defined: &Defined, client: &WebClient) -> Option<String> {
+    let agent = client.get("/v1/agent/self").await.ok()?;
+    let count = |name: &str| agent["Stats"]["registry"][name].as_str()?.parse::<usize>().ok();
+    let (held, max) = (count("own_records")?, count("own_records_max")?);
+    let script = defined.checks.values().find(|check| check.probe.kind() == "script");
+    if let Some(check) = script.filter(|_| agent["DebugConfig"]["EnableRemoteScriptChecks"] == false) {
+        return Some(format!("check \"{}\": {SCRIPTS_OFF}", check.id));
+    }
+    let mut config = Config::lan(agent["Config"]["NodeName"].as_str()?, NOWHERE);
+    config.registry.reserved = vec![SERVICE.into()];
+    for (what, command) in defined.commands() {
+        if let Err(error) = command.validate(&config) {
+            return Some(format!("{what}: {error}"));
+        }
+    }
+    let services = client.get("/v1/agent/services").await.ok()?;
+    let checks = client.get("/v1/agent/checks").await.ok()?;
+    let new = defined.services.keys().filter(|id| services.get(&***id).is_none()).count()
+        + defined.checks.keys().filter(|id| checks.get(&***id).is_none()).count();
+    (new > max.saturating_sub(held)).then(|| {
+        format!(
+            "the agent holds {held} registrations, and these are {new} more; at most {max} are allowed \
+             (timings.registry.own_records_max)"
+        )
+    })
 }
 
 /// The objects of a file that describe instances, and where they stand.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use tidings_core::registry::check::CheckSpec;
+use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
 
 use super::error::ConfigError;
@@ -81,6 +82,26 @@ impl Defined {
             defined.written.push(definition.clone());
         }
         Ok(defined)
+    }
+
+    /// The commands that register all of it, each with its subject for errors: instances with their checks, then the other
+    /// checks.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (String, RegistryCommand)> {
+        let (bound, others): (Vec<_>, Vec<_>) =
+            self.checks.values().partition(|check| self.services.contains_key(&check.service_id));
+        let mut by_service: BTreeMap<&Text, Vec<CheckSpec>> = BTreeMap::new();
+        for check in bound {
+            by_service.entry(&check.service_id).or_default().push(check.clone());
+        }
+        let services = self.services.iter().map(move |(id, service)| {
+            let (service, checks) = (service.clone(), by_service.remove(id).unwrap_or_default());
+            let command =
+                RegistryCommand::Register { id: id.clone(), service, checks, replace_checks: false };
+            (format!("service \"{id}\""), command)
+        });
+        let check =
+            |it: &CheckSpec| (format!("check \"{}\"", it.id), RegistryCommand::RegisterCheck(it.clone()));
+        services.chain(others.into_iter().map(check))
     }
 
     /// Whether there is nothing to register.

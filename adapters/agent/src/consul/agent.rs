@@ -66,6 +66,10 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
         "Member": view.get(&name).map(|it| member(api, it)),
         "Stats": {
             "agent": { "checks": checks.to_string(), "services": services.to_string() },
+            "registry": {
+                "own_records": api.directory.own_records().to_string(),
+                "own_records_max": config.registry.own_records_max.to_string(),
+            },
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
             "consul": { "server": "true", "leader": "true", "known_datacenters": "1" },
             "serf_lan": {

@@ -39,7 +39,7 @@ pub(super) async fn ask(api: &ConsulApi, command: RegistryCommand) -> Answer {
     }
 }
 
-fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
+pub(super) fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
     match error {
         // By this answer clients learn that they have to register again.
         RegistryError::UnknownCheck(_) => {

@@ -44,6 +44,7 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
         if !faults.is_empty() {
             return Ok(failure(faults.into_iter(), writes));
         }
+        txn_registry::validate(api, &registry)?;
     }
     let reached = match number(&request.params, "above")? {
         None => None,

@@ -2,15 +2,18 @@
 //! decides about it. So all operations are checked first, and then carried out one after the other; what one agent
 //! refuses then does not take back what others have done.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value, json};
 use tidings_core::registry::catalog::Catalog;
-use tidings_core::registry::command::RegistryCommand;
+use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
 use super::ConsulApi;
-use super::agent_service::ask;
+use super::agent_service::{ask, refusal};
 use super::catalog_write::{read_erase, read_write};
 use super::json as shown;
 use super::txn::whole;
+use crate::catalog::Bad;
 use crate::catalog::decode::{Fields, Undecodable};
 use crate::quote::Quoted;
 use crate::web::answer::{Answer, Body};
@@ -114,26 +117,12 @@ pub(super) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, 
 /// What an agent refuses. Those before it are done.
 pub(super) async fn carry_out(api: &ConsulApi, steps: Vec<(usize, Step)>) -> Result<Vec<Value>, Answer> {
     let mut results = Vec::new();
-    let mut left = &steps[..];
-    while let Some((_, first)) = left.first() {
-        let count = if matches!(&*first.verb, "set" | "cas") { together(left) } else { 1 };
-        let (now, later) = left.split_at(count);
-        left = later;
-        let answer = match &*first.verb {
-            "set" | "cas" => {
-                let (_, write) = read_write(&json!(written(now)).to_string().into_bytes())?;
-                ask(api, RegistryCommand::Write(write)).await
+    for now in batches(&steps) {
+        if let Some(command) = command(now)? {
+            let answer = ask(api, command).await;
+            if !matches!(answer.body, Body::Empty) {
+                return Err(answer);
             }
-            "delete" | "delete-cas" => {
-                let id_name = if first.kind == Kind::Service { "ServiceID" } else { "CheckID" };
-                let body = json!({ "Node": first.node, id_name: first.id }).to_string();
-                let (_, erase) = read_erase(&body.into_bytes())?;
-                ask(api, RegistryCommand::Erase(erase)).await
-            }
-            _ => Answer::done(),
-        };
-        if !matches!(answer.body, Body::Empty) {
-            return Err(answer);
         }
         let catalog = api.directory.catalog();
         let kept = now.iter().filter(|(_, step)| !step.verb.starts_with("delete"));
@@ -144,6 +133,58 @@ pub(super) async fn carry_out(api: &ConsulApi, steps: Vec<(usize, Step)>) -> Res
         }));
     }
     Ok(results)
+}
+
+/// The operations in groups, each of which is one command.
+fn batches(mut left: &[(usize, Step)]) -> impl Iterator<Item = &[(usize, Step)]> {
+    std::iter::from_fn(move || left.split_off(..together(left).max(1)))
+}
+
+/// The command for a group of operations; `None`: it only reads.
+fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Bad> {
+    let first = &batch[0].1;
+    Ok(match &*first.verb {
+        "set" | "cas" => {
+            Some(RegistryCommand::Write(read_write(json!(written(batch)).to_string().as_bytes())?.1))
+        }
+        "delete" | "delete-cas" => {
+            let id_name = if first.kind == Kind::Service { "ServiceID" } else { "CheckID" };
+            let body = json!({ "Node": first.node, id_name: first.id }).to_string();
+            Some(RegistryCommand::Erase(read_erase(body.as_bytes())?.1))
+        }
+        _ => None,
+    })
+}
+
+/// Checks the content of the operations, and that the nodes and instances exist which they refer to.
+///
+/// # Errors
+/// The answer that the first invalid one would get when it is carried out.
+pub(super) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Answer> {
+    let catalog = api.directory.catalog();
+    let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
+    for batch in batches(steps) {
+        let Some(command) = command(batch)? else { continue };
+        command.validate(api.directory.node().config()).map_err(|error| refusal(api, &error))?;
+        let RegistryCommand::Write(write) = command else { continue };
+        new_nodes.extend(write.info.map(|_| write.node.clone()));
+        new_services.extend(write.service.map(|(id, _)| (write.node.clone(), id)));
+        let node = catalog.node(&write.node);
+        if node.is_none() && !new_nodes.contains(&write.node) {
+            return Err(refusal(api, &RegistryError::NoAddress));
+        }
+        // Another agent may have an instance that is not known here yet.
+        if node.is_some_and(|node| **node.owner() != *api.name()) {
+            continue;
+        }
+        for id in write.checks.iter().map(|(_, check)| &check.service_id).filter(|id| !id.is_empty()) {
+            let is_new = new_services.contains(&(write.node.clone(), id.clone()));
+            if !is_new && node.and_then(|node| node.service(id)).is_none() {
+                return Err(refusal(api, &RegistryError::NoService(id.to_string())));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// How many writes one agent can take together, so that these are done as a whole or not at all: of one node, with one

@@ -13,8 +13,9 @@ use tidings_core::Restored;
 use tidings_core::registry::log::{self, Defect};
 
 use super::error::{DataError, Interface, StartError};
+use super::from_files;
 use super::snapshot::is_foreign;
-use crate::config::{AgentConfig, ConfigError, Flags, Settings, resolve};
+use crate::config::{AgentConfig, ConfigError, Flags, Settings, StoreConfig, resolve};
 use crate::errors::{FileError, reason};
 use crate::listen;
 use crate::log::{Console, Syslog};
@@ -80,6 +81,7 @@ fn examine(flags: &Flags) -> Findings {
         if let Err(error) = config.check_core() {
             found.add_setting(&error);
         }
+        check_definitions(&config, &mut found);
         check_snapshot(&config, &mut found);
         check_data(&config, &mut found);
         check_served(&config, &mut found);
@@ -104,6 +106,19 @@ fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig>
         if !settings.take_away(&error) {
             return None;
         }
+    }
+}
+
+fn check_definitions(config: &AgentConfig, found: &mut Findings) {
+    // Its node, and the announcement of its store.
+    let own = 1 + usize::from(config.registry.store == Some(StoreConfig::Disk));
+    // A check may be about an instance that a client registered in an earlier run.
+    let restores =
+        config.registry.data_dir.as_ref().is_some_and(|dir| dir.join("registrations.log").exists());
+    for problem in
+        from_files::problems(&config.core, &config.live.defined, own, |_| restores).take(PROBLEMS_MAX)
+    {
+        found.add(&problem, None);
     }
 }
 

@@ -226,6 +226,18 @@ pub enum ServicesError {
     /// It could not be noted in the data directory what comes from files.
     #[error(transparent)]
     Note(#[from] FileError),
+    /// They are more than the agent may hold. Nothing has changed.
+    #[error(
+        "Services of configuration files: with them the agent would hold {count} registrations (services, checks and \
+         its node); at most {max} are allowed (timings.registry.own_records_max)"
+    )]
+    #[non_exhaustive]
+    TooMany {
+        /// Records that the agent would own.
+        count: usize,
+        /// Records that it may own.
+        max: usize,
+    },
     /// The registry refuses one of them.
     #[error("Services of configuration files: {refused}{}", going_back(.undo.as_deref()))]
     Refused {

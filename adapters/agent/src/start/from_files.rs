@@ -3,13 +3,14 @@
 //! What was registered over HTTP stays, unless a file defines the same ID, which then stands. With a
 //! data directory a later run knows what came from files: it stands in a file of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidings_core::registry::check::CheckSpec;
-use tidings_core::registry::command::RegistryCommand;
+use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use tidings_core::registry::service::{Service, Text};
+use tidings_core::{CommandError, Config};
 use tidings_tokio::Error;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -66,6 +67,8 @@ impl FromFiles {
             return Ok(());
         }
         let before = state.current.clone();
+        let known: Vec<&Defined> = state.earlier.iter().chain([&*before]).collect();
+        self.check(&known, wanted).await?;
         let after = Defined::render([&**wanted]);
         if state.noted != after {
             // First it is noted what may come from files from now on: whenever this process ends, a later one
@@ -89,6 +92,29 @@ impl FromFiles {
         Ok(())
     }
 
+    /// Finds what the registry would refuse, before anything changes.
+    async fn check(&self, known: &[&Defined], wanted: &Defined) -> Result<(), ServicesError> {
+        let mut there = self.registered().await;
+        let elsewhere =
+            self.directory.own_records().saturating_sub(there.services.len() + there.checks.len());
+        let mut removed = BTreeSet::new();
+        for (_, command) in obsolete(known, wanted, &there) {
+            match command {
+                RegistryCommand::Deregister(id) => _ = removed.insert(id),
+                RegistryCommand::DeregisterCheck(id) => _ = there.checks.remove(&id),
+                _ => {}
+            }
+        }
+        there.services.retain(|id, _| !removed.contains(id) && !wanted.services.contains_key(id));
+        there
+            .checks
+            .retain(|id, check| !removed.contains(&check.service_id) && !wanted.checks.contains_key(id));
+        let others = elsewhere + there.services.len() + there.checks.len();
+        let config = self.directory.node().config();
+        let first = problems(config, wanted, others, |id| there.services.contains_key(id)).next();
+        first.map_or(Ok(()), Err)
+    }
+
     async fn note(&self, text: String) -> Result<String, FileError> {
         if let Some(path) = self.path.clone() {
             files::replace(path, text.clone()).await?;
@@ -102,9 +128,7 @@ impl FromFiles {
         self.ask_all(obsolete(known, wanted, &there)).await?;
         // With an instance go its checks, which may be wanted.
         let there = self.registered().await;
-        self.ask_all(services(wanted, &there)).await?;
-        // After the instances, which they may be about.
-        self.ask_all(checks(wanted, &there)).await
+        self.ask_all(missing(wanted, &there)).await
     }
 
     async fn registered(&self) -> Registered {
@@ -171,26 +195,44 @@ fn obsolete(known: &[&Defined], wanted: &Defined, there: &Registered) -> Vec<(St
     commands.into_iter().collect()
 }
 
-/// The instances that are not registered as they are wanted, with their checks.
-fn services(wanted: &Defined, there: &Registered) -> Vec<(String, RegistryCommand)> {
-    let different = wanted.services.iter().filter_map(|(id, service)| {
-        let of_it = wanted.checks.values().filter(|check| check.service_id == *id);
-        let as_wanted = there.services.get(id) == Some(service);
-        let checks: Vec<CheckSpec> = of_it.filter(|check| !is_there(check, there)).cloned().collect();
-        (!as_wanted || !checks.is_empty()).then(|| {
-            let (id, service) = (id.clone(), service.clone());
-            let what = format!("service \"{id}\"");
-            (what, RegistryCommand::Register { id, service, checks, replace_checks: false })
-        })
+/// Why the registry would refuse definitions. Beside them the agent owns so many `others`, among which `has_service` finds
+/// instances.
+pub(super) fn problems(
+    config: &Config,
+    defined: &Defined,
+    others: usize,
+    has_service: impl Fn(&Text) -> bool,
+) -> impl Iterator<Item = ServicesError> {
+    let (count, max) =
+        (others + defined.services.len() + defined.checks.len(), config.registry.own_records_max);
+    let refused = defined.commands().filter_map(move |(what, command)| {
+        let error = match &command {
+            RegistryCommand::RegisterCheck(CheckSpec { service_id: id, .. })
+                if !id.is_empty() && !has_service(id) =>
+            {
+                RegistryError::NoService(id.to_string())
+            }
+            command => command.validate(config).err()?,
+        };
+        let refused = Refused { what, error: Error::Command(CommandError::Registry(error)) };
+        Some(ServicesError::Refused { refused, undo: None })
     });
-    different.collect()
+    let is_over = count > max && !defined.is_empty();
+    is_over.then_some(ServicesError::TooMany { count, max }).into_iter().chain(refused)
 }
 
-/// The other checks that are not registered as they are wanted.
-fn checks(wanted: &Defined, there: &Registered) -> Vec<(String, RegistryCommand)> {
-    let others = wanted.checks.values().filter(|check| !wanted.services.contains_key(&check.service_id));
-    let different = others.filter(|check| !is_there(check, there));
-    different.map(|it| (format!("check \"{}\"", it.id), RegistryCommand::RegisterCheck(it.clone()))).collect()
+/// The instances and checks that are not registered as they are defined.
+fn missing(defined: &Defined, there: &Registered) -> Vec<(String, RegistryCommand)> {
+    let mut commands: Vec<_> = defined.commands().collect();
+    commands.retain_mut(|(_, command)| match command {
+        RegistryCommand::Register { id, service, checks, .. } => {
+            checks.retain(|check| !is_there(check, there));
+            there.services.get(id) != Some(service) || !checks.is_empty()
+        }
+        RegistryCommand::RegisterCheck(check) => !is_there(check, there),
+        _ => true,
+    });
+    commands
 }
 
 fn is_there(check: &CheckSpec, there: &Registered) -> bool {

@@ -9,6 +9,7 @@ use super::Own;
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Probe};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
+use crate::registry::record::Kind;
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
@@ -48,7 +49,8 @@ impl Own {
         service: Option<&(Text, Service)>,
         checks: &[(Text, Check)],
     ) -> Result<(), RegistryError> {
-        self.has_room(cx, checks.len() + usize::from(service.is_some()))?;
+        let keys = checks.iter().map(|(id, _)| self.key(Kind::Check, id));
+        self.has_room(cx, table, keys.chain(service.map(|(id, _)| self.key(Kind::Service, id))))?;
         for (id, check) in checks {
             let probed = self
                 .check(id)

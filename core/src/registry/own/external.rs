@@ -56,7 +56,7 @@ impl Own {
         for (id, check) in checks {
             bodies.push((self.external_key(&node, Kind::Check, &id), Body::Check(check.into())));
         }
-        self.has_room(cx, bodies.len())?;
+        self.has_room(cx, table, bodies.iter().map(|(key, _)| key.clone()))?;
         for (key, body) in &bodies {
             fits(key, body, RECORD_MAX)?;
         }

@@ -5,12 +5,10 @@ use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use super::Own;
+use super::{Own, validate};
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::RegistryError;
-use crate::registry::encoding::{ID_MAX, RECORD_MAX};
-use crate::registry::limits::{at_most, fits, spec_fits};
 use crate::registry::record::{Body, Kind};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
@@ -19,13 +17,6 @@ use crate::registry::table::Table;
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
 /// What stands before an instance's ID in the ID of the check that takes all traffic off that instance.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
-
-/// Bytes of an instance's ID: the ID of its maintenance check, which is longer, has to be valid as well.
-const SERVICE_ID_MAX: usize = ID_MAX - SERVICE_MAINTENANCE.len();
-
-/// Bytes of what is registered. Half the room of a record is left for what is added later, such as the
-/// output of a check.
-const REGISTERED_MAX: usize = RECORD_MAX / 2;
 
 const DEFAULT_SERVICE_REASON: &str =
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default message.";
@@ -45,9 +36,9 @@ impl Own {
     ) -> Result<(), RegistryError> {
         let key = self.key(Kind::Service, id);
         let body = Body::Service(service.clone());
-        at_most("service ID", id.len(), SERVICE_ID_MAX)?;
-        fits(&key, &body, REGISTERED_MAX)?;
-        self.has_room(cx, 1 + checks.len())?;
+        validate::service_fits(&key, &body)?;
+        let keys = checks.iter().map(|spec| self.key(Kind::Check, &spec.id));
+        self.has_room(cx, table, keys.chain([key.clone()]))?;
         let bound: Vec<CheckSpec> =
             checks.into_iter().map(|spec| CheckSpec { service_id: id.clone(), ..spec }).collect();
         bound.iter().try_for_each(|spec| self.check_fits(spec, &"".into(), &service))?;
@@ -76,7 +67,7 @@ impl Own {
                 .ok_or_else(|| RegistryError::NoService(spec.service_id.to_string()))?
                 .clone()
         };
-        self.has_room(cx, 1)?;
+        self.has_room(cx, table, [self.key(Kind::Check, &spec.id)])?;
         self.check_fits(&spec, &"".into(), &service)?;
         self.put_check(cx, table, spec, "".into());
         Ok(())
@@ -93,10 +84,7 @@ impl Own {
         output: &Text,
         service: &Service,
     ) -> Result<(), RegistryError> {
-        let body = Body::Check(check_of(spec, Health::Critical, output, service).into());
-        fits(&self.key(Kind::Check, &spec.id), &body, REGISTERED_MAX)?;
-        spec_fits(spec)?;
-        at_most("output", spec.output_max, RECORD_MAX / 4)
+        validate::check_fits(&self.key(Kind::Check, &spec.id), spec, output, service)
     }
 
     /// Registers a check, in place of one with the same ID. `output` is its last output, if that is known.

@@ -1,0 +1,72 @@
+//! The limits of a registration that do not depend on what is registered already.
+
+use super::register::{SERVICE_MAINTENANCE, check_of};
+use crate::Config;
+use crate::registry::check::{CheckSpec, Health};
+use crate::registry::command::{RegistryCommand, RegistryError, Write};
+use crate::registry::encoding::{ID_MAX, RECORD_MAX};
+use crate::registry::limits::{at_most, fits, spec_fits};
+use crate::registry::record::{Body, Key, Kind};
+use crate::registry::reserved;
+use crate::registry::service::{Service, Text};
+
+/// Bytes of an instance's ID: the ID of its maintenance check, which is longer, has to be valid as well.
+const SERVICE_ID_MAX: usize = ID_MAX - SERVICE_MAINTENANCE.len();
+
+/// Bytes of what is registered. Half the room of a record is left for what is added later, such as the
+/// output of a check.
+const REGISTERED_MAX: usize = RECORD_MAX / 2;
+
+impl RegistryCommand {
+    /// Checks sizes and names as a node with this configuration would, so that a batch can be refused before its first
+    /// change. The node may still refuse the command because of what is registered there.
+    ///
+    /// # Errors
+    /// [`RegistryError::TooLarge`], [`RegistryError::Unusable`] or [`RegistryError::Reserved`].
+    pub fn validate(&self, config: &Config) -> Result<(), RegistryError> {
+        reserved::check(&config.registry.reserved, self)?;
+        let (me, empty) = (Text::from(config.name.as_str()), Text::from(""));
+        let key = |node: &Text, kind, id: &Text| Key {
+            owner: me.clone(),
+            node: node.clone(),
+            kind,
+            id: id.clone(),
+        };
+        match self {
+            RegistryCommand::Register { id, service, checks, .. } => {
+                service_fits(&key(&me, Kind::Service, id), &Body::Service(service.clone()))?;
+                checks.iter().try_for_each(|spec| {
+                    let bound = CheckSpec { service_id: id.clone(), ..spec.clone() };
+                    check_fits(&key(&me, Kind::Check, &spec.id), &bound, &empty, service)
+                })
+            }
+            RegistryCommand::RegisterCheck(spec) => {
+                check_fits(&key(&me, Kind::Check, &spec.id), spec, &empty, &Service::default())
+            }
+            RegistryCommand::Write(Write { node, info, service, checks }) => {
+                let info = info.iter().map(|it| (Kind::Node, &empty, Body::Node(it.clone().into())));
+                let service = service.iter().map(|(id, it)| (Kind::Service, id, Body::Service(it.clone())));
+                let checks = checks.iter().map(|(id, it)| (Kind::Check, id, Body::Check(it.clone().into())));
+                let mut records = info.chain(service).chain(checks);
+                records.try_for_each(|(kind, id, body)| fits(&key(node, kind, id), &body, RECORD_MAX))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+pub(super) fn service_fits(key: &Key, body: &Body) -> Result<(), RegistryError> {
+    at_most("service ID", key.id.len(), SERVICE_ID_MAX)?;
+    fits(key, body, REGISTERED_MAX)
+}
+
+pub(super) fn check_fits(
+    key: &Key,
+    spec: &CheckSpec,
+    output: &Text,
+    service: &Service,
+) -> Result<(), RegistryError> {
+    fits(key, &Body::Check(check_of(spec, Health::Critical, output, service).into()), REGISTERED_MAX)?;
+    spec_fits(spec)?;
+    at_most("output", spec.output_max, RECORD_MAX / 4)
+}
