@@ -113,3 +113,21 @@ async fn what_could_not_be_found_again_is_not_registered() {
     }
     assert_eq!(get(addr, "/v1/agent/services").await, json!({}));
 }
+
+#[tokio::test]
+async fn a_node_in_another_letter_case_is_followed() {
+    let (_cluster, _dir, addr) = agent().await;
+    put(addr, "/v1/session/create", &json!({})).await;
+    assert_eq!(get(addr, "/v1/session/node/ALPHA").await[0]["Node"], "alpha");
+    for path in ["catalog/node", "catalog/node-services", "health/node"] {
+        let (name, path) = (path.replace('/', "-"), format!("/v1/{path}/ALPHA"));
+        let index = &ask(addr, "GET", &path, &[], "").await.headers["x-consul-index"];
+        let blocking = format!("{path}?index={index}");
+        let service = json!({"Name": name, "Check": {"TTL": "1h"}});
+        let (changed, _) =
+            tokio::join!(get(addr, &blocking), put(addr, "/v1/agent/service/register", &service));
+        assert!(changed.to_string().contains(&name), "{path}: {changed}");
+    }
+    let read = json!([{"Node": {"Verb": "get", "Node": {"Node": "ALPHA"}}}]);
+    assert_eq!(put(addr, "/v1/txn", &read).await.status, 200);
+}

@@ -23,8 +23,14 @@ pub enum Watch {
     Checks,
     /// What a look-up of one service shows, its name in small letters.
     Service(Text),
-    /// Everything on one node.
+    /// Everything on one node, its name in any letter case.
     Node(Text),
+}
+
+impl Watch {
+    fn node(name: &str) -> Watch {
+        Watch::Node(name.to_lowercase().as_str().into())
+    }
 }
 
 /// A catalog that follows a node. Clones share it.
@@ -144,11 +150,10 @@ impl Directory {
         &self.0.node
     }
 
-    /// How many records of the catalog this agent owns: nodes, instances and checks.
+    /// How many records this agent owns: nodes, instances and checks.
     pub(crate) fn own_records(&self) -> usize {
-        let (catalog, name) = (self.catalog(), self.node().config().name.as_str());
-        let own = catalog.nodes().filter(|node| **node.owner() == *name);
-        own.map(|node| 1 + node.services().count() + node.checks().count()).sum()
+        let name = self.node().config().name.as_str();
+        self.node().registry().records().iter().filter(|record| *record.key().owner == *name).count()
     }
 
     /// The catalog as it is now. It is not brought up to date while the guard is held: be brief.
@@ -194,6 +199,10 @@ impl Directory {
             // A client may wait for names that are never registered: no change would remove these.
             waiting.retain(|_, sender| sender.receiver_count() > 0);
         }
+        let what = match what {
+            Watch::Node(name) => Watch::node(&name),
+            other => other,
+        };
         waiting.entry(what).or_insert_with(|| watch::channel(0).0).subscribe()
     }
 
@@ -217,7 +226,7 @@ impl Directory {
         let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let some = |condition: bool, watch: Watch| condition.then_some(watch);
         let parts = changes.services.iter().cloned().map(Watch::Service);
-        let parts = parts.chain(changes.nodes.iter().cloned().map(Watch::Node));
+        let parts = parts.chain(changes.nodes.iter().map(|name| Watch::node(name)));
         let parts = parts
             .chain(some(changes.any_node, Watch::Nodes))
             .chain(some(changes.any_service, Watch::Services))

@@ -45,7 +45,7 @@ fn is_shown(service: &str) -> bool {
 }
 
 /// A node in the spelling asked for or, as for services, in any other.
-fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
+pub(super) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
     catalog.node(name).or_else(|| catalog.node_in_any_spelling(&name.to_lowercase()))
 }
 

@@ -57,7 +57,7 @@ pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Answer {
 }
 
 /// The name of a node as it is known: names are the same in small and in large letters.
-fn as_spelt(api: &ConsulApi, name: Text) -> Text {
+pub(super) fn as_spelt(api: &ConsulApi, name: Text) -> Text {
     let catalog = api.directory.catalog();
     if catalog.node(&name).is_some() {
         return name;

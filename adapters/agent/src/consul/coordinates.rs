@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tidings_core::Coordinate;
 use tokio::time::Instant;
 
+use super::catalog_write::as_spelt;
 use super::positions::TOLD_MAX;
 use super::{ConsulApi, json, reading};
 use crate::catalog::decode::{self, Fields};
@@ -127,7 +128,7 @@ pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, 
 pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let Request { params, argument: name, .. } = request;
     let (index, _) = awaited(api, params).await?;
-    match coordinates(api, vec![name.to_owned()]).await {
+    match coordinates(api, vec![as_spelt(api, name.as_str().into()).to_string()]).await {
         found if found.is_empty() => Ok(Answer::new(StatusCode::NOT_FOUND, Body::Empty)),
         found => Ok(reading::state(index, Body::Json(found.into()))),
     }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use tidings_core::registry::service::Text;
 
 use super::ConsulApi;
+use super::catalog_write::as_spelt;
 use crate::web::params::Params;
 
 /// The order asked for with `near`.
@@ -22,7 +23,8 @@ impl Near {
         if near.is_empty() {
             return Near(HashMap::new());
         }
-        let origin = if near == "_agent" { api.name().to_owned() } else { near.to_owned() };
+        let origin =
+            if near == "_agent" { api.name().to_owned() } else { as_spelt(api, near.into()).to_string() };
         let names: Vec<Text> = api.directory.catalog().nodes().map(|node| node.name().clone()).collect();
         let told = api.positions.all();
         let distances = api.directory.node().inspect(move |node| {

@@ -4,6 +4,7 @@
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
 
+use super::catalog::node_named;
 use super::routes::{self, Endpoint};
 use super::{ConsulApi, absent, control, kv, page, reading};
 use crate::catalog::Watch;
@@ -134,7 +135,7 @@ fn stamp(catalog: &Catalog, part: &Watch) -> u64 {
         Watch::Services => catalog.services_index().max(catalog.nodes_index()),
         Watch::Checks => catalog.checks_index().max(catalog.nodes_index()),
         Watch::Service(name) => catalog.service_index(name),
-        Watch::Node(name) => catalog.node_index(name),
+        Watch::Node(name) => catalog.node_index(node_named(catalog, name).map_or(name, |node| node.name())),
     }
 }
 

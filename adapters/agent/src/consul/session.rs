@@ -10,6 +10,7 @@ use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
 use super::ConsulApi;
+use super::catalog_write::as_spelt;
 use super::kv::{NO_UUID, look, told};
 use super::router::not_allowed;
 use crate::catalog::decode::{self, Fields, Undecodable};
@@ -53,7 +54,10 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
         },
         "info" => list(api, request, What::Session(id(argument)?), |_| true).await,
         "node" if argument.is_empty() => Err(Answer::bad("Missing node name")),
-        "node" => list(api, request, What::Sessions, |session| session.node == argument).await,
+        "node" => {
+            let node = as_spelt(api, argument.into());
+            list(api, request, What::Sessions, |session| *session.node == *node).await
+        }
         _ => list(api, request, What::Sessions, |_| true).await,
     }
 }

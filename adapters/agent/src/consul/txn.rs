@@ -36,9 +36,10 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     }
     request.params.consistency().map_err(Answer::bad)?;
     let asked = read(&request.body)?;
-    let Asked { keys, places, registry, writes } = asked;
+    let Asked { keys, places, mut registry, writes } = asked;
     if !registry.is_empty() {
         api.directory.settled().await;
+        registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
         // Before anything is changed.
         let faults = txn_registry::faults(&api.directory.catalog(), &registry);
         if !faults.is_empty() {

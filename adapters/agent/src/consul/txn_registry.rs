@@ -10,7 +10,7 @@ use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
 use super::ConsulApi;
 use super::agent_service::{ask, refusal};
-use super::catalog_write::{read_erase, read_write};
+use super::catalog_write::{as_spelt, read_erase, read_write};
 use super::json as shown;
 use super::txn::whole;
 use crate::catalog::Bad;
@@ -66,6 +66,11 @@ pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, Undecodable> {
 }
 
 impl Step {
+    /// Takes over the letter case in which its node is known.
+    pub(super) fn resolve_node(&mut self, api: &ConsulApi) {
+        self.node = as_spelt(api, self.node.as_str().into()).to_string();
+    }
+
     /// Whether it may change something.
     pub(super) fn writes(&self) -> bool {
         self.verb != "get"

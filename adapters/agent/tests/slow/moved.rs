@@ -173,7 +173,7 @@ fn an_export_spans_pages() {
 fn an_export_from_etcd_spans_pages() {
     if is_installed() {
         let etcd = Etcd::alone(&[]);
-        export_in_pages(&format!("-store=etcd://{}", etcd.addr));
+        export_in_pages(&format!("-store=etcd://{}", etcd.client));
     }
 }
 
