@@ -1,7 +1,7 @@
 //! `/v1/agent/service...` and `/v1/agent/check...`: what is registered at this agent
 //! (`adapters/agent/docs/http.md#services`).
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use http::StatusCode;
@@ -23,7 +23,7 @@ use crate::catalog::{Watch, warnings};
 use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::SERVICE;
-use crate::web::answer::{Answer, Body};
+use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
 
@@ -187,19 +187,19 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
     let params = &request.params;
     let wanted = Wanted::of(params, selectors::SERVICE)?;
     let all = own(api, |node| {
-        let service = |shown: &tidings_core::registry::catalog::Shown| {
-            let value = json::own_service(shown.id(), shown.record().service()?);
-            let id = shown.id().to_string();
+        let services = node.services().filter_map(|shown| {
+            let id = &**shown.id();
+            let value = json::own_service(id, shown.record().service()?);
             // That this agent has the store is no registration of a client, who would take it for a stranger's.
             (id != SERVICE && wanted.passes(&value)).then_some((id, value))
-        };
-        node.services().filter_map(service).collect::<Map<String, Value>>()
+        });
+        answer::written(&services.collect::<BTreeMap<_, _>>())
     });
-    Ok(Answer::json(all.unwrap_or_default().into()))
+    Ok(Answer::written(all.unwrap_or_else(|| "{}".into())))
 }
 
 fn one(api: &ConsulApi, id: &str) -> Option<Value> {
-    own(api, |node| Some(json::own_service(id, node.service(id)?.record().service()?)))?
+    own(api, |node| Some(json::value(&json::own_service(id, node.service(id)?.record().service()?))))?
 }
 
 /// An instance with a hash of what it is; waits for another one if asked to.
@@ -267,9 +267,18 @@ struct Aggregate {
     entry: Value,
 }
 
-fn aggregate(id: &str, service: Value, checks: &[(String, Value)]) -> Aggregate {
-    let of = |check: &Value| check["ServiceID"] == json!(id) || check["ServiceID"] == json!("");
-    let of_it: Vec<&Value> = checks.iter().map(|(_, check)| check).filter(|check| of(check)).collect();
+/// Checks by the ID of their instance, which is empty for those of the node.
+fn by_instance(checks: &[(String, Value)]) -> HashMap<&str, Vec<&Value>> {
+    let mut groups: HashMap<&str, Vec<&Value>> = HashMap::new();
+    for (_, check) in checks {
+        groups.entry(check["ServiceID"].as_str().unwrap_or_default()).or_default().push(check);
+    }
+    groups
+}
+
+fn aggregate(id: &str, service: Value, checks: &HashMap<&str, Vec<&Value>>) -> Aggregate {
+    let mut of_it: Vec<&Value> = [id, ""].iter().filter_map(|id| checks.get(id)).flatten().copied().collect();
+    of_it.sort_by_key(|check| check["CheckID"].as_str());
     let maintenance = |check: &Value| {
         let id = check["CheckID"].as_str().unwrap_or_default();
         id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE)
@@ -307,7 +316,7 @@ pub(super) async fn health_by_id(api: &ConsulApi, request: &Request) -> Answer {
         let reason = format!("ServiceId {id} not found");
         return faring(StatusCode::NOT_FOUND, "critical", &reason, body, as_text);
     };
-    let Aggregate { word, entry } = aggregate(id, service, &own_checks(api).await);
+    let Aggregate { word, entry } = aggregate(id, service, &by_instance(&own_checks(api).await));
     faring(status_of(word), word, word, entry, as_text)
 }
 
@@ -319,11 +328,13 @@ pub(super) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer
     let named = own(api, |node| {
         let named = node.services().filter_map(|shown| {
             let service = shown.record().service()?;
-            (*service.name == *name).then(|| (shown.id().to_string(), json::own_service(shown.id(), service)))
+            (*service.name == *name)
+                .then(|| (shown.id().to_string(), json::value(&json::own_service(shown.id(), service))))
         });
         named.collect::<Vec<_>>()
     });
     let checks = own_checks(api).await;
+    let checks = by_instance(&checks);
     let all: Vec<Aggregate> =
         named.into_iter().flatten().map(|(id, service)| aggregate(&id, service, &checks)).collect();
     if all.is_empty() {

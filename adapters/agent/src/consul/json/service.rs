@@ -2,12 +2,11 @@
 
 use serde::Serialize;
 use serde::ser::Serializer;
-use serde_json::Value;
 use tidings_core::registry::catalog::{Instance, Shown};
 use tidings_core::registry::service::{Address, Service, Text, Weights};
 
 use super::node::{NodeAddress, NodeAddresses, NodeMeta, datacenter};
-use super::parts::{Meta, MetaOrNull, Texts, value};
+use super::parts::{Meta, MetaOrNull, Texts};
 
 struct Addresses<'a>(&'a [(Text, Address)]);
 
@@ -58,7 +57,7 @@ struct Proxy {
 struct Nothing {}
 
 /// An instance as its own agent shows it.
-pub(crate) fn own_service(id: &str, service: &Service) -> Value {
+pub(crate) fn own_service<'a>(id: &'a str, service: &'a Service) -> impl Serialize {
     #[derive(Serialize)]
     #[serde(rename_all = "PascalCase")]
     struct Entry<'a> {
@@ -74,7 +73,7 @@ pub(crate) fn own_service(id: &str, service: &Service) -> Value {
         weights: Weighed,
         enable_tag_override: bool,
     }
-    value(&Entry {
+    Entry {
         id,
         service: &service.name,
         tags: Texts(&service.tags),
@@ -84,7 +83,7 @@ pub(crate) fn own_service(id: &str, service: &Service) -> Value {
         tagged_addresses: Addresses(&service.tagged_addresses),
         weights: service.weights.into(),
         enable_tag_override: service.enable_tag_override,
-    })
+    }
 }
 
 /// An instance in the listing of a node, or beside its node and checks.
