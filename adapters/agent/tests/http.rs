@@ -296,6 +296,10 @@ async fn what_needs_a_consistent_store_is_never_taken_for_an_absent_key() {
     let agent = Agent::start("alpha", "127.0.0.1:0", &[]).await;
     for recording in ["kv", "session", "txn"] {
         for case in recorded(recording).iter().filter(|case| case["path"].is_string()) {
+            // Transactions on the catalog alone need no store.
+            if ["node-get", "service-get", "service-set", "check-get"].iter().any(|id| case["id"] == *id) {
+                continue;
+            }
             let answer = agent.repeat(case).await;
             // Too large, not clean or for elsewhere is it before anybody looks what it is about.
             let first = [301, 400, 413, 500].contains(&answer.status) && case["status"] == answer.status;

@@ -6,7 +6,7 @@ use tidings_core::registry::catalog::Catalog;
 
 use super::catalog::node_named;
 use super::routes::{self, Endpoint};
-use super::{ConsulApi, absent, control, kv, page, reading};
+use super::{ConsulApi, absent, control, kv, page, reading, txn};
 use crate::catalog::Watch;
 use crate::log::Log;
 use crate::store::elsewhere::Answerer;
@@ -84,7 +84,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     }
     let request = Request { argument: params::argument(argument), ..request };
     // What is kept in memory is for this agent alone, and etcd is reached by each of them.
-    if endpoint.stored && (api.keeper.is_none() || api.announces()) {
+    if endpoint.stored && (api.keeper.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
             Answerer::Here => {}
             Answerer::Nobody => return absent::store(),

@@ -7,14 +7,15 @@ use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 use tidings_core::store::{Condition, Operation};
 
-use super::ConsulApi;
 use super::kv::{NO_UUID, Shown, number};
 use super::router::not_allowed;
 use super::txn_registry::{self, Step};
+use super::{ConsulApi, absent};
 use crate::catalog::decode::{self, Fields, Names, Undecodable};
 use crate::quote::Quoted;
 use crate::store::INDEX_MAX;
-use crate::web::answer::Answer;
+use crate::store::elsewhere::Answerer;
+use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
 const OPERATIONS_MAX: usize = 64;
@@ -55,7 +56,9 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
         }
     };
     let mut results = Vec::new();
-    if !keys.is_empty() || registry.is_empty() {
+    if !keys.is_empty() && api.keeper.is_none() {
+        results = forward_keys(api, request, &places).await?;
+    } else if !keys.is_empty() || registry.is_empty() {
         match api.keeper()?.transact(keys).await? {
             Ok(entries) => results.extend(entries.iter().map(|entry| json!({ "KV": Shown::from(entry) }))),
             Err(failed) => {
@@ -70,6 +73,33 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
         Some(index) => answer.with("x-consul-index", index),
         None => answer,
     })
+}
+
+/// Whether a request is a transaction on nodes, services or checks. It is not forwarded as a whole: each agent has its own
+/// indexes of the catalog, and the client has read those of this one.
+pub(super) fn uses_catalog(request: &Request) -> bool {
+    request.path == "/v1/txn" && read(&request.body).is_ok_and(|asked| !asked.registry.is_empty())
+}
+
+/// Has the agent with the store carry out the operations on keys, which are at these positions. Returns their results.
+async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -> Result<Vec<Value>, Answer> {
+    let mut body = decode::body(&request.body).map_err(|error| Answer::bad(error.to_string()))?;
+    for (at, operation) in body.as_array_mut().into_iter().flatten().enumerate() {
+        // Empty operations keep the positions that errors name.
+        if !positions.contains(&at) {
+            *operation = json!({});
+        }
+    }
+    let keys = Request { body: body.to_string().into(), ..request.clone() };
+    match api.forwarder.answer(false, &keys).await {
+        Answerer::Elsewhere(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+            let outcome: Value =
+                serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;
+            Ok(outcome["Results"].as_array().cloned().unwrap_or_default())
+        }
+        Answerer::Elsewhere(refusal) => Err(refusal),
+        Answerer::Here | Answerer::Nobody => Err(absent::store()),
+    }
 }
 
 /// The answer to a transaction that was carried out.

@@ -26,7 +26,7 @@ pub(crate) struct Head<'a> {
 }
 
 /// A request, read to its end.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) method: Method,
     /// The path as it was sent.

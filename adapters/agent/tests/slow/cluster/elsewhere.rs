@@ -243,3 +243,24 @@ async fn a_hundred_thousand_keys_are_listed_through_another_agent() {
     assert!(there.body == here.body, "{} and {} bytes", there.body.len(), here.body.len());
     assert!(here.body.len() > 4_000_000, "{} bytes", here.body.len());
 }
+
+#[tokio::test]
+async fn a_transaction_compares_the_catalog_indexes_that_its_client_has_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Agent::start(dir.path(), "a", &["-store"], &[]);
+    let other = Agent::start(dir.path(), "b", &[], &[&store]);
+    finds_the_store(&other).await;
+    let node = json!({"Node": "ext", "Address": "127.0.0.1", "Check": {"Name": "c", "Status": "passing"}});
+    assert_eq!(put(other.http, "/v1/catalog/register", &node.to_string()).await.status, 200);
+    let read = async || get(other.http, "/v1/health/node/ext").await.json()[0].take();
+    let mut check = read().await;
+    check["Status"] = json!("critical");
+    let body = |verb| json!([{"Check": {"Verb": "cas", "Check": check}}, {"KV": {"Verb": verb, "Key": "k"}}]);
+    let refused = put(other.http, "/v1/txn", &body("get").to_string()).await;
+    assert_eq!((refused.status, &refused.json()["Errors"][0]["OpIndex"]), (409, &json!(1)));
+    assert_eq!(read().await["Status"], "passing");
+    let done = put(other.http, "/v1/txn", &body("set").to_string()).await;
+    assert_eq!(done.json()["Results"].as_array().map(Vec::len), Some(2), "{}", done.text());
+    assert_eq!(read().await["Status"], "critical");
+    assert_eq!(get(store.http, "/v1/kv/k").await.status, 200);
+}
