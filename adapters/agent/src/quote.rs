@@ -44,6 +44,19 @@ impl fmt::Display for Tame<'_> {
     }
 }
 
+/// A message for the log, escaped like [`Tame`]. Tabs and indented lines stay, as in Serf's lists of errors: they cannot
+/// pass for another entry.
+pub(crate) struct LogText<'a>(pub(crate) &'a str);
+
+impl fmt::Display for LogText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.char_indices().try_for_each(|(at, c)| match (c, self.0.as_bytes().get(at + 1)) {
+            ('\t', _) | ('\n', None | Some(b'\t' | b'\n')) => write!(f, "{c}"),
+            _ => escape(c, f),
+        })
+    }
+}
+
 /// Whether a character changes the direction in which others are shown, so that a text may look like another one.
 pub(crate) const fn turns(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -4,9 +4,10 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tidings::log::Level;
 
 use crate::support::web::{Answer, ask};
-use crate::support::{Cluster, Spec, cluster};
+use crate::support::{Cluster, Process, Spec, cluster};
 
 /// An agent with a store.
 async fn agent() -> (Cluster, TempDir, SocketAddr) {
@@ -130,4 +131,35 @@ async fn a_node_in_another_letter_case_is_followed() {
     }
     let read = json!([{"Node": {"Verb": "get", "Node": {"Node": "ALPHA"}}}]);
     assert_eq!(put(addr, "/v1/txn", &read).await.status, 200);
+}
+
+#[tokio::test]
+async fn names_with_control_characters_are_reachable_and_forge_no_log_line() {
+    let (cluster, _dir, addr) = agent().await;
+    put(addr, "/v1/agent/check/register", &json!({"Name": "a\tb", "TTL": "1h"})).await;
+    assert_eq!(ask(addr, "PUT", "/v1/agent/check/pass/a%09b", &[], "").await.status, 200);
+    put(addr, "/v1/catalog/register", &json!({"Node": "a\nb", "Address": "127.0.0.1"})).await;
+    assert_eq!(get(addr, "/v1/catalog/node/a%0Ab").await["Node"]["Node"], "a\nb");
+
+    let control = cluster.agents[0].control();
+    control.user_event("a\nforged\u{1b}".into(), "".into(), false).await.unwrap();
+    let mut lines = control.log().subscribe(Level::Debug, "test".into()).backlog;
+    lines.retain(|line| line.text.contains("forged"));
+    assert!(!lines.is_empty() && lines.iter().all(|line| line.text.contains(r"a\nforged\x1b")), "{lines:?}");
+}
+
+#[tokio::test]
+async fn a_node_lists_neither_the_store_nor_a_port_out_of_range() {
+    let (_cluster, _dir, addr) = agent().await;
+    let body = json!({"Node": "alpha", "SkipNodeUpdate": true, "Service": {"Service": "x", "Port": 80_800}});
+    assert_eq!(put(addr, "/v1/catalog/register", &body).await.status, 400);
+    assert_eq!(get(addr, "/v1/catalog/node/alpha").await["Services"], json!({}));
+    assert_eq!(get(addr, "/v1/health/services").await, json!({}));
+}
+
+#[test]
+fn a_flag_copied_with_a_typographic_dash_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let (status, output) = Process::alpha(dir.path(), &["\u{2013}dev"]).end();
+    assert!(status == Some(1) && output.contains("write -dev"), "{output}");
 }

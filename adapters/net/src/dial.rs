@@ -29,10 +29,13 @@ pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, Stri
     if port.parse::<u16>().is_err() {
         return Err(format!("dial tcp: address {port}: invalid port"));
     }
+    // Go takes brackets around any host, and some of its programs write them around IPv4 addresses.
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let host = bare.filter(|host| !host.contains(':')).unwrap_or(host);
     if is_numeric(host) && host.parse::<IpAddr>().is_err() {
         return Err(format!("dial tcp: lookup {host}: no such host"));
     }
-    let found: Vec<SocketAddr> = match timeout_at(deadline, lookup_host(address)).await {
+    let found: Vec<SocketAddr> = match timeout_at(deadline, lookup_host(format!("{host}:{port}"))).await {
         Ok(Ok(found)) => found.collect(),
         Ok(Err(error)) => return Err(format!("dial tcp: lookup {host}: {}", unknown(&error))),
         Err(_) => return Err(format!("dial tcp: lookup {host}: i/o timeout")),
@@ -167,6 +170,14 @@ mod tests {
         let expected =
             format!("dial tcp {refusing}: connect: connection refused; dial tcp {silent}: i/o timeout");
         assert_eq!(error, expected);
+    }
+
+    #[tokio::test]
+    async fn an_ipv4_address_may_have_brackets() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addr = listener.local_addr().unwrap();
+        let stream = connect(&format!("[127.0.0.1]:{}", addr.port()), soon(20_000)).await.unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), addr);
     }
 
     #[test]

@@ -149,6 +149,10 @@ pub enum FlagError {
 /// The original takes such a word for the end of the flags, and does without those behind it.
 fn surplus(word: &str, switch: Option<&str>) -> FlagError {
     let what = format!("Error: Unexpected argument {}", Quoted(word));
+    let name = word.trim_start_matches(|c| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}'));
+    if !word.starts_with('-') && name != word {
+        return FlagError::Value(format!("{what}: it begins with a typographic dash; write -{name}"));
+    }
     FlagError::Value(match switch.filter(|_| go::truth(word).is_some()) {
         Some(name) => format!("{what}: write -{name}={word}"),
         None => format!("{what}: the agent takes flags alone"),

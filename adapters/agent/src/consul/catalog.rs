@@ -40,7 +40,7 @@ pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, 
 }
 
 /// Whether a service belongs into lists and templates. What agents announce for each other is found by its name alone.
-fn is_shown(service: &str) -> bool {
+pub(super) fn is_shown(service: &str) -> bool {
     service != SERVICE
 }
 
@@ -130,7 +130,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
             return (catalog.node_index(name), answer::written(&()));
         };
         let index = catalog.node_index(node.name());
-        let services = node.services().filter_map(|shown| {
+        let services = node.services().filter(|shown| is_shown(shown.id())).filter_map(|shown| {
             let entry = json::service(shown, shown.record().service()?);
             wanted.passes(&entry).then_some((&**shown.id(), entry))
         });

@@ -145,7 +145,8 @@ fn external_service(mut fields: Fields) -> Result<(Text, Service), Bad> {
     }
     let read = registration::service(Fields::from_map(map), Allowed::default());
     let read = read.map_err(|bad| match bad {
-        Bad::Words(words) => Bad::Refused(words),
+        // Consul answers 500 to what it refuses here; ports it does not check.
+        Bad::Words(words) if !words.starts_with("Invalid Port") => Bad::Refused(words),
         other => other,
     })?;
     let tagged = read.service.tagged_addresses;

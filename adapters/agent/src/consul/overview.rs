@@ -9,6 +9,7 @@ use serde::Serialize;
 use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::check::Health;
 
+use super::catalog::is_shown;
 use super::{ConsulApi, kv};
 use crate::store::What;
 use crate::web::answer::{self, Answer};
@@ -42,7 +43,7 @@ pub(super) async fn services(api: &ConsulApi, _: &Request) -> Answer {
     api.directory.settled().await;
     let catalog = api.directory.catalog();
     let mut all = BTreeMap::new();
-    for (name, tags) in catalog.services() {
+    for (name, tags) in catalog.services().into_iter().filter(|(name, _)| is_shown(name)) {
         let mut summary =
             Summary { tags: tags.into_iter().map(|tag| &**tag).collect(), ..Summary::default() };
         catalog.service(name).for_each(|instance| summary.count(&instance));

@@ -15,9 +15,19 @@ use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, Params, Since, Waiting};
 use crate::web::request::{Api, Head, Request};
 
-/// A name with such characters can still be registered, and must be got rid of.
-const UNPRINTABLE: &str = "a path must not have control characters; a service or check that has one in its ID \
+/// Earlier versions registered services with such characters.
+const UNPRINTABLE: &str = "a path must not have control characters; a service that has one in its ID \
                            can be removed with /v1/catalog/deregister";
+/// Paths that name checks, nodes and prepared queries, whose names may have any character.
+const ANY_NAME: [&str; 7] = [
+    "/v1/agent/check/",
+    "/v1/agent/force-leave/",
+    "/v1/catalog/node",
+    "/v1/coordinate/node/",
+    "/v1/health/node/",
+    "/v1/session/node/",
+    "/v1/query/",
+];
 
 const FOREIGN: &str = "Permission denied: a page of another site asks for this, and the agent wants no token";
 
@@ -63,7 +73,9 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     if let Some(clean) = cleaned(&request.path) {
         return moved(&request, clean);
     }
-    if params::argument(&request.path).chars().any(char::is_control) {
+    if params::argument(&request.path).chars().any(char::is_control)
+        && !ANY_NAME.iter().any(|path| request.path.starts_with(path))
+    {
         return Answer::bad(UNPRINTABLE);
     }
     if api.config.ui && page::has(&request.path) {

@@ -20,6 +20,7 @@ pub use self::console::Console;
 pub use self::render::Renderer;
 pub use self::syslog::Facility;
 pub(crate) use self::syslog::Syslog;
+use crate::quote::LogText;
 
 /// Lines kept for monitors that start later.
 const RING_LINES: usize = 512;
@@ -145,8 +146,9 @@ impl Log {
 
     /// Adds a line.
     pub fn write(&self, level: Level, source: &str, text: fmt::Arguments<'_>) {
+        let text = text.to_string();
         let mut state = self.state();
-        let text = state.clock.line(level, source, text);
+        let text = state.clock.line(level, source, format_args!("{}", LogText(&text)));
         let lagging = self.add(&mut state, Line { level, text: text.into() });
         for name in lagging {
             let text = state.clock.line(Level::Warn, "agent.ipc", format_args!("Dropping logs to {name}"));
