@@ -25,6 +25,7 @@ mod page;
 mod registry;
 mod released;
 mod rpc;
+mod service_changes;
 mod snapshot;
 mod start;
 mod stored;

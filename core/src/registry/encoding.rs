@@ -5,13 +5,14 @@
 //!
 //! | array | values |
 //! |---|---|
-//! | update | owner, node (nil: the owner), kind, id, generation, version, body (nil: the record is deleted) |
+//! | update | owner, node (nil: the owner), kind, id, generation, version, body (nil: the record is deleted), registration time (of instances; may be left out) |
 //! | node | id, address, tagged addresses (map), meta (map), data centre, claimed, floor, answers DNS (left out if it does not) |
 //! | service | name, tags, meta (map), address, port, tagged addresses (map to [address, port]), weight passing, weight warning, tag override |
 //! | check | name, status, notes, output, service id, service name, service tags, kind, definition (may be left out) |
 //! | definition | http, method, header (map to lists), body, tls skip verify, tcp, interval, timeout, deregister after (nanoseconds) |
 
 use alloc::vec::Vec;
+use core::num::NonZeroU64;
 
 use bytes::BufMut;
 
@@ -46,21 +47,27 @@ impl Record {
     /// If `key` is that of another kind of record than `body`.
     #[must_use]
     pub fn of(seed: u64, key: Key, stamp: Stamp, body: Body) -> Self {
+        Record::with_registration_time(seed, key, stamp, body, 0)
+    }
+
+    /// The same with [`registered_at`](Self::registered_at), which only instances have; 0: it is unknown.
+    pub(super) fn with_registration_time(seed: u64, key: Key, stamp: Stamp, body: Body, time: u64) -> Self {
         assert_eq!(key.kind, body.kind(), "the key of another kind of record");
         let mut encoded = Vec::with_capacity(256);
         write_body(&mut Writer::new(&mut encoded, Dialect::Gossip), &body);
-        Record::new(seed, key, stamp, hash::bytes(0, &encoded), body)
+        let time = NonZeroU64::new(time).filter(|_| key.kind == Kind::Service);
+        Record::new(seed, key, stamp, hash::bytes(0, &encoded), body, time)
     }
 }
 
 impl Update {
     /// Appends the encoded update.
     pub fn encode(&self, out: &mut impl BufMut) {
-        let body = match self {
-            Update::Put(record) => Some(record.body()),
-            Update::Delete(..) => None,
+        let (body, registered_at) = match self {
+            Update::Put(record) => (Some(record.body()), record.entry().registered_at),
+            Update::Delete(..) => (None, None),
         };
-        write_update(self.key(), self.stamp(), body, out);
+        write_update(self.key(), self.stamp(), body, registered_at, out);
     }
 
     /// Bytes of the encoded update.
@@ -77,7 +84,7 @@ impl Update {
     /// What is malformed. That includes names, IDs and whole records beyond their limits.
     pub(crate) fn decode(r: &mut Reader<'_>, seed: u64, texts: &mut Interner) -> Result<Self, Malformed> {
         let start = r.position();
-        let Front { key, stamp, extra } = Front::read(r)?;
+        let Front { key, stamp, mut extra } = Front::read(r)?;
         let LentKey { owner, node, kind, id } = key;
         let owner = texts.intern(owner);
         let node = if *node == *owner { owner.clone() } else { texts.intern(node) };
@@ -90,7 +97,10 @@ impl Update {
                 // Such a record would void itself, and its owner could not replace it.
                 return Err(Malformed::Range);
             }
-            Update::Put(Record::of(seed, key, stamp, body))
+            let has_time = kind == Kind::Service && extra > 0;
+            let time = if has_time { r.u64()? } else { 0 };
+            extra -= usize::from(has_time);
+            Update::Put(Record::with_registration_time(seed, key, stamp, body, time))
         };
         for _ in 0..extra {
             r.skip()?;
@@ -103,7 +113,7 @@ impl Update {
 pub(super) struct Front<'a> {
     pub(super) key: LentKey<'a>,
     pub(super) stamp: Stamp,
-    /// How many values a later version wrote behind the body.
+    /// How many values follow the body.
     pub(super) extra: usize,
 }
 
@@ -126,14 +136,21 @@ impl<'a> Front<'a> {
 #[must_use]
 pub(super) fn content_len(key: &Key, body: &Body) -> usize {
     let mut out = Vec::with_capacity(256);
-    write_update(key, LARGEST_STAMP, Some(body), &mut out);
+    let registered_at = (key.kind == Kind::Service).then_some(NonZeroU64::MAX);
+    write_update(key, LARGEST_STAMP, Some(body), registered_at, &mut out);
     out.len()
 }
 
 /// Appends an update; one without a body is a deletion.
-fn write_update(key: &Key, stamp: Stamp, body: Option<&Body>, out: &mut impl BufMut) {
+fn write_update(
+    key: &Key,
+    stamp: Stamp,
+    body: Option<&Body>,
+    registered_at: Option<NonZeroU64>,
+    out: &mut impl BufMut,
+) {
     let mut w = Writer::new(out, Dialect::Gossip);
-    w.array(7).str(&key.owner);
+    w.array(7 + usize::from(registered_at.is_some())).str(&key.owner);
     if key.node == key.owner {
         w.nil()
     } else {
@@ -145,6 +162,9 @@ fn write_update(key: &Key, stamp: Stamp, body: Option<&Body>, out: &mut impl Buf
         None => {
             w.nil();
         }
+    }
+    if let Some(time) = registered_at {
+        w.uint(time.get());
     }
 }
 
@@ -301,6 +321,20 @@ mod tests {
         }
         let gone = Update::Delete(key(Kind::Service, "s"), stamp);
         assert_eq!(encoded(&gone), b"\x97\xa2n1\xc0\x01\xa1s\x01\xcd\x01\x2c\xc0");
+    }
+
+    #[test]
+    fn an_instance_is_the_same_record_with_and_without_its_registration_time() {
+        let values = &b"\xa2n1\xc0\x01\xa1s\x02\x01\x99\xa3web\x90\x80\xa0\x50\x80\x01\x01\xc2"[..];
+        let forms = [[b"\x97", values].concat(), [b"\x98", values, b"\xcd\x0b\xb8"].concat()];
+        let [without, with] = forms.map(|bytes| {
+            let update = Update::decode(&mut Reader::new(&bytes), 5, &mut Interner::new(1)).unwrap();
+            assert_eq!(encoded(&update), bytes);
+            let Update::Put(record) = update else { panic!("{update:?}") };
+            record
+        });
+        assert_eq!((without.registered_at(), with.registered_at()), (2000, 3000));
+        assert_eq!((without.digest(), &without), (with.digest(), &with));
     }
 
     #[test]

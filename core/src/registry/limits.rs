@@ -146,7 +146,7 @@ mod tests {
         let accepted = fits(&key, &body, RECORD_MAX).is_ok();
         let stamp = Stamp { generation: u64::MAX, version: u64::MAX };
         let mut bytes = Vec::new();
-        Update::Put(Record::of(5, key, stamp, body)).encode(&mut bytes);
+        Update::Put(Record::with_registration_time(5, key, stamp, body, u64::MAX)).encode(&mut bytes);
         accepted == Update::decode(&mut Reader::new(&bytes), 5, &mut Interner::new(1)).is_ok()
     }
 

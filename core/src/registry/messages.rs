@@ -86,7 +86,9 @@ fn skip_known(r: &mut Reader<'_>, table: &Table) -> bool {
     let mut ahead = r.clone();
     let known = Front::read(&mut ahead).is_ok_and(|front| {
         let body = ahead.value().unwrap_or_default();
-        front.extra == 0 && table.holds(front.key, front.stamp, || hash::bytes(0, body))
+        // An instance's registration time follows its body.
+        let is_complete = front.extra == 0 || front.extra == 1 && ahead.u64().is_ok();
+        is_complete && table.holds(front.key, front.stamp, || hash::bytes(0, body))
     });
     if known {
         *r = ahead;

@@ -169,8 +169,19 @@ impl Own {
         if table.get(&key).is_some_and(|record| same(record.body())) {
             return;
         }
-        let record = Record::of(table.seed(), key, self.next_stamp(), body);
+        let time = self.registration_time(cx, table, &key, &body);
+        let record = Record::with_registration_time(table.seed(), key, self.next_stamp(), body, time);
         self.put(cx, table, Update::Put(record));
+    }
+
+    /// An instance that changes keeps its registration time. A new one is younger than all that this agent has
+    /// seen, even if its clock is behind (a hybrid logical clock).
+    fn registration_time(&self, cx: &Context, table: &Table, key: &Key, body: &Body) -> u64 {
+        let Body::Service(new) = body else { return 0 };
+        match table.get(key) {
+            Some(old) if old.service().is_some_and(|old| old.name == new.name) => old.registered_at(),
+            _ => self.time_of_day(cx).saturating_mul(1000).max(table.latest_registration().saturating_add(1)),
+        }
     }
 
     /// Deletes a record, if there is one.
@@ -213,7 +224,8 @@ impl Own {
         let corrected = match latest {
             Some(Update::Put(record)) => {
                 let (key, body) = (record.key().clone(), record.body().clone());
-                Update::Put(Record::of(table.seed(), key, stamp, body))
+                let time = record.registered_at();
+                Update::Put(Record::with_registration_time(table.seed(), key, stamp, body, time))
             }
             _ => Update::Delete(heard.key().clone(), stamp),
         };

@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::fmt;
+use core::num::NonZeroU64;
 
 use super::check::Check;
 use super::node::NodeInfo;
@@ -189,23 +190,40 @@ pub struct Record {
 }
 
 /// A record without its position in tables.
-#[derive(Debug, PartialEq)]
+#[derive(Debug)]
 pub(super) struct Entry {
     pub(super) key: Key,
     stamp: Stamp,
     /// Covers the key, the stamp and the body; the same on every node.
     digest: u64,
+    /// See [`Record::registered_at`]. Earlier versions drop it when they forward a record, so it is no part of
+    /// the digest or of equality: anti-entropy with them would never end.
+    pub(super) registered_at: Option<NonZeroU64>,
     pub(super) body: Body,
+}
+
+impl PartialEq for Entry {
+    fn eq(&self, other: &Self) -> bool {
+        (self.digest, self.stamp, &self.key, &self.body)
+            == (other.digest, other.stamp, &other.key, &other.body)
+    }
 }
 
 impl Record {
     /// Makes a record for tables of this hash seed. `content` is a hash of the encoded body, the same on
     /// every node: should an owner use a stamp twice, the digest still distinguishes the two versions.
-    pub(super) fn new(seed: u64, key: Key, stamp: Stamp, content: u64, body: Body) -> Self {
+    pub(super) fn new(
+        seed: u64,
+        key: Key,
+        stamp: Stamp,
+        content: u64,
+        body: Body,
+        registered_at: Option<NonZeroU64>,
+    ) -> Self {
         debug_assert_eq!(key.kind, body.kind(), "a body is decoded, and registered, as its key's kind says");
         let digest = key.lent().digest(stamp, content);
         let hash = key.hash(seed);
-        Record { hash, entry: Arc::new(Entry { key, stamp, digest, body }) }
+        Record { hash, entry: Arc::new(Entry { key, stamp, digest, registered_at, body }) }
     }
 
     /// The shared part, which indexes hold: one pointer instead of two words.
@@ -223,6 +241,16 @@ impl Record {
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         self.entry.stamp
+    }
+
+    /// When an instance was first registered, in microseconds since the Unix epoch. Its owner decides it, so it
+    /// is the same on every node; it survives changes of the instance, and restarts of a durable registry.
+    ///
+    /// For other records, and for instances written or forwarded by versions that did not record the time, it is
+    /// the start of the owner's run.
+    #[must_use]
+    pub fn registered_at(&self) -> u64 {
+        self.entry.registered_at.map_or(self.stamp().generation.saturating_mul(1000), NonZeroU64::get)
     }
 
     /// Bytes of memory that the record takes, about.

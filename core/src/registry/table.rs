@@ -67,6 +67,8 @@ pub(crate) struct Table {
     absent: BTreeSet<Text>,
     /// Made with the first comparison, and kept up to date from then on.
     sketch: Option<Sketch>,
+    /// The latest registration time among all instances that were ever held.
+    latest_registration: u64,
     limits: Limits,
     /// Lent by the caller for the length of one input, so that equal tables share their memory.
     pub(crate) pool: Option<Pool<Record>>,
@@ -101,6 +103,7 @@ impl Table {
             refused: BTreeMap::new(),
             absent: BTreeSet::new(),
             sketch: None,
+            latest_registration: 0,
             limits,
             pool: None,
         }
@@ -122,6 +125,10 @@ impl Table {
     pub(crate) fn adopt(&mut self, records: Trie<Record>, bytes: usize) {
         (self.records, self.bytes) = (records, bytes);
         self.sketch = None;
+    }
+
+    pub(crate) const fn latest_registration(&self) -> u64 {
+        self.latest_registration
     }
 
     pub(crate) const fn seed(&self) -> u64 {
@@ -284,6 +291,9 @@ impl Table {
         }
         self.refused.remove(&crate::trie::Record::hash(&record));
         self.unbury(record.key());
+        if record.key().kind == Kind::Service {
+            self.latest_registration = self.latest_registration.max(record.registered_at());
+        }
         let raised = self.floor_raised_by(&record);
         let digest = record.digest();
         self.bytes = self.bytes - held.unwrap_or_default() + bytes;

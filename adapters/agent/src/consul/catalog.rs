@@ -215,11 +215,10 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
             .collect();
         near.sort(&mut found, |it| it.node.name());
         let datacenter = &*api.registry.datacenter;
-        let list = if wanted.has_filter() {
-            wanted.list(found.iter().map(|it| json::health(it, datacenter)))
-        } else {
-            api.parts.health(&found, datacenter)
-        };
+        if wanted.has_filter() {
+            found.retain(|it| wanted.passes(&json::health(it, datacenter)));
+        }
+        let list = api.parts.health(&found, datacenter, params.has("registered-at"));
         (catalog.service_index(name), list)
     })
 }

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hasher as _};
+use std::io::Write as _;
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -37,8 +38,8 @@ struct Part {
 }
 
 impl Parts {
-    /// The health of these instances, as a list in JSON.
-    pub(super) fn health(&self, instances: &[Instance<'_>], datacenter: &str) -> Bytes {
+    /// The health of these instances, as a list in JSON. `with_times`: each entry has `RegisteredAt` as well.
+    pub(super) fn health(&self, instances: &[Instance<'_>], datacenter: &str, with_times: bool) -> Bytes {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut out = Vec::with_capacity(2048 * instances.len() + 2);
         out.push(b'[');
@@ -47,6 +48,12 @@ impl Parts {
                 out.push(b',');
             }
             kept.write(&mut out, instance, datacenter);
+            if with_times {
+                // In place of the entry's closing brace, so that both forms share the cached entries.
+                out.pop();
+                write!(out, r#","RegisteredAt":{}}}"#, instance.shown.record().registered_at())
+                    .expect(WRITABLE);
+            }
         }
         out.push(b']');
         out.into()

@@ -113,7 +113,9 @@ impl View {
         }))
     }
 
-    /// The oldest one. That is a hint, never a lock: each side of a cut network has one. An
+    /// The oldest one, which is the same for all clients that see the same instances.
+    ///
+    /// That is a hint, never a lock: each side of a cut network has one. An
     /// [election](super::Discovery::election) is more than that.
     #[must_use]
     pub fn oldest(&self) -> Option<&Arc<Instance>> {

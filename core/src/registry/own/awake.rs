@@ -14,7 +14,7 @@ const EVERY: Duration = Duration::from_secs(10);
 
 impl Own {
     /// The time of day in milliseconds, if the configuration says what it was at the start.
-    fn time_of_day(&self, cx: &Context) -> u64 {
+    pub(super) fn time_of_day(&self, cx: &Context) -> u64 {
         let runs = cx.now.since(self.started).as_millis();
         cx.config.registry.generation.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX))
     }

@@ -147,7 +147,7 @@ impl Member {
         let (id, checks) = (text(&place.id), vec![check]);
         let mut changes = self.node.changes();
         self.command(RegistryCommand::Register { id, service, checks, replace_checks: true }).await?;
-        // It is counted as soon as it is there: those that the catalog sees at once have one age.
+        // The next registration has to see that the ID is taken.
         while self.holder(&place.id).is_none() {
             changes.changed().await.map_err(|_| self.stopped())?;
         }
@@ -209,7 +209,7 @@ fn instance(found: &catalog::Instance<'_>) -> Instance {
         attributes: pairs.map(|(key, value)| (key.to_string(), value.to_string())).collect(),
         tags: service.tags.iter().map(ToString::to_string).collect(),
         health: found.health(),
-        created: found.shown.created,
+        created: found.shown.record().registered_at(),
         ..Instance::new(&*service.name, id, found.address(), port)
     }
 }

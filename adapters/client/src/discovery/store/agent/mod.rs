@@ -239,7 +239,7 @@ impl Store for Agent {
 
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)> {
         Box::pin(async move {
-            let path = self.there(format!("/v1/health/service/{}", plain(service)));
+            let path = self.there(format!("/v1/health/service/{}?registered-at", plain(service)));
             let answer = self.hosts.read(&path, after).await?;
             let version = answer.version;
             let entries: Vec<Entry> = self.hosts.json(answer)?;

@@ -82,6 +82,8 @@ pub(super) struct Entry {
     node: Node,
     service: Service,
     checks: Option<Vec<Check>>,
+    /// Tidings' agents each have indexes of their own, and report this instead. Consul's share theirs.
+    registered_at: Option<u64>,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -127,7 +129,8 @@ pub(super) fn worst<'a>(checks: impl IntoIterator<Item = &'a Check>) -> Health {
 pub(super) fn instances(entries: Vec<Entry>) -> Vec<Instance> {
     let of = |entry: Entry| {
         let health = worst(entry.checks.iter().flatten());
-        entry.service.on(Some(entry.node), health)
+        let instance = entry.service.on(Some(entry.node), health);
+        Instance { created: entry.registered_at.unwrap_or(instance.created), ..instance }
     };
     let mut found: Vec<Instance> = entries.into_iter().map(of).collect();
     // Who has got its ID back stands there twice, until the agent removes what is not kept any more.
