@@ -53,3 +53,23 @@ async fn all_agents_agree_on_the_oldest_instance_across_restarts() {
     register(b, json!({ "Name": "web", "ID": "z" })).await;
     assert_eq!(by_age(b, 4).await, "mxaz");
 }
+
+#[tokio::test]
+async fn an_instance_that_warns_is_picked_by_its_weight_for_that() {
+    let (dir, http) = (tempfile::tempdir().unwrap(), own_addr());
+    let _agent = agent(dir.path(), http, &[]);
+    for (id, status, warning) in [("a", "passing", 1), ("b", "warning", 1), ("c", "warning", 0)] {
+        let check = json!({ "TTL": "1h", "Status": status });
+        let weights = json!({ "Passing": 4, "Warning": warning });
+        register(http, json!({ "Name": "web", "ID": id, "Weights": weights, "Check": check })).await;
+    }
+    for (expected, leaving) in [("aaaab", "a"), ("bbbbb", "b"), ("ccccc", "c")] {
+        let mut watch = Discovery::open(&format!("tidings://{http}")).unwrap().watch("web");
+        watch.present(1, PATIENCE).await.unwrap();
+        let picker = watch.picker();
+        let mut picked: Vec<String> = (0..5).map(|_| picker.pick().unwrap().0.id.clone()).collect();
+        picked.sort();
+        assert_eq!(picked.concat(), expected);
+        put(http, &format!("/v1/agent/service/deregister/{leaving}"), "").await;
+    }
+}

@@ -234,3 +234,24 @@ async fn one_leads_and_the_next_one_follows() {
     assert!(work.await.is_err());
     assert!(cut.elapsed() <= secs(10), "{:?}", cut.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_is_known_without_reading_events() {
+    let store = Memory::new();
+    let election = Discovery::with_store(store.clone()).election("db");
+    let leaders = std::sync::Arc::new(election.observe());
+    let current = async || {
+        sleep(secs(2)).await;
+        let shared = leaders.clone();
+        let leader = tokio::spawn(async move { shared.current() }).await.unwrap();
+        leader.map(|leader| String::from_utf8(leader.proposal).unwrap())
+    };
+    let first = election.clone().proposal("10.0.0.1:5432").lead().await.unwrap();
+    assert_eq!(current().await.as_deref(), Some("10.0.0.1:5432"));
+    first.resign().await.unwrap();
+    assert_eq!(current().await, None);
+    let _second = election.clone().proposal("10.0.0.2:5432").lead().await.unwrap();
+    assert_eq!(current().await.as_deref(), Some("10.0.0.2:5432"));
+    store.cut();
+    assert_eq!(current().await.as_deref(), Some("10.0.0.2:5432"));
+}

@@ -22,7 +22,8 @@ use super::watch::{Watch, seen};
 ///
 /// It never ends and never fails, as balancers close for good on either. An instance that moves to another address is one
 /// that goes and one that comes; one that says something else of itself is left alone. One that [fails](Report::failed)
-/// goes for a while, but never more than half of all.
+/// goes for a while, but never more than half of all. One whose weight is 0 goes while others are there; beyond that, the
+/// balancer decides about shares.
 pub struct Endpoints<F> {
     /// Keeps what is polled alive.
     _feed: Arc<Feed>,
@@ -70,7 +71,6 @@ impl<F> Endpoints<F> {
     fn compare(&mut self) {
         let (usable, next) = self.rests.usable(self.view.online());
         self.rested = next.map(|at| Box::pin(sleep_until(at)));
-        let usable = usable.as_deref().unwrap_or(self.view.online());
         let usable: BTreeMap<String, Arc<Instance>> =
             usable.iter().map(|instance| (place(instance), instance.clone())).collect();
         // New ones first, so that the balancer always has somebody.

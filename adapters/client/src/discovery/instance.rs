@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 pub use tidings_core::registry::check::Health;
+pub use tidings_core::registry::service::Weights;
 
 use super::error::Error;
 
@@ -33,6 +34,8 @@ pub struct Instance {
     pub tags: Vec<String>,
     /// The worst of its checks; [`Health::Passing`] where the store has none.
     pub health: Health,
+    /// Its share of the calls while it is passing, and while it is warning.
+    pub weights: Weights,
     /// Grows with age's opposite: of two in one store, the one with the smaller number is older.
     pub created: u64,
     /// Where it says that it is well, for stores that ask. Not told by stores.
@@ -58,6 +61,7 @@ impl Instance {
             attributes: BTreeMap::new(),
             tags: Vec::new(),
             health: Health::Passing,
+            weights: Weights::default(),
             created: 0,
             health_url: None,
             registration: 0,
@@ -69,6 +73,22 @@ impl Instance {
     pub fn addr(&self) -> String {
         let host = &self.host;
         if host.contains(':') { format!("[{host}]:{}", self.port) } else { format!("{host}:{}", self.port) }
+    }
+
+    /// The weight for its present health.
+    pub(super) fn weight(&self) -> u16 {
+        if self.health == Health::Passing { self.weights.passing } else { self.weights.warning }
+    }
+
+    /// Refuses weights, for a layout of records that has no field for them.
+    pub(super) fn check_unweighted(&self, layout: &str) -> Result<(), Error> {
+        if self.weights == Weights::default() {
+            return Ok(());
+        }
+        let id = &self.id;
+        Err(Error::Invalid(format!(
+            "{id:?} has weights, which layout={layout} does not store: leave them out"
+        )))
     }
 
     /// Whether this is the same program, whatever it says of itself now.
@@ -132,6 +152,13 @@ impl Registration {
         self
     }
 
+    /// Its share of a [`Picker`](super::Picker)'s calls while it is passing (at least 1), and while a check warns.
+    /// The default is 1 for both, as in Consul.
+    pub fn weights(mut self, passing: u16, warning: u16) -> Self {
+        self.instance.weights = Weights { passing, warning };
+        self
+    }
+
     /// How long the store remembers it without a sign of life: 1 s to a day. There are three signs in this time.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
@@ -157,6 +184,9 @@ impl Registration {
         }
         if !(Duration::from_secs(1)..=Duration::from_secs(86_400)).contains(&self.ttl) {
             return Err(Error::Invalid(format!("a TTL is 1 s to 1 day, not {:?}", self.ttl)));
+        }
+        if self.instance.weights.passing == 0 {
+            return Err(Error::Invalid("the weight of a passing instance is 1 to 65535, not 0".to_owned()));
         }
         let words = attributes.iter().flat_map(|(key, value)| [key, value]).chain(tags);
         let bytes: usize = words.map(String::len).sum();

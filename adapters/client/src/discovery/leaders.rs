@@ -23,6 +23,7 @@ type Observed = Option<Result<Option<Leader>, Error>>;
 /// Who leads: the newest state each time. It ends only after an error that is final.
 pub struct Leaders {
     polled: Polled<Observed>,
+    latest: watch::Receiver<Observed>,
     task: JoinHandle<()>,
     is_over: bool,
 }
@@ -31,7 +32,17 @@ impl Leaders {
     pub(super) fn of(store: Arc<dyn Store>, election: String) -> Leaders {
         let (says, news) = watch::channel(None);
         let task = tokio::spawn(follow(store, election, says));
-        Leaders { polled: Polled::new(news), task, is_over: false }
+        Leaders { polled: Polled::new(news.clone()), latest: news, task, is_over: false }
+    }
+
+    /// The leader as the store last reported it, without waiting and whether or not [`next`](Self::next) is called.
+    /// While the store is unreachable it stays the last known one.
+    ///
+    /// `None`: there is no leader, the store has refused, or it has not answered yet. The first call of `next` waits
+    /// for that answer.
+    #[must_use]
+    pub fn current(&self) -> Option<Leader> {
+        self.latest.borrow().clone()?.ok()?
     }
 
     /// The next leader; `Ok(None)`: nobody leads.

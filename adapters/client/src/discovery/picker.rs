@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::feed::Feed;
 use super::instance::Instance;
 use super::query::Query;
+use super::rotation::Rotation;
 use super::view::View;
 use super::watch::seen;
 
@@ -18,7 +19,7 @@ use super::watch::seen;
 const FIRST_REST: Duration = Duration::from_secs(1);
 const LONGEST_REST: Duration = Duration::from_secs(30);
 
-/// Picks instances of a service in turns. Clones take turns with each other.
+/// Picks instances of a service in turns, each as often as it weighs. Clones take turns with each other.
 #[derive(Clone)]
 pub struct Picker(Arc<Inner>);
 
@@ -30,22 +31,27 @@ struct Inner {
 
 struct State {
     view: View,
-    /// Those who do not rest, if some do. It holds for this view, until this moment, and after so many reports.
-    usable: Option<Vec<Arc<Instance>>>,
+    /// The instances to pick from. It holds for this view, until this moment, and after so many reports.
+    usable: Vec<Arc<Instance>>,
+    rotation: Rotation,
     until: Option<Instant>,
     reports: u64,
-    /// The one after that which was picked last.
-    next: usize,
+    /// Counts the picks.
+    next: u64,
 }
 
 impl Picker {
     pub(super) fn new(feed: Arc<Feed>, query: Query) -> Picker {
         let view = View::empty(query);
-        let state = Mutex::new(State { view, usable: None, until: None, reports: 0, next: 0 });
+        let (usable, rotation) = Default::default();
+        let state = Mutex::new(State { view, usable, rotation, until: None, reports: 0, next: 0 });
         Picker(Arc::new(Inner { feed, state, rests: Rests::default() }))
     }
 
     /// The next instance, and where to say how it went. `None`: there is none.
+    ///
+    /// Instances are picked in proportion to the [weight](Instance::weights) for their health. One whose weight is 0
+    /// is picked only if no other is left.
     ///
     /// An instance that has failed is left out for a second, then for twice as long each time, up to 30 s; but never
     /// more than half of all.
@@ -57,10 +63,10 @@ impl Picker {
         let is_over = state.until.is_some_and(|until| until <= Instant::now());
         if is_over || reports != state.reports || !view.is(&state.view) {
             (state.usable, state.until) = self.0.rests.usable(view.online());
+            state.rotation = Rotation::new(state.usable.iter().map(|instance| instance.weight()));
             (state.view, state.reports) = (view, reports);
         }
-        let usable = state.usable.as_deref().unwrap_or(state.view.online());
-        let instance = usable.get(state.next % usable.len().max(1))?.clone();
+        let instance = state.usable[state.rotation.index(state.next)?].clone();
         state.next = state.next.wrapping_add(1);
         let report = self.0.rests.report(&instance);
         Some((instance, report))
@@ -153,12 +159,20 @@ impl Rests {
         self.0.changed.notified().await;
     }
 
-    /// Those that are not left out, if not all are usable, and when that changes by itself.
-    pub(super) fn usable(&self, online: &[Arc<Instance>]) -> (Option<Vec<Arc<Instance>>>, Option<Instant>) {
+    /// The instances that get calls, and when that changes by itself.
+    pub(super) fn usable(&self, online: &[Arc<Instance>]) -> (Vec<Arc<Instance>>, Option<Instant>) {
+        let (mut usable, until) = self.without_ejected(online);
+        if usable.iter().any(|instance| instance.weight() > 0) {
+            usable.retain(|instance| instance.weight() > 0);
+        }
+        (usable, until)
+    }
+
+    fn without_ejected(&self, online: &[Arc<Instance>]) -> (Vec<Arc<Instance>>, Option<Instant>) {
         let now = Instant::now();
         let mut resting = lock(&self.0.resting);
         if resting.is_empty() {
-            return (None, None);
+            return (online.to_vec(), None);
         }
         let places: Vec<String> = online.iter().map(|instance| place(instance)).collect();
         // Those that are gone need no rest.
@@ -173,7 +187,7 @@ impl Rests {
         tired.truncate(online.len() / 2);
         let usable = online.iter().zip(&places).filter(|(_, place)| !tired.iter().any(|(_, it)| it == place));
         let next = tired.iter().map(|(until, _)| *until).min();
-        (Some(usable.map(|(instance, _)| instance.clone()).collect()), next)
+        (usable.map(|(instance, _)| instance.clone()).collect(), next)
     }
 }
 

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use tokio::sync::watch;
 
-type Waiting<T> = Pin<Box<dyn Future<Output = watch::Receiver<T>> + Send>>;
+type Waiting<T> = Pin<Box<dyn Future<Output = watch::Receiver<T>> + Send + Sync>>;
 
 /// Says when there is something new.
 pub(super) struct Polled<T> {

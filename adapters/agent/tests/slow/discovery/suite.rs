@@ -64,6 +64,7 @@ pub(crate) async fn quiet(place: &impl Place) {
         a_change_is_one_event_and_leaving_is_another(place),
         whoever_no_longer_fits_is_gone(place),
         the_oldest_comes_first(place),
+        calls_are_shared_by_weight(place),
         whoever_waits_is_told(place),
         whoever_registers_last_has_the_id(place),
         processes::one_that_is_killed_is_forgotten(place),
@@ -208,6 +209,17 @@ pub(crate) async fn the_oldest_comes_first(place: &impl Place) {
     assert_eq!(view.oldest().unwrap().id, "z");
     aged.remove(0).leave().await.unwrap();
     until("the next one is the oldest", async || watch.view().oldest().unwrap().id == "m").await;
+}
+
+async fn calls_are_shared_by_weight(place: &impl Place) {
+    let discovery = place.discovery();
+    let _large = discovery.register(service("weighted", LONG).id("large").weights(3, 0)).unwrap();
+    let _small = discovery.register(service("weighted", LONG).id("small")).unwrap();
+    let mut watch = place.discovery().watch("weighted");
+    let weights = watch.present(2, PATIENCE).await.unwrap().get("large").unwrap().weights;
+    assert_eq!((weights.passing, weights.warning), (3, 0));
+    let picker = watch.picker();
+    assert_eq!((0..40).filter(|_| picker.pick().unwrap().0.id == "large").count(), 30);
 }
 
 pub(crate) async fn whoever_waits_is_told(place: &impl Place) {

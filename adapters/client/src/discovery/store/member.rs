@@ -134,6 +134,7 @@ impl Member {
             meta: instance.attributes.iter().map(|(key, value)| (text(key), text(value))).collect(),
             address: text(&instance.host),
             port: instance.port.into(),
+            weights: instance.weights,
             ..Service::default()
         };
         let check = CheckSpec {
@@ -209,6 +210,7 @@ fn instance(found: &catalog::Instance<'_>) -> Instance {
         attributes: pairs.map(|(key, value)| (key.to_string(), value.to_string())).collect(),
         tags: service.tags.iter().map(ToString::to_string).collect(),
         health: found.health(),
+        weights: service.weights,
         created: found.shown.record().registered_at(),
         ..Instance::new(&*service.name, id, found.address(), port)
     }

@@ -1,12 +1,12 @@
 //! The JSON of an instance in stores that keep plain records: `{"address","port","attributes","tags"}`. The names of its
-//! service and itself are in its path.
+//! service and itself are in its path. Weights other than the default stand in `"weights":{"passing","warning"}`.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::discovery::instance::Instance;
+use crate::discovery::instance::{Instance, Weights};
 
 /// What others write may lack what is empty, or have `null` there.
 #[derive(Deserialize)]
@@ -15,18 +15,27 @@ struct Record {
     port: u16,
     attributes: Option<BTreeMap<String, String>>,
     tags: Option<Vec<String>>,
+    /// Other programs may mean something else by this name.
+    #[serde(default)]
+    weights: Value,
 }
 
 pub(super) fn write(instance: &Instance) -> Vec<u8> {
-    let Instance { host, port, attributes, tags, .. } = instance;
-    json!({ "address": host, "port": port, "attributes": attributes, "tags": tags }).to_string().into_bytes()
+    let Instance { host, port, attributes, tags, weights, .. } = instance;
+    let mut record = json!({ "address": host, "port": port, "attributes": attributes, "tags": tags });
+    if *weights != Weights::default() {
+        record["weights"] = json!({ "passing": weights.passing, "warning": weights.warning });
+    }
+    record.to_string().into_bytes()
 }
 
 /// `None`: this is the record of something else.
 pub(super) fn read(service: &str, id: &str, json: &[u8]) -> Option<Instance> {
-    let Record { address, port, attributes, tags } = serde_json::from_slice(json).ok()?;
+    let Record { address, port, attributes, tags, weights } = serde_json::from_slice(json).ok()?;
     let mut instance = Instance::new(service, id, address, port);
     (instance.attributes, instance.tags) = (attributes.unwrap_or_default(), tags.unwrap_or_default());
+    let weight = |health: &str| u16::deserialize(&weights[health]).unwrap_or(1);
+    instance.weights = Weights { passing: weight("passing"), warning: weight("warning") };
     Some(instance)
 }
 

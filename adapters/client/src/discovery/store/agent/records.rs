@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::discovery::error::Error;
-use crate::discovery::instance::{Health, Instance};
+use crate::discovery::instance::{Health, Instance, Weights};
 
 use super::place::{Place, own_id};
 
@@ -67,6 +67,7 @@ pub(super) fn registration(instance: &Instance, host: &str, place: &Place, ttl: 
         "Port": instance.port,
         "Tags": instance.tags,
         "Meta": instance.attributes,
+        "Weights": { "Passing": instance.weights.passing, "Warning": instance.weights.warning },
         "Check": check,
     })
 }
@@ -109,6 +110,14 @@ pub(super) struct Service {
     meta: Option<BTreeMap<String, String>>,
     #[serde(default)]
     create_index: u64,
+    weights: Option<ServiceWeights>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ServiceWeights {
+    passing: u16,
+    warning: u16,
 }
 
 #[derive(Deserialize)]
@@ -160,6 +169,10 @@ impl Service {
             attributes,
             tags,
             health,
+            weights: self
+                .weights
+                .map(|it| Weights { passing: it.passing, warning: it.warning })
+                .unwrap_or_default(),
             created: self.create_index,
             ..Instance::new(self.service, id, host, u16::try_from(self.port).unwrap_or(0))
         }

@@ -76,6 +76,9 @@ impl Layout {
                 "{id:?} has tags, which layout=discoverd does not keep: use attributes"
             )));
         }
+        if self.form == Form::Attributes {
+            instance.check_unweighted("discoverd")?;
+        }
         Ok(())
     }
 

@@ -355,6 +355,9 @@ impl Store for ZooKeeper {
     }
 
     fn check(&self, instance: &Instance) -> Result<(), Error> {
+        if self.layout == Layout::Curator {
+            instance.check_unweighted("curator")?;
+        }
         path("the name of a service", &format!("/{}", instance.service))?;
         path("the ID of an instance", &format!("/{}", instance.id))?;
         Servers::check_size("the record of an instance", &self.layout.write(instance))
