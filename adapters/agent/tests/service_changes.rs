@@ -1,8 +1,9 @@
 //! Following a service: the age of its instances, waiting for one, and scripts that run when they change.
 
+use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tidings_client::discovery::Discovery;
@@ -72,4 +73,82 @@ async fn an_instance_that_warns_is_picked_by_its_weight_for_that() {
         assert_eq!(picked.concat(), expected);
         put(http, &format!("/v1/agent/service/deregister/{leaving}"), "").await;
     }
+}
+
+fn command(dir: &Path, http: SocketAddr, words: &[&str]) -> Process {
+    let mut words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
+    words.insert(1, format!("-http-addr={http}"));
+    Process::start(dir, &words)
+}
+
+#[tokio::test]
+async fn a_script_waits_for_the_agent_and_a_usable_instance() {
+    let (dir, http) = (tempfile::tempdir().unwrap(), own_addr());
+    let service = |wait| command(dir.path(), http, &["service", wait, "-tag=blue", "web"]);
+    let mut waiting = service("-wait=2m");
+    assert_eq!(service("-wait=200ms").end().0, Some(1), "there is no agent");
+    let _agent = agent(dir.path(), http, &[]);
+    register(http, json!({ "Name": "web", "ID": "untagged" })).await;
+    register(http, json!({ "Name": "web", "Port": 80, "Tags": ["blue"], "Check": { "TTL": "1h" } })).await;
+    assert_eq!(service("-wait=300ms").end().0, Some(2), "the instance is critical");
+    assert!(waiting.is_running());
+    put(http, "/v1/agent/check/pass/service:web", "").await;
+    assert_eq!(waiting.end(), (Some(0), "alpha  web  127.0.0.1:80  passing  blue\n".to_owned()));
+}
+
+/// Waits for the line with this number, from 1, which a script appends to a file.
+async fn line(file: &Path, number: usize) -> Value {
+    let start = Instant::now();
+    loop {
+        let text = fs::read_to_string(file).unwrap_or_default();
+        if let Some(line) = text.split_inclusive('\n').nth(number - 1).filter(|line| line.ends_with('\n')) {
+            return serde_json::from_str(line).unwrap();
+        }
+        assert!(start.elapsed() < PATIENCE, "no line {number} in {}: {text}", file.display());
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn commands_and_handlers_run_once_for_each_change_of_a_service() {
+    let (dir, http) = (tempfile::tempdir().unwrap(), own_addr());
+    let at = |name: &str| dir.path().join(name);
+    // Each run fails. The one for the version "busy" lasts as long as the file `busy` exists.
+    fs::write(at("busy"), "").unwrap();
+    let script =
+        |file: &str| format!("tee -a {file} | grep busy && while [ -e busy ]; do sleep 0.02; done; exit 1");
+    let handler = format!("-event-handler=service:Web={}", script("$SERF_EVENT.$SERF_SERVICE_NAME"));
+    let _agent = agent(dir.path(), http, &[&handler, "-event-handler=service=cat >> all.$SERF_SERVICE_NAME"]);
+    let watch = command(dir.path(), http, &["watch", "web", "sh", "-c", &script("watch.$TIDINGS_SERVICE")]);
+    let expect = async |run: usize, pointer: &str, value: Value| {
+        for file in ["service.web", "watch.web"] {
+            assert_eq!(line(&at(file), run).await.pointer(pointer), Some(&value), "run {run} in {file}");
+        }
+    };
+    let web = |version: &str| json!({ "Name": "web", "Meta": { "v": version }, "Check": { "TTL": "1h" } });
+    expect(1, "", json!([])).await;
+    register(http, web("1")).await;
+    expect(2, "/0/Checks/1/Status", json!("critical")).await;
+
+    // Neither the output of a check nor another service is a change.
+    put(http, "/v1/agent/check/fail/service:web?note=other", "").await;
+    register(http, json!({ "Name": "db" })).await;
+    assert_eq!(line(&at("all.db"), 1).await[0]["Service"]["ID"], "db");
+    put(http, "/v1/agent/check/pass/service:web", "").await;
+    expect(3, "/0/Checks/1/Status", json!("passing")).await;
+
+    register(http, web("busy")).await;
+    expect(4, "/0/Service/Meta/v", json!("busy")).await;
+    for (run, version) in [(4, "2"), (5, "3")] {
+        register(http, web(version)).await;
+        assert_eq!(line(&at("all.web"), run).await[0]["Service"]["Meta"]["v"], version);
+    }
+    fs::remove_file(at("busy")).unwrap();
+    expect(5, "/0/Service/Meta/v", json!("3")).await;
+
+    put(http, "/v1/agent/service/deregister/web", "").await;
+    expect(6, "", json!([])).await;
+    watch.signal("TERM");
+    assert_eq!(watch.end().0, Some(0));
+    assert_eq!(command(dir.path(), http, &["watch", "web", "./missing"]).end().0, Some(127));
 }

@@ -46,13 +46,14 @@ struct Inner {
     settled: watch::Sender<bool>,
     started: Instant,
     touched: Arc<Touched>,
+    touched_services: Arc<Touched>,
 }
 
-/// The nodes on which something has changed since they were asked for last.
+/// The names of the nodes, or of the services, that have changed since they were asked for last.
 #[derive(Default)]
 pub(crate) struct Touched {
     /// `None`: nobody asks.
-    nodes: Mutex<Option<BTreeSet<Text>>>,
+    names: Mutex<Option<BTreeSet<Text>>>,
     more: Notify,
 }
 
@@ -60,17 +61,23 @@ impl Touched {
     /// Waits until there are any. For one reader.
     pub(crate) async fn next(&self) -> BTreeSet<Text> {
         loop {
-            let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner).replace(BTreeSet::new());
-            if let Some(nodes) = nodes.filter(|nodes| !nodes.is_empty()) {
-                return nodes;
+            let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).replace(BTreeSet::new());
+            if let Some(names) = names.filter(|names| !names.is_empty()) {
+                return names;
             }
             self.more.notified().await;
         }
     }
 
-    fn add(&self, nodes: impl IntoIterator<Item = Text>) {
-        if let Some(touched) = &mut *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) {
-            touched.extend(nodes);
+    /// Collects names from now on.
+    fn subscribe(self: &Arc<Self>) -> Arc<Self> {
+        self.names.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+        Arc::clone(self)
+    }
+
+    fn add(&self, names: impl IntoIterator<Item = Text>) {
+        if let Some(touched) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
+            touched.extend(names);
             self.more.notify_one();
         }
     }
@@ -97,6 +104,7 @@ impl Directory {
             settled,
             started: Instant::now(),
             touched: Arc::default(),
+            touched_services: Arc::default(),
         }));
         directory.refresh();
         directory
@@ -208,9 +216,12 @@ impl Directory {
 
     /// The nodes on which something changes from now on. For one reader.
     pub(crate) fn touched(&self) -> Arc<Touched> {
-        let touched = Arc::clone(&self.0.touched);
-        touched.nodes.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
-        touched
+        self.0.touched.subscribe()
+    }
+
+    /// The services whose look-ups change from now on, in small letters. For one reader.
+    pub(crate) fn touched_services(&self) -> Arc<Touched> {
+        self.0.touched_services.subscribe()
     }
 
     /// Has a node looked at as if something had changed on it.
@@ -223,6 +234,7 @@ impl Directory {
             return;
         }
         self.0.touched.add(changes.nodes.iter().cloned());
+        self.0.touched_services.add(changes.services.iter().cloned());
         let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let some = |condition: bool, watch: Watch| condition.then_some(watch);
         let parts = changes.services.iter().cloned().map(Watch::Service);

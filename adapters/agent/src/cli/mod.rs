@@ -203,7 +203,13 @@ const COMMANDS: &[Command] = &[
         run: version::run,
     },
     client!(Own, check::WarnFlags, check::warn, "warn", "Reports that checks warn"),
-    client!(Own, watch, "watch", "Prints each change of a service's instances"),
+    client!(
+        watch::manners,
+        watch::Flags,
+        watch::run,
+        "watch",
+        "Prints each change of a service, or runs a command on it"
+    ),
 ];
 
 /// Exit status when there is no such command, or none was given.

@@ -1,14 +1,23 @@
 //! `service`: shows the instances of a service and how they fare.
 
+use std::time::Duration;
+
 use clap::{ArgAction, Parser};
 use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::flags::boolean;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal};
-use super::web::{WebClient, WebFlags, list, part, text, worst};
+use super::web::{Trouble, WebClient, WebFlags, list, part, text, worst};
+use crate::duration;
 use crate::quote::Tame;
+
+/// The pause between two requests of `-wait`.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The least time that the agent has for its first answer, however short `-wait` is.
+const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Parser)]
 #[command(
@@ -23,6 +32,10 @@ pub(crate) struct Flags {
     /// Only instances with this tag; may be given several times
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
+    /// Wait so long, such as 10s, for the agent and an instance that is not critical; the exit status is 2 if no
+    /// instance comes
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    wait: Option<Duration>,
     #[command(flatten)]
     web: WebFlags,
     #[arg(hide = true)]
@@ -40,7 +53,15 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     path.extend(flags.tag.iter().map(|tag| format!("tag={}&", part(tag))));
     let client = flags.web.client(terminal)?;
-    let found = client.get(&path).await?;
+    let found = match flags.wait {
+        None => client.get(&path).await?,
+        Some(wait) => wait_for_instance(&client, &path, wait).await?.ok_or_else(|| {
+            let (name, wait) = (Tame(name), duration::format(wait));
+            Failure::Nothing(format!(
+                "Error: no usable instance of '{name}' within {wait}; `tidings service {name}` shows all"
+            ))
+        })?,
+    };
     let rows: Vec<Vec<String>> = found.as_array().into_iter().flatten().map(row).collect();
     // An empty list in JSON says it to a program.
     if rows.is_empty() && format == Format::Text {
@@ -48,6 +69,30 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         return Err(Failure::Nothing(format!("No instance of '{}' is as asked for", Tame(name))));
     }
     format.print(terminal, &found, || table::render(&rows))
+}
+
+/// The instances under a path, as soon as one of them is not critical. `None`: the time is over.
+///
+/// # Errors
+/// The agent refuses, or is unreachable at the end of the time.
+async fn wait_for_instance(client: &WebClient, path: &str, wait: Duration) -> Result<Option<Value>, Trouble> {
+    let is_usable = |instance: &Value| worst(&instance["Checks"]) != "critical";
+    let (start, mut limit, mut index) = (Instant::now(), wait.max(FIRST_ANSWER), 0);
+    let mut outcome = Err(Trouble::Away(format!("no answer within {}", duration::format(limit))));
+    while let Ok(answer) = timeout(limit, client.wait(path, index)).await {
+        (index, outcome) = match answer {
+            Ok(answer) if answer.value.as_array().is_some_and(|all| all.iter().any(is_usable)) => {
+                return Ok(Some(answer.value));
+            }
+            Ok(answer) => (answer.index, Ok(None)),
+            Err(refusal @ Trouble::Refused(_)) => return Err(refusal),
+            Err(unreachable) => (0, Err(unreachable)),
+        };
+        sleep(PAUSE).await;
+        let Some(left) = wait.checked_sub(start.elapsed()) else { break };
+        limit = left;
+    }
+    outcome
 }
 
 /// Fails if there is no service of this name: of one that is there, nothing to show is an answer.

@@ -1,30 +1,47 @@
-//! `watch`: prints each change of a service's instances.
+//! `watch`: prints each change of a service's instances, or runs a command on it.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io;
+use std::process::Stdio;
 use std::time::Duration;
 
 use clap::Parser;
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tidings_client::discovery::{self, Event, Health, Instance, Query};
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
 
+use super::Manners;
 use super::changes::changes;
+use super::child;
 use super::discovery::StoreFlag;
+use super::flags::{self, Order};
 use super::format::Format;
 use super::interrupt::Interrupt;
 use super::service::row;
+use super::signals::Signals;
 use super::terminal::{Failure, Terminal};
 use super::web::{Trouble, WebClient, WebFlags, part, text};
+use crate::errors::not_started;
 use crate::quote::Tame;
 
 /// The time until an agent that went away is asked again.
 const RETRY: Duration = Duration::from_secs(1);
+/// The time that a running command has to end when the watch does.
+const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
     about = "Prints the instances of a service and then each change, until it is interrupted: + came,\n  \
              - went, ~ changed. As JSON, each line holds all instances. An agent or a store that does not\n  \
-             answer is asked until it does.",
-    override_usage = "tidings watch [options] [service] NAME"
+             answer is asked until it does.\n  \
+             With a command, that is run instead: at the start and after each change, one run at a time,\n  \
+             with all instances as JSON on its standard input.",
+    override_usage = "tidings watch [options] [service] NAME [COMMAND...]"
 )]
 pub(crate) struct Flags {
     #[command(flatten)]
@@ -32,57 +49,125 @@ pub(crate) struct Flags {
     #[command(flatten)]
     web: WebFlags,
     #[arg(hide = true)]
-    words: Vec<String>,
+    words: Vec<OsString>,
+}
+
+/// Splits the words into the service's name and the command, which may be empty.
+fn name_and_command(words: &[OsString]) -> Option<(&str, &[OsString])> {
+    let (name, command) = words.strip_prefix(&[OsString::from("service")]).unwrap_or(words).split_first()?;
+    Some((name.to_str()?, command))
+}
+
+/// Flags may follow the name, unless a command does: that may have flags of the same names.
+pub(crate) fn manners(words: &[OsString]) -> Manners {
+    let words = flags::parse::<Flags>(words, Order::First).map(|flags| flags.words).unwrap_or_default();
+    let is_flag = |word: &str| word.starts_with(|c| c == '-' || crate::text::meant(c).is_some());
+    match name_and_command(&words) {
+        Some((name, [program, ..])) if !is_flag(name) && !is_flag(&program.to_string_lossy()) => {
+            Manners::Verbatim
+        }
+        _ => Manners::Own,
+    }
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let format = flags.web.format()?;
-    let name = match flags.words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["service", name] => name,
-        [name] if name != "service" => name,
-        _ => return Err(Failure::Usage(Some("The name of one service must be given."))),
+    let Some((name, command)) = name_and_command(&flags.words) else {
+        return Err(Failure::Usage(Some("The name of one service must be given.")));
     };
-    let mut source = Source::of(&flags, name, terminal)?;
+    let source = Source::of(&flags, name, terminal)?;
+    if command.is_empty() {
+        print_changes(source, format, terminal).await
+    } else {
+        run_on_changes(source, name, command, terminal).await
+    }
+}
+
+async fn print_changes(
+    mut source: Source,
+    format: Format,
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Failure> {
     let mut interrupt = Interrupt::catch()?;
-    let mut known: Option<BTreeMap<String, String>> = None;
-    let mut away = false;
+    let mut known = None;
     loop {
-        let answer = tokio::select! {
+        let found = tokio::select! {
             () = interrupt.wait() => return Ok(0),
-            answer = source.next() => answer?,
+            found = source.next_change(known.as_ref(), terminal) => found?,
         };
-        let found = match answer {
-            Ok(found) => found,
-            // What has answered once will do so again, if only after a restart with other settings.
-            Err(trouble @ Trouble::Refused(_)) if known.is_none() => return Err(trouble.into()),
-            Err(Trouble::Away(why) | Trouble::Refused(why)) => {
-                if !std::mem::replace(&mut away, true) {
-                    let (what, why) = (source.failed(), Tame(&why));
-                    writeln!(terminal.stderr, "{what}: {why}; asking again until it answers")?;
-                }
-                tokio::select! {
-                    () = interrupt.wait() => return Ok(0),
-                    () = tokio::time::sleep(RETRY) => continue,
-                }
-            }
-        };
-        if std::mem::take(&mut away) {
-            writeln!(terminal.stderr, "The {} answers again", source.kind())?;
-        }
-        let now = instances(&found);
-        if known.as_ref() == Some(&now) {
-            continue;
-        }
         match format {
             Format::Json => terminal.line(&found)?,
             Format::Text => {
-                for line in changes(&known.unwrap_or_default(), &now) {
+                for line in changes(&instances(&known.unwrap_or_default()), &instances(&found)) {
                     terminal.line(Tame(&line))?;
                 }
             }
         }
-        known = Some(now);
+        known = Some(found);
     }
+}
+
+/// Runs a command now and after each change. Changes during a run lead to one more run.
+async fn run_on_changes(
+    mut source: Source,
+    name: &str,
+    command: &[OsString],
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Failure> {
+    let mut signals = Signals::of_end()?;
+    let program = command[0].to_string_lossy();
+    // Unlike a command under a lock it has no guard: what it leaves running, such as a reloaded server, is to stay.
+    let mut launcher = Command::new(&command[0]);
+    launcher.args(&command[1..]).env("TIDINGS_SERVICE", name).stdin(Stdio::piped()).process_group(0);
+    let mut known = None;
+    loop {
+        let found = tokio::select! {
+            _ = signals.wait() => return Ok(0),
+            found = source.next_change(known.as_ref(), terminal) => found?,
+        };
+        let mut process = match launcher.spawn() {
+            Ok(process) => process,
+            Err(error) => {
+                let why = not_started(command[0].as_ref(), &error);
+                writeln!(terminal.stderr, "Error: cannot run '{}': {why}", Tame(&program))?;
+                return Ok(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 });
+            }
+        };
+        // A task of its own, since the command need not read its input.
+        let (input, line) = (process.stdin.take(), format!("{found}\n"));
+        let writer = tokio::spawn(async move { input?.write_all(line.as_bytes()).await.ok() });
+        let status = tokio::select! {
+            ended = process.wait() => child::status(&ended),
+            _ = signals.wait() => {
+                stop(process).await;
+                return Ok(0);
+            }
+        };
+        writer.abort();
+        if status != 0 {
+            let program = Tame(&program);
+            terminal.warn(format_args!(
+                "'{program}' ended with status {status}; it runs again at the next change"
+            ));
+        }
+        known = Some(found);
+    }
+}
+
+/// Ends a command with its process group.
+async fn stop(mut process: Child) {
+    let Some(group) = process.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw) else { return };
+    let _ = killpg(group, Signal::SIGTERM);
+    if timeout(GRACE, process.wait()).await.is_err() {
+        let _ = killpg(group, Signal::SIGKILL);
+    }
+}
+
+/// What counts as a change of instances: neither the output of checks nor indexes do.
+fn essentials(found: &Value) -> BTreeMap<Vec<String>, [&Value; 3]> {
+    let all = found.as_array().into_iter().flatten();
+    all.map(|it| (row(it), ["Meta", "Weights", "TaggedAddresses"].map(|field| &it["Service"][field])))
+        .collect()
 }
 
 /// Who tells of the instances.
@@ -121,6 +206,36 @@ impl Source {
         }
     }
 
+    /// Waits until the instances differ from the known ones, and reports outages meanwhile.
+    async fn next_change(
+        &mut self,
+        known: Option<&Value>,
+        terminal: &mut Terminal<'_>,
+    ) -> Result<Value, Failure> {
+        let mut is_unreachable = false;
+        loop {
+            match self.next().await? {
+                Ok(found) => {
+                    if std::mem::take(&mut is_unreachable) {
+                        writeln!(terminal.stderr, "The {} answers again", self.kind())?;
+                    }
+                    if known.is_none_or(|known| essentials(known) != essentials(&found)) {
+                        return Ok(found);
+                    }
+                }
+                // What has answered once will do so again, if only after a restart with other settings.
+                Err(trouble @ Trouble::Refused(_)) if known.is_none() => return Err(trouble.into()),
+                Err(Trouble::Away(why) | Trouble::Refused(why)) => {
+                    if !std::mem::replace(&mut is_unreachable, true) {
+                        let (what, why) = (self.failed(), Tame(&why));
+                        writeln!(terminal.stderr, "{what}: {why}; asking again until it answers")?;
+                    }
+                    tokio::time::sleep(RETRY).await;
+                }
+            }
+        }
+    }
+
     /// Waits for what may be news: all instances as an agent lists them, or why there is no answer now.
     ///
     /// # Errors
@@ -152,10 +267,13 @@ impl Source {
 
 /// An instance of a store as an agent would list it.
 fn listed(instance: &Instance) -> Value {
-    let Instance { service, id, node, host, port, attributes, tags, health, .. } = instance;
+    let Instance { service, id, node, host, port, attributes, tags, health, weights, .. } = instance;
     json!({
         "Node": { "Node": node.as_deref().unwrap_or_default() },
-        "Service": { "ID": id, "Service": service, "Address": host, "Port": port, "Tags": tags, "Meta": attributes },
+        "Service": {
+            "ID": id, "Service": service, "Address": host, "Port": port, "Tags": tags, "Meta": attributes,
+            "Weights": { "Passing": weights.passing, "Warning": weights.warning },
+        },
         "Checks": [{ "Status": health.as_str() }],
     })
 }

@@ -233,7 +233,8 @@ impl WebClient {
     /// Reads, once there is something newer than `index` or the agent has waited long enough.
     pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<Answer, Trouble> {
         let wait = Duration::from_secs(60);
-        let path = format!("{path}?index={index}&wait=60s");
+        let joint = if path.contains('?') { '&' } else { '?' };
+        let path = format!("{path}{joint}index={index}&wait=60s");
         self.within(Method::GET, &path, String::new(), wait + wait / 16 + PATIENCE).await
     }
 

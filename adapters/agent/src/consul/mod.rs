@@ -28,7 +28,7 @@ mod event_log;
 mod events;
 pub(crate) mod fuzz;
 mod host;
-mod json;
+pub(crate) mod json;
 mod kv;
 mod metrics;
 mod near;

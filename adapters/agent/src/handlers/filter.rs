@@ -10,7 +10,7 @@ use super::plan::{self, Action, Plan};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventFilter {
     kind: Kind,
-    /// Exact name of a user event or query; empty: any.
+    /// Exact name of a user event or query, or that of a service in small letters; empty: any.
     name: String,
 }
 
@@ -20,6 +20,7 @@ enum Kind {
     Members(MemberEventKind),
     User,
     Query,
+    Service,
 }
 
 impl Kind {
@@ -43,6 +44,7 @@ impl Kind {
             Kind::Members(kind) => kind.as_str(),
             Kind::User => "user",
             Kind::Query => "query",
+            Kind::Service => "service",
         }
     }
 }
@@ -57,8 +59,20 @@ impl EventFilter {
     /// # Errors
     /// The first word that names no event.
     pub fn parse_list(list: &str) -> Result<Vec<EventFilter>, InvalidFilter> {
-        let list = if list.is_empty() { "*" } else { list };
-        list.split(',').map(EventFilter::parse).collect()
+        words(list).map(EventFilter::parse).collect()
+    }
+
+    /// Handlers also take changes of services, which streams do not carry.
+    fn parse_for_handler(word: &str) -> Result<EventFilter, InvalidFilter> {
+        match word.split_once(':').unwrap_or((word, "")) {
+            ("service", name) => Ok(EventFilter { kind: Kind::Service, name: name.to_lowercase() }),
+            _ => EventFilter::parse(word),
+        }
+    }
+
+    /// The service whose changes it selects, in small letters; empty: all. `None`: it selects other events.
+    pub(crate) fn service(&self) -> Option<&str> {
+        (self.kind == Kind::Service).then_some(&self.name)
     }
 
     fn parse(word: &str) -> Result<EventFilter, InvalidFilter> {
@@ -89,6 +103,11 @@ impl EventFilter {
     pub(super) fn word(&self) -> String {
         if self.name.is_empty() { self.kind.as_str().to_owned() } else { self.to_string() }
     }
+}
+
+fn words(list: &str) -> impl Iterator<Item = &str> {
+    let list = if list.is_empty() { "*" } else { list };
+    list.split(',')
 }
 
 impl fmt::Display for EventFilter {
@@ -124,7 +143,9 @@ impl EventScript {
     /// # Errors
     /// The word that names no event.
     pub(super) fn list(filter: &str, plan: &Plan) -> Result<Vec<EventScript>, String> {
-        let filters = EventFilter::parse_list(filter)
+        let filters = words(filter)
+            .map(EventFilter::parse_for_handler)
+            .collect::<Result<Vec<_>, _>>()
             .map_err(|InvalidFilter(word)| format!("Event '{word}' invoking '{}'", plan.action))?;
         let script = plan.text();
         Ok(filters.into_iter().map(|filter| EventScript { filter, script: script.clone() }).collect())
@@ -164,6 +185,7 @@ mod tests {
             ("=a=b", &["*:"], "a=b"),
             ("user:deploy=x", &["user:deploy"], "x"),
             ("member-join,query:q,user=a=b", &["member-join:", "query:q", "user:"], "a=b"),
+            ("service,service:Web=x", &["service:", "service:web"], "x"),
             ("user=https://h/x", &["user:"], "https://h/x"),
             (r#"{"filter": "user:a,query", "script": "x"}"#, &["user:a", "query:"], "x"),
             (r#"{"script": "x", "timeout": "5s"}"#, &["*:"], r#"{"script":"x","timeout":"5s"}"#),

@@ -1,29 +1,52 @@
 //! What a handler is given: environment and standard input of a script, or the same as JSON.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use tidings_core::{Event, Member};
 
+use super::services::ServiceChange;
+
+/// What a handler runs for.
+pub(super) enum Trigger {
+    /// An event of the node.
+    Event(Arc<Event>),
+    Service(ServiceChange),
+}
+
+impl Trigger {
+    pub(super) fn event(&self) -> Option<&Event> {
+        if let Trigger::Event(event) = self { Some(event) } else { None }
+    }
+
+    pub(super) fn service(&self) -> Option<&ServiceChange> {
+        if let Trigger::Service(change) = self { Some(change) } else { None }
+    }
+}
+
 /// The environment variables for an event, besides the agent's own environment.
-pub(super) fn environment(event: &Event, own: &Member) -> Vec<(String, String)> {
+pub(super) fn environment(trigger: &Trigger, own: &Member) -> Vec<(String, String)> {
     let mut env = Vec::new();
     let mut set = |name: &str, value: String| env.push((name.to_owned(), value));
     let tags = own.tags();
-    set("SERF_EVENT", event_word(event).to_owned());
+    set("SERF_EVENT", event_word(trigger).to_owned());
     set("SERF_SELF_NAME", own.name().to_owned());
     set("SERF_SELF_ROLE", tags.get("role").unwrap_or_default().to_owned());
-    match event {
-        Event::User(event) => {
+    match trigger.event() {
+        Some(Event::User(event)) => {
             set("SERF_USER_EVENT", event.name.to_string());
             set("SERF_USER_LTIME", event.ltime.to_string());
         }
-        Event::Query(query) => {
+        Some(Event::Query(query)) => {
             set("SERF_QUERY_NAME", query.name.to_string());
             set("SERF_QUERY_LTIME", query.id.ltime.to_string());
         }
         _ => {}
+    }
+    if let Some(change) = trigger.service() {
+        set("SERF_SERVICE_NAME", change.name.to_string());
     }
     for (name, value) in tags.iter() {
         set(&format!("SERF_TAG_{}", variable(name)), value.to_owned());
@@ -34,12 +57,13 @@ pub(super) fn environment(event: &Event, own: &Member) -> Vec<(String, String)> 
 }
 
 /// The event's word in `SERF_EVENT` and in log lines.
-pub(super) fn event_word(event: &Event) -> &'static str {
-    match event {
-        Event::Members(event) => event.kind.as_str(),
-        Event::User(_) => "user",
-        Event::Query(_) => "query",
-        _ => "unknown",
+pub(super) fn event_word(trigger: &Trigger) -> &'static str {
+    match trigger.event() {
+        Some(Event::Members(event)) => event.kind.as_str(),
+        Some(Event::User(_)) => "user",
+        Some(Event::Query(_)) => "query",
+        Some(_) => "unknown",
+        None => "service",
     }
 }
 
@@ -53,17 +77,20 @@ fn variable(tag: &str) -> String {
 }
 
 /// What a script reads from its standard input.
-pub(super) fn standard_input(event: &Event) -> Vec<u8> {
-    match event {
-        Event::Members(event) => {
+pub(super) fn standard_input(trigger: &Trigger) -> Vec<u8> {
+    if let Some(change) = trigger.service() {
+        return format!("{}\n", change.instances).into_bytes();
+    }
+    match trigger.event() {
+        Some(Event::Members(event)) => {
             let mut lines = String::new();
             for member in &event.members {
                 member_line(&mut lines, member);
             }
             lines.into_bytes()
         }
-        Event::User(event) => with_newline(&event.payload),
-        Event::Query(query) => with_newline(&query.payload),
+        Some(Event::User(event)) => with_newline(&event.payload),
+        Some(Event::Query(query)) => with_newline(&query.payload),
         _ => Vec::new(),
     }
 }
@@ -92,26 +119,30 @@ fn with_newline(payload: &[u8]) -> Vec<u8> {
 }
 
 /// What servers and sockets are sent: the variables by their names in small letters and without `SERF_`, the
-/// payload, the members.
-pub(super) fn object(event: &Event, own: &Member) -> Value {
+/// payload, the members or the instances.
+pub(super) fn object(trigger: &Trigger, own: &Member) -> Value {
     let mut object = json!({
-        "event": event_word(event),
+        "event": event_word(trigger),
         "self_name": own.name(),
         "self_role": own.tags().get("role").unwrap_or_default(),
         "tags": tags_of(own),
     });
     let mut set = |key: &str, value: Value| object[key] = value;
-    let payload = match event {
-        Event::Members(event) => {
+    if let Some(change) = trigger.service() {
+        set("service_name", (*change.name).into());
+        set("instances", change.instances.clone());
+    }
+    let payload = match trigger.event() {
+        Some(Event::Members(event)) => {
             set("members", event.members.iter().map(described).collect());
             None
         }
-        Event::User(event) => {
+        Some(Event::User(event)) => {
             set("user_event", (*event.name).into());
             set("user_ltime", event.ltime.0.into());
             Some(&event.payload)
         }
-        Event::Query(query) => {
+        Some(Event::Query(query)) => {
             set("query_name", (*query.name).into());
             set("query_ltime", query.id.ltime.0.into());
             Some(&query.payload)

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `filter`, `plan` | which events, and what runs within which bounds, as they are written |
 //! | `set` | all handlers, and how they change while the agent runs |
+//! | `services` | changes of the catalog as events |
 //! | `queue` | one handler: its order, its bounds, its repeats |
 //! | `script`, `post`, `socket` | what takes an event |
 //! | `input` | what it is given of the event |
@@ -22,6 +23,7 @@ mod plan;
 mod post;
 mod queue;
 mod script;
+mod services;
 mod set;
 mod socket;
 

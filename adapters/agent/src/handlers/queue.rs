@@ -6,19 +6,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidings_core::Event;
+use tidings_core::{Event, Member};
 use tidings_tokio::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answers::Reply;
 use super::counts::Counts;
+use super::input::{self, Trigger};
 use super::outcome::Outcome;
 use super::plan::{Action, PATIENCE, Plan};
 use super::post::Post;
 use super::script::{self, Task};
 use super::socket::Socket;
-use super::{Job, input};
 use crate::duration;
 use crate::log::Log;
 use crate::quote::Tame;
@@ -52,7 +52,9 @@ pub(super) struct Totals {
 
 /// An event on its way through a queue.
 pub(super) struct Turn {
-    pub(super) job: Arc<Job>,
+    pub(super) trigger: Arc<Trigger>,
+    /// The own member when it happened.
+    pub(super) own: Member,
     /// For a query, where the answer goes.
     pub(super) reply: Option<Reply>,
 }
@@ -107,6 +109,9 @@ impl Queue {
     /// Takes an event as soon as those before it have been taken.
     pub(super) fn push(self: &Arc<Self>, turn: Turn) {
         let mut state = self.lock();
+        if state.is_closed {
+            return;
+        }
         if state.running < self.plan.concurrency {
             state.running += 1;
             drop(state);
@@ -119,6 +124,14 @@ impl Queue {
                 }
             });
             return;
+        }
+        if let Some(change) = turn.trigger.service() {
+            // Each change has all instances, so the newest one makes an earlier one needless.
+            let is_outdated = |it: &&mut Turn| it.trigger.service().is_some_and(|it| it.name == change.name);
+            if let Some(outdated) = state.waiting.iter_mut().find(is_outdated) {
+                *outdated = turn;
+                return;
+            }
         }
         state.waiting.push_back(turn);
         let most = self.plan.queue;
@@ -176,19 +189,19 @@ impl Queue {
 
     /// Has an event taken, again if that fails and is to be tried again.
     async fn take(&self, turn: Turn) {
-        let event = &turn.job.event;
+        let trigger = &*turn.trigger;
         let mut gap = FIRST_GAP;
         for left in (0..=self.plan.retry).rev() {
             let begin = Instant::now();
-            let outcome = self.watched(self.run(&turn.job)).await;
+            let outcome = self.watched(self.run(trigger, &turn.own)).await;
             self.count(&outcome, begin.elapsed());
-            self.tell(event, &outcome);
+            self.tell(trigger, &outcome);
             if outcome.failure.is_none() {
                 return self.answer(turn, outcome);
             }
             // An answer that comes too late is none.
-            let is_over =
-                matches!(&**event, Event::Query(query) if self.around.node.time_until(query.deadline) < gap);
+            let is_over = matches!(trigger.event(), Some(Event::Query(query))
+                if self.around.node.time_until(query.deadline) < gap);
             if left == 0 || is_over || self.lock().is_closed {
                 return;
             }
@@ -208,19 +221,20 @@ impl Queue {
         failures.fetch_add(outcome.failure.is_some().into(), Ordering::Relaxed);
     }
 
-    async fn run(&self, job: &Job) -> Outcome {
-        let (event, own) = (&*job.event, &job.own);
-        let is_query = matches!(event, Event::Query(_));
+    async fn run(&self, trigger: &Trigger, own: &Member) -> Outcome {
+        let is_query = matches!(trigger.event(), Some(Event::Query(_)));
         let patience = self.plan.timeout.unwrap_or(PATIENCE);
         match &self.taker {
             Taker::Script(script) => {
-                let (env, input) = (input::environment(event, own), input::standard_input(event));
+                let (env, input) = (input::environment(trigger, own), input::standard_input(trigger));
                 let keep = if is_query { ANSWER_MAX } else { OUTPUT_MAX };
                 script::run(Task { script, env, input: &input, keep, timeout: self.plan.timeout }).await
             }
-            Taker::Http(server) => server.send(input::object(event, own).to_string().into(), patience).await,
+            Taker::Http(server) => {
+                server.send(input::object(trigger, own).to_string().into(), patience).await
+            }
             Taker::Socket(socket) => {
-                let line = format!("{}\n", input::object(event, own));
+                let line = format!("{}\n", input::object(trigger, own));
                 socket.tell(line.as_bytes(), is_query, patience).await.into()
             }
         }
@@ -239,7 +253,7 @@ impl Queue {
     }
 
     /// Writes to the log what came of a run.
-    fn tell(&self, event: &Event, outcome: &Outcome) {
+    fn tell(&self, trigger: &Trigger, outcome: &Outcome) {
         let (log, action) = (&self.around.log, &self.plan.action);
         let (kind, output) = (action.kind(), &outcome.output);
         if output.is_cut() {
@@ -248,7 +262,7 @@ impl Queue {
                 format_args!("{kind} '{action}' generated {total} bytes of output, truncated to {kept}");
             log.warn("agent", text);
         }
-        let (kind, word) = (kind.to_ascii_lowercase(), input::event_word(event));
+        let (kind, word) = (kind.to_ascii_lowercase(), input::event_word(trigger));
         let text = String::from_utf8_lossy(&output.bytes);
         let text = Tame(text.trim_end());
         let Some(failure) = &outcome.failure else {

@@ -14,12 +14,18 @@ use tokio::sync::watch;
 use super::answers;
 use super::counts::Counts;
 use super::filter::{EventFilter, EventScript};
+use super::input::Trigger;
 use super::plan::{Action, Plan};
 use super::queue::{Around, Queue, Totals, Turn};
+use super::services::{self, Subscription};
+use crate::catalog::Directory;
 use crate::log::Log;
 
 /// Handlers that clients may add.
 const ADDED_MAX: usize = 256;
+
+/// Why an agent cannot run handlers on changes of services.
+const NO_CATALOG: &str = "handlers for services need the catalog, which this agent does not have: start it with -http-addr or -data-dir";
 
 /// An event on its way to the handlers that want it.
 #[derive(Debug)]
@@ -47,6 +53,8 @@ struct State {
     added: Vec<EventScript>,
     /// Both, those that run the same put together.
     listed: Vec<Listed>,
+    /// Those of them that run on changes of services.
+    subscriptions: watch::Sender<Vec<Subscription>>,
 }
 
 struct Listed {
@@ -92,9 +100,21 @@ impl Handlers {
 
     /// Replaces the scripts of the configuration. Those that stay keep their queues; what runs goes on to its end.
     pub fn replace(&self, scripts: Arc<[EventScript]>) {
+        if self.lacks_catalog_for(&scripts) {
+            self.around.log.warn("agent", format_args!("{NO_CATALOG}"));
+        }
         let mut state = self.lock();
         state.configured = scripts;
         state.arrange(&self.around);
+    }
+
+    fn lacks_catalog_for(&self, scripts: &[EventScript]) -> bool {
+        !self.around.node.config().registry.enabled && scripts.iter().any(|it| it.filter.service().is_some())
+    }
+
+    /// Runs handlers on the changes of services in this catalog, until they are dropped.
+    pub(crate) fn follow_services(&self, directory: Directory, datacenter: String) {
+        tokio::spawn(services::follow(directory, datacenter, self.lock().subscriptions.subscribe()));
     }
 
     /// Queues an event for each handler that wants it.
@@ -112,10 +132,10 @@ impl Handlers {
             }
             _ => Vec::new(),
         };
-        let job = Arc::new(job);
+        let trigger = Arc::new(Trigger::Event(job.event));
         let mut replies = replies.into_iter();
         for queue in wanted {
-            queue.push(Turn { job: Arc::clone(&job), reply: replies.next() });
+            queue.push(Turn { trigger: Arc::clone(&trigger), own: job.own.clone(), reply: replies.next() });
         }
     }
 
@@ -160,6 +180,9 @@ impl Handlers {
     /// Its filter is none, clients may not have programs run, or there are too many.
     pub(crate) fn add(&self, filter: &str, plan: &Plan) -> Result<Vec<Report>, String> {
         let entries = EventScript::list(filter, plan)?;
+        if self.lacks_catalog_for(&entries) {
+            return Err(NO_CATALOG.to_owned());
+        }
         if !self.programs && !matches!(plan.action, Action::Http(_)) {
             return Err(
                 "this agent runs no programs for its clients: start it with -enable-script-checks, or put \
@@ -249,6 +272,8 @@ impl State {
             self.listed.push(Listed { filters: vec![filter], is_added, queue });
         }
         before.iter().for_each(|gone| gone.queue.close());
+        let subscriptions = self.listed.iter().filter_map(|it| Subscription::new(&it.filters, &it.queue));
+        self.subscriptions.send_replace(subscriptions.collect());
     }
 }
 

@@ -198,6 +198,7 @@ impl Starting {
         tokio::spawn(checks::run_all(probes, directory.clone(), forbidden));
         // Before anybody can ask: who is answered without them takes them for gone.
         registry.define(defined).await?;
+        operator.handlers.follow_services(directory.clone(), config.registry.datacenter.clone());
         if let (Some(listener), Some(rest)) = (self.rest, rest) {
             let blued = Blued::over(rest.clone(), directory.clone(), control.clone(), rpc_addr);
             if let Some(dir) = data_dir {
