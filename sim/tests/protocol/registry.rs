@@ -5,7 +5,7 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::record::{Body, Key, Kind, Record, Stamp, Update};
 use tidings_core::registry::service::Service;
 use tidings_core::{Command, Reply, Status};
-use tidings_sim::{Cluster, LinkPick, Plan, Trouble};
+use tidings_sim::{Cluster, LinkPick, Pick, Plan, Trouble};
 
 use crate::{assert_no_open_streams, force_leave, ms, node, outsider, secs};
 
@@ -386,4 +386,20 @@ fn encrypted_and_labelled_members_talk_as_well() {
     assert!(refused(&cluster) == 0);
     cluster.run(secs(20));
     assert_no_open_streams(&cluster);
+}
+
+#[test]
+fn a_new_instance_is_younger_than_one_from_a_clock_that_is_ahead() {
+    let mut cluster = cluster(3);
+    cluster.trouble(secs(600), Trouble::ClockJump { members: Pick::These(vec![2]), by: secs(60) });
+    cluster.run(secs(5));
+    for (host, id, tag) in [(2, "old", "v1"), (0, "new", "v1"), (2, "old", "v2")] {
+        register(&mut cluster, host, id, web(tag));
+        cluster.eventually(secs(5), |c| (0..3).all(|at| knows(c, at, &format!("n{host}"), id, tag)));
+    }
+    for host in 0..3 {
+        let view = node(&cluster, host).registry();
+        let time = |id: &str| view.records().iter().find(|it| &*it.key().id == id).unwrap().registered_at();
+        assert!(time("old") < time("new"), "at n{host}");
+    }
 }
