@@ -462,3 +462,32 @@ fn a_bench_tells_of_each_part_and_a_budget_of_what_it_left_out() {
     assert!(done.status.success() && out.contains("the budget was over: seeds "), "{out}");
     assert!(out.contains("..100000 were not run"), "{out}");
 }
+
+#[test]
+fn scripts_are_read_as_editors_save_them() {
+    let run = |bytes: &[u8]| {
+        let path = file("saved.toml", "");
+        std::fs::write(&path, bytes).unwrap();
+        sim(&["run", path.to_str().unwrap()])
+    };
+    let script = "\u{feff}# Köln\r\nmembers = 3\r\ntime = '1s'\r\n";
+    for bytes in [
+        script.as_bytes().to_vec(),
+        script.replace('\n', "").into_bytes(),
+        script.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        script.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        script.encode_utf16().skip(1).flat_map(u16::to_le_bytes).collect(),
+    ] {
+        let done = run(&bytes);
+        assert!(done.status.success(), "{bytes:?}: {}", text(&done.stderr));
+    }
+    for (bytes, cause) in [
+        (&b"members = 3\n# K\xf6ln"[..], "line 2 is neither UTF-8 nor UTF-16"),
+        ("members =\u{a0}3".as_bytes(), "no-break space"),
+        ("members = 3\ntime = “1s”".as_bytes(), "typographic quote"),
+        (b"```toml\nmembers = 3\n```", "code fence"),
+    ] {
+        let error = text(&run(bytes).stderr);
+        assert!(error.contains(cause), "{error}");
+    }
+}

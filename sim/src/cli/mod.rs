@@ -158,8 +158,8 @@ fn seed(text: &str) -> Result<u64, String> {
 }
 
 fn read(path: &Path) -> Result<Script, String> {
-    let text = fs::read_to_string(path).map_err(unreadable(path))?;
-    Script::parse(&text).map_err(|error| format!("{}: {error}", path.display()))
+    let bytes = fs::read(path).map_err(unreadable(path))?;
+    Script::decode(&bytes).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Prints lines. Whoever reads may stop before the end, as `head` does.

@@ -22,7 +22,11 @@ fn table<R: AsRef<[String]>>(columns: &[&str], rows: impl IntoIterator<Item = R>
 }
 
 fn quoted(field: &str) -> Cow<'_, str> {
-    if field.contains([',', '"', '\n', '\r']) {
+    // Names come from scripts. Behind an apostrophe, spreadsheets show as text what they would run as a formula.
+    let is_formula = field.trim_start().starts_with(['=', '+', '-', '@']) && field.parse::<f64>().is_err();
+    if is_formula {
+        Cow::Owned(format!("\"'{}\"", field.replace('"', "\"\"")))
+    } else if field.contains([',', ';', '"', '\t', '\n', '\r']) {
         Cow::Owned(format!("\"{}\"", field.replace('"', "\"\"")))
     } else {
         Cow::Borrowed(field)
@@ -190,5 +194,11 @@ mod tests {
     fn fields_with_commas_and_quotes_are_quoted() {
         let text = table(&["a", "b"], [["x, \"y\"".to_owned(), "z".to_owned()]]);
         assert_eq!(text, "a,b\n\"x, \"\"y\"\"\",z\n");
+    }
+
+    #[test]
+    fn names_are_no_formulas_and_numbers_stay_numbers() {
+        let text = table(&["a"], ["=1+1", "@SUM(A1)", "-x", "-1.5"].map(|field| [field.to_owned()]));
+        assert_eq!(text, "a\n\"'=1+1\"\n\"'@SUM(A1)\"\n\"'-x\"\n-1.5\n");
     }
 }
