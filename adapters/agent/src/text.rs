@@ -30,14 +30,45 @@ pub(crate) fn json(text: &str) -> Result<Value, serde_json::Error> {
     serde_json::from_str(text).map(|Unique(value)| value)
 }
 
-/// What is wrong with a text in JSON, and what was meant where a word processor or a web page has changed a character.
+/// What is wrong with a text in JSON, with the cause if it is a common one.
 pub(crate) fn explained(text: &str, error: &serde_json::Error) -> String {
+    cause(text, error).map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+/// The cause of a syntax error in JSON, and what to write instead. It quotes nothing, since the text may be secret.
+pub(crate) fn cause(text: &str, error: &serde_json::Error) -> Option<String> {
+    if text.trim().is_empty() {
+        return Some("it is empty".to_owned());
+    }
     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
     let at = error.column().saturating_sub(1);
     let found = line.char_indices().find(|(start, c)| (*start..start + c.len_utf8()).contains(&at));
-    match found.and_then(|(_, c)| meant(c)) {
-        Some(hint) => format!("{error}: {hint}"),
-        None => error.to_string(),
+    let rest = &line[found.filter(|_| error.is_syntax())?.0..];
+    let starts_with = |starts: &[&str]| starts.iter().any(|start| rest.starts_with(start));
+    let cause = if error.to_string().starts_with("invalid escape") {
+        r"a backslash is written \\"
+    } else if starts_with(&["//", "/*", "#"]) {
+        "JSON has no comments; remove this one"
+    } else if starts_with(&["'"]) {
+        "JSON has strings in double quotes"
+    } else if starts_with(&["NaN", "Infinity"]) {
+        "JSON has no NaN or Infinity; write a number"
+    } else if starts_with(&["True", "TRUE", "False", "FALSE", "None"]) {
+        "write true, false or null"
+    } else {
+        return pasted(rest);
+    };
+    Some(cause.to_owned())
+}
+
+/// Names what copying from a page, a chat or a terminal has left at the start of a text.
+pub(crate) fn pasted(rest: &str) -> Option<String> {
+    match rest.chars().next()? {
+        '`' if rest.starts_with("```") => {
+            Some("this is a code fence of Markdown; remove the lines with ```".to_owned())
+        }
+        '\u{1b}' => Some("this is a colour code of a terminal; remove it".to_owned()),
+        c => meant(c),
     }
 }
 
@@ -46,13 +77,20 @@ pub(crate) fn meant(c: char) -> Option<String> {
     let (name, meant) = match c {
         '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' | '\u{2033}' => ("a typographic quote", "'\"'"),
         '\u{2018}'..='\u{201b}' | '\u{2032}' => ("a typographic quote", "'\"'"),
-        '\u{a0}' | '\u{2000}'..='\u{200b}' | '\u{202f}' | '\u{3000}' | '\u{feff}' => {
-            ("no plain space", "' '")
-        }
+        '\u{a0}' | '\u{202f}' => ("a no-break space", "' '"),
+        '\u{2000}'..='\u{200b}' | '\u{3000}' | '\u{feff}' => ("no plain space", "' '"),
         '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "'-'"),
         _ => return None,
     };
     Some(format!("the character U+{:04X} there is {name}; write {meant}", u32::from(c)))
+}
+
+/// A whole number, also as `8080.0`, which spreadsheets and template engines write.
+pub(crate) fn integer(number: &serde_json::Number) -> Option<i64> {
+    number.as_i64().or_else(|| {
+        let float = number.as_f64()?;
+        (float.fract() == 0.0 && float.abs() < 9e15).then_some(float as i64)
+    })
 }
 
 /// A JSON value without an object that has a key twice: of two values the first would be lost.
@@ -131,7 +169,7 @@ mod tests {
     #[test]
     fn characters_that_only_look_right_are_named() {
         for (text, expected) in [
-            ("{\n\u{a0}\"a\": 1}", Some("no plain space; write ' '")),
+            ("{\n\u{a0}\"a\": 1}", Some("a no-break space; write ' '")),
             ("{\"a\": \u{201c}x\u{201d}}", Some("U+201C there is a typographic quote")),
             ("{\"a\": \u{2212}1}", Some("a typographic dash")),
             ("{\"a\": x}", None),
@@ -150,6 +188,25 @@ mod tests {
             ("{} {}", "trailing characters at line 1 column 4"),
         ] {
             assert_eq!(json(text).unwrap_err().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn habits_of_other_languages_are_named() {
+        for (text, expected) in [
+            ("// ours\n{}", "line 1 column 1: JSON has no comments"),
+            ("{\r\n\"ü\": 1 # one\r\n}", "no comments"),
+            ("{} /* end */", "no comments"),
+            ("```json\n{}\n```", "code fence"),
+            ("{'a': 1}", "double quotes"),
+            (r#"{"a": -Infinity}"#, "no NaN or Infinity"),
+            (r#"{"a": True}"#, "write true"),
+            (r#"{"a": "C:\data"}"#, "a backslash"),
+            ("\u{1b}[1m{}", "colour code"),
+            ("\r\n", "it is empty"),
+        ] {
+            let message = explained(text, &json(text).unwrap_err());
+            assert!(message.contains(expected), "{text}: {message}");
         }
     }
 }

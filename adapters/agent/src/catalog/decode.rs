@@ -105,7 +105,11 @@ pub(crate) fn body(bytes: &[u8]) -> Result<Value, Undecodable> {
         None => Err(error),
     });
     let value = read.map_err(|error: serde_json::Error| {
-        Undecodable::Json(if error.is_eof() { "unexpected EOF".into() } else { format!("json: {error}") })
+        Undecodable::Json(if error.is_eof() {
+            "unexpected EOF".into()
+        } else {
+            format!("json: {}", text::explained(&text, &error))
+        })
     })?;
     if is_lossy && let Some(field) = replaced_in("body", &value) {
         return Err(Undecodable::Json(format!(
@@ -225,7 +229,7 @@ impl Fields {
     pub(crate) fn number(&mut self, names: Names) -> Result<Option<i64>, Undecodable> {
         match self.take(names) {
             None => Ok(None),
-            Some(Value::Number(number)) => match number.as_i64() {
+            Some(Value::Number(number)) => match text::integer(&number) {
                 Some(number) => Ok(Some(number)),
                 None => {
                     Err(Undecodable::Type { names, found: format!("number {number}"), wanted: go::NUMBER })
@@ -480,5 +484,17 @@ mod tests {
         assert!(body(b"nope").is_err());
         // As deep as a hostile client likes.
         assert!(body("[".repeat(100_000).as_bytes()).is_err());
+    }
+
+    #[test]
+    fn a_whole_number_may_have_a_point() {
+        let mut fields = Fields::of(body(br#"{"Port": 8080.0}"#).unwrap(), &[]).unwrap();
+        assert_eq!(fields.number(&["Port"]), Ok(Some(8080)));
+    }
+
+    #[test]
+    fn typographic_quotes_in_a_body_are_named() {
+        let error = body("{“Name”: “web”}".as_bytes()).unwrap_err().to_string();
+        assert!(error.contains("typographic quote"), "{error}");
     }
 }

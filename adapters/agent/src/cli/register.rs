@@ -179,6 +179,9 @@ fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
     })?;
     let failed = |error: &dyn std::fmt::Display| Failure::Line(format!("Error decoding '{file}': {error}"));
     let text = text::decode(&bytes).map_err(|error| failed(&error))?;
+    if text.trim().is_empty() {
+        return Err(failed(&"the file is empty"));
+    }
     let value = parse_as(file.as_ref(), &text).map_err(|error| failed(&error))?;
     let Value::Object(mut object) = value else { return Err(failed(&"expected an object")) };
     let named = ["service", "services"].map(|key| (key, object.remove(key)));

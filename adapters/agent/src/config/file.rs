@@ -78,7 +78,9 @@ fn list(dir: &Path) -> Result<Listed, String> {
         let path = entry.path();
         // What editors and containers put there for themselves is hidden.
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        if (is_a(&path, "json") || is_a(&path, "hcl")) && path.is_file() {
+        // Archives and shares written by macOS have a binary `._NAME` beside each file.
+        let is_apple_double = entry.file_name().as_encoded_bytes().starts_with(b"._");
+        if (is_a(&path, "json") || is_a(&path, "hcl")) && path.is_file() && !is_apple_double {
             listed.configuration.push(path);
         } else if !path.is_dir() && !is_hidden {
             listed.others.push(path);
@@ -105,7 +107,8 @@ pub(crate) fn parse_as(path: &Path, text: &str) -> Result<Value, String> {
 fn read_file(path: &Path) -> Result<Settings, ConfigError> {
     let text = read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
     let mut settings = parse_as(path, &text).and_then(|value| settings_of(&value)).map_err(|reason| {
-        let hint = keys_hint(&reason);
+        let empty = || "The file is empty; one without settings holds {}".to_owned();
+        let hint = text.trim().is_empty().then(empty).or_else(|| keys_hint(&reason));
         ConfigError::Decode { path: path.to_owned(), reason, hint }
     })?;
     for definition in &mut settings.definitions {
@@ -215,7 +218,10 @@ fn parse(text: &str) -> Result<Value, String> {
     }
     text::json(text).map_err(|error| match error.is_eof() {
         true => "unexpected EOF".to_owned(),
-        false if error.to_string().starts_with("trailing characters") => {
+        false
+            if error.to_string().starts_with("trailing characters")
+                && text::cause(text, &error).is_none() =>
+        {
             format!("{error}: a file holds one object; put all settings into it")
         }
         false => text::explained(text, &error),
@@ -252,7 +258,7 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
         (Slot::Bool(place), Value::Bool(on)) => *place = *on,
         (Slot::Switch(place), Value::Bool(on)) => *place = Some(*on),
         (Slot::Bool(_) | Slot::Switch(_), _) => errors.push(wrong("bool")),
-        (Slot::Int(place), Value::Number(number)) => match whole(number) {
+        (Slot::Int(place), Value::Number(number)) => match text::integer(number) {
             Some(n) => *place = n,
             None => errors.push(wrong("int")),
         },
@@ -346,14 +352,6 @@ fn text_item(path: &str, item: &Value, errors: &mut Vec<String>, put: impl FnOnc
 /// Whether a setting holds what no message may show.
 fn is_secret(key: &str) -> bool {
     ["password", "token", "encrypt_key", "rpc_auth", "secret"].iter().any(|word| key.contains(word))
-}
-
-/// A JSON number as an integer, also when it is written like `4.0`.
-fn whole(number: &serde_json::Number) -> Option<i64> {
-    number.as_i64().or_else(|| {
-        let float = number.as_f64()?;
-        (float.fract() == 0.0 && float.abs() < 9e15).then_some(float as i64)
-    })
 }
 
 /// The original's names of JSON types, which its error texts show.
@@ -513,5 +511,13 @@ mod tests {
             true
         }
         quickcheck::quickcheck(check as fn(String) -> bool);
+    }
+
+    #[test]
+    fn what_macos_puts_beside_a_file_is_no_configuration() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("web.json"), "{}").unwrap();
+        fs::write(dir.path().join("._web.json"), b"\0\x05\x16\x07").unwrap();
+        assert_eq!(list(dir.path()).unwrap().configuration, [dir.path().join("web.json")]);
     }
 }

@@ -15,6 +15,8 @@ const DEPTH_MAX: usize = 64;
 /// # Errors
 /// It is none, with the place; or it has an expression.
 pub(super) fn parse(text: &str) -> Result<Value, String> {
+    // Line ends close comments, and become part of heredocs, which may be scripts.
+    let text = &*text.replace("\r\n", "\n").replace('\r', "\n");
     if text.trim_start().starts_with('{') {
         return text::json(text).map_err(|error| text::explained(text, &error));
     }
@@ -58,7 +60,7 @@ impl<'a> Parser<'a> {
         let before = &self.text[..self.at];
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        let hint = self.peek().and_then(text::meant).map(|hint| format!(": {hint}")).unwrap_or_default();
+        let hint = text::pasted(self.rest()).map(|hint| format!(": {hint}")).unwrap_or_default();
         Err(format!("{} at line {line} column {column}{hint}", problem.as_ref()))
     }
 
@@ -416,6 +418,14 @@ mod tests {
             let _ = parse(&text);
             let _ = parse(&format!("a = \"{text}"));
             true
+        }
+    }
+
+    #[test]
+    fn the_line_ends_of_all_systems_mean_the_same() {
+        for end in ["\n", "\r\n", "\r"] {
+            let text = ["# ours", "a = 1 // one", "b = <<EOT", "cd /", "ls", "EOT", ""].join(end);
+            assert_eq!(parse(&text), Ok(json!({ "a": 1, "b": "cd /\nls\n" })), "{end:?}");
         }
     }
 }

@@ -41,7 +41,11 @@ pub(super) fn read_tags(path: &Path) -> Result<Loaded<BTreeMap<String, String>>,
         (Err(error), _) if error.is_data() => {
             return Err(format!("Failed to decode tags file {}: {error}", path.display()));
         }
-        (_, Some(no_text)) => no_text,
+        // Complete JSON in another encoding comes from an editor, not from a crash.
+        (Ok(_), Some(no_text)) => {
+            return Err(format!("Failed to decode tags file {}: {no_text}", path.display()));
+        }
+        (Err(_), Some(no_text)) => no_text,
         (Err(_), None) if text.trim().is_empty() => "it is empty".to_owned(),
         (Err(error), None) if !salvage::is_damage(&text, &error) => {
             let error = text::explained(&text, &error);
@@ -56,7 +60,9 @@ pub(super) fn read_tags(path: &Path) -> Result<Loaded<BTreeMap<String, String>>,
 }
 
 fn decode(text: &str) -> serde_json::Result<BTreeMap<String, String>> {
-    serde_json::from_value(text::json(text)?)
+    // The first pass finds keys that stand twice; the second one knows the line of a value that is no string.
+    text::json(text)?;
+    serde_json::from_str(text)
 }
 
 /// The text of a tags file.
@@ -118,6 +124,17 @@ mod tests {
             let is_damaged = loaded.as_ref().is_ok_and(|loaded| loaded.damage.is_some());
             assert_eq!(loaded.map(|loaded| loaded.value.len()).map_err(drop), expected, "{text:?}");
             assert_eq!(is_damaged, expected.is_ok(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn what_an_editor_got_wrong_is_refused_with_its_line() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("tags.json");
+        for bytes in [&b"{\n\"zone\": \"s\xfcd\"}"[..], b"{\n\"rack\": 7}"] {
+            std::fs::write(&path, bytes).unwrap();
+            let error = read_tags(&path).unwrap_err();
+            assert!(error.contains("line 2"), "{error}");
         }
     }
 }

@@ -201,7 +201,7 @@ pub(crate) fn read(spec: &str) -> Result<(Option<String>, Plan), String> {
 }
 
 fn parse_object(text: &str) -> Result<(Option<String>, Plan), String> {
-    match text::json(text).map_err(|error| error.to_string())? {
+    match text::json(text).map_err(|error| text::explained(text, &error))? {
         Value::Object(object) => Plan::from_object(object),
         other => Err(format!("{other} is no object")),
     }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tidings_net::text::trimmed;
+
 use super::address::Address;
 use super::error::Error;
 use super::store::Store;
@@ -35,7 +37,8 @@ fn address(address: Address) -> Result<Arc<dyn Store>, Error> {
 
 /// The store that variables name.
 pub(super) fn vars(vars: impl Fn(&str) -> Option<String>) -> Result<Arc<dyn Store>, Error> {
-    let var = |name: &str| vars(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
+    let var =
+        |name: &str| vars(name).map(|value| trimmed(&value).to_owned()).filter(|value| !value.is_empty());
     let of = |name: &str, error: Error| Error::Invalid(format!("{name}: {error}"));
     if let Some(given) = var("TIDINGS_DISCOVERY") {
         return url(&given).map_err(|error| of("TIDINGS_DISCOVERY", error));
@@ -55,7 +58,8 @@ pub(super) fn vars(vars: impl Fn(&str) -> Option<String>) -> Result<Arc<dyn Stor
 
 /// The agent that variables name, and no other store.
 pub(super) fn agent(vars: impl Fn(&str) -> Option<String>) -> Result<Agent, Error> {
-    let var = |name: &str| vars(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
+    let var =
+        |name: &str| vars(name).map(|value| trimmed(&value).to_owned()).filter(|value| !value.is_empty());
     let agent = ["TIDINGS_HTTP_ADDR", "CONSUL_HTTP_ADDR"].into_iter().find_map(var);
     let agent = agent.unwrap_or_else(|| AGENT.to_owned());
     Agent::open(agent_address(&agent, var)?)

@@ -135,6 +135,9 @@ fn distrust(error: &CertificateError) -> Option<&'static str> {
         CertificateError::UnknownIssuer => {
             Some("who signed it is not trusted here; add that one to the trusted authorities")
         }
+        CertificateError::BadSignature => {
+            Some("a signature is wrong, or made with an RSA key of less than 2048 bits")
+        }
         CertificateError::Other(other) => match other.0.to_string().as_str() {
             "CaUsedAsEndEntity" => {
                 Some("it is self-signed and not trusted here; add it to the trusted authorities")

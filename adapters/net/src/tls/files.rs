@@ -46,7 +46,10 @@ impl Saved {
         if bytes.first() == Some(&0x30) && !text.contains("-----BEGIN") {
             return Ok(Saved::Der(bytes));
         }
-        Ok(Saved::Pem(text.into_owned()))
+        // Text copied out of YAML is indented, and files that were concatenated have a byte-order mark each. The parser
+        // would silently skip such a certificate.
+        let lines = text.split(['\r', '\n']).map(text::trimmed).filter(|line| !line.is_empty());
+        Ok(Saved::Pem(lines.flat_map(|line| [line, "\n"]).collect()))
     }
 }
 
@@ -96,11 +99,11 @@ fn pem_fault(text: &str, error: &pem::Error) -> &'static str {
 /// The private key of a file, in PEM or DER.
 ///
 /// # Errors
-/// It cannot be read, or has none without a password.
+/// It cannot be read, or has none without a password, or one that TLS cannot use.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, PemError> {
     let wrong = |reason: &str| PemError::Content { path: path.to_owned(), reason: reason.to_owned() };
     let expected = "no private key in it; PEM with 'BEGIN PRIVATE KEY' is expected";
-    match Saved::read(path)? {
+    let key = match Saved::read(path)? {
         Saved::Der(bytes) => PrivateKeyDer::try_from(bytes).map_err(|_| wrong(expected)),
         Saved::Pem(text) => PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
             wrong(match error {
@@ -109,7 +112,28 @@ pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, PemError> {
                 error => pem_fault(&text, &error),
             })
         }),
+    }?;
+    if super::provider().key_provider.load_private_key(key.clone_key()).is_err() {
+        let found = match rsa_bits(key.secret_der()) {
+            Some(bits) => format!("this RSA key of {bits} bits cannot be used"),
+            None => "the key is damaged or of an unsupported type".to_owned(),
+        };
+        return Err(wrong(&format!(
+            "{found}; use RSA of 2048, 3072 or 4096 bits, ECDSA with P-256 or P-384, or Ed25519"
+        )));
     }
+    Ok(key)
+}
+
+/// The size of an RSA key in DER. Its modulus is the integer behind the version 0 (RFC 8017, A.1.2), in PKCS #8 too.
+fn rsa_bits(der: &[u8]) -> Option<usize> {
+    let at = der.windows(4).take(40).position(|bytes| bytes == [0x02, 0x01, 0x00, 0x02])?;
+    let (len, first) = match der[at + 4..] {
+        [0x82, high, low, first, ..] => (u16::from_be_bytes([high, low]), first),
+        [0x81, len, first, ..] | [len @ ..=0x7f, first, ..] => (len.into(), first),
+        _ => return None,
+    };
+    (usize::from(len) * 8).checked_sub(first.leading_zeros() as usize)
 }
 
 #[cfg(test)]
@@ -146,5 +170,29 @@ mod tests {
         .unwrap();
         assert!(private_key(&path).unwrap_err().to_string().contains("PKCS #12"));
         std::fs::remove_dir_all(&dir).unwrap();
+    }
+
+    #[test]
+    fn no_certificate_of_a_pasted_chain_is_lost() {
+        let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
+        let (pem, file) = (made.cert.pem(), tempfile::NamedTempFile::new().unwrap());
+        let indented: String = pem.lines().flat_map(|line| ["    ", line, "\u{a0}\r\n"]).collect();
+        std::fs::write(&file, format!("{pem}\u{feff}{pem}{indented}")).unwrap();
+        assert_eq!(certificates(file.path()).unwrap(), vec![made.cert.der().clone(); 3]);
+    }
+
+    #[test]
+    fn a_short_rsa_key_is_named() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        // How the keys of `openssl genrsa 1024` begin, with and without `-traditional`.
+        for (label, start) in [
+            ("RSA PRIVATE KEY", "MIICXAIBAAKBgQDA"),
+            ("PRIVATE KEY", "MIICdgIBADANBgkqhkiG9w0BAQEFAASCAmAwggJcAgEAAoGBAMAA"),
+        ] {
+            std::fs::write(&file, format!("-----BEGIN {label}-----\n{start}\n-----END {label}-----\n"))
+                .unwrap();
+            let error = private_key(file.path()).unwrap_err().to_string();
+            assert!(error.contains("RSA key of 1024 bits") && error.contains("2048"), "{error}");
+        }
     }
 }

@@ -88,7 +88,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 /// Reads an export. Names of fields may have capitals, as in the answers of the HTTP API.
 fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
     let text = text::decode(bytes).map_err(|error| error.to_string())?;
-    let Value::Array(list) = text::json(&text).map_err(|error| error.to_string())? else {
+    let Value::Array(list) = text::json(&text).map_err(|error| text::explained(&text, &error))? else {
         return Err("expected a list of entries".to_owned());
     };
     let mut export = Export::default();

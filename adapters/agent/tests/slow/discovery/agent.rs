@@ -224,6 +224,12 @@ async fn what_an_agent_refuses_is_told_without_the_token() {
     let open = |token: &str| Discovery::open(&format!("consul://{addr}?token={token}")).unwrap();
     let right = open("right");
     assert_eq!(ports(&right, "web").await, [0; 0]);
+    let saved_by_notepad = Discovery::from_vars(|name| match name {
+        "TIDINGS_HTTP_ADDR" => Some(addr.to_string()),
+        "TIDINGS_HTTP_TOKEN" => Some("\u{feff}right\r\n".to_owned()),
+        _ => None,
+    });
+    assert_eq!(ports(&saved_by_notepad.unwrap(), "web").await, [0; 0]);
     let wrong = open("s3cret");
     let refused = wrong.register(Registration::new("web", 80)).unwrap().accepted().await.unwrap_err();
     for error in
