@@ -21,7 +21,8 @@ const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows the instances of a service: node, ID, address, health and tags.",
+    about = "Shows the instances of a service: node, ID, address, health and tags.\n  \
+             It asks an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
     override_usage = "tidings service [options] NAME"
 )]
 pub(crate) struct Flags {

@@ -98,7 +98,7 @@ async fn print_changes(
         match format {
             Format::Json => terminal.line(&found)?,
             Format::Text => {
-                for line in changes(&instances(&known.unwrap_or_default()), &instances(&found)) {
+                for line in lines(&known.unwrap_or_default(), &found) {
                     terminal.line(Tame(&line))?;
                 }
             }
@@ -278,14 +278,57 @@ fn listed(instance: &Instance) -> Value {
     })
 }
 
+/// The node and ID of an instance. Most stores know no nodes.
+fn key(instance: &Value) -> String {
+    let (node, id) = (text(&instance["Node"]["Node"]), text(&instance["Service"]["ID"]));
+    if node.is_empty() { id } else { format!("{node}/{id}") }
+}
+
 /// How each instance stands, by node and ID.
 fn instances(found: &Value) -> BTreeMap<String, String> {
-    // Most stores know no nodes.
-    let node = |it: &Value| Some(text(&it["Node"]["Node"])).filter(|node| !node.is_empty());
-    let key = |it: &Value| {
-        let id = text(&it["Service"]["ID"]);
-        node(it).map_or(id.clone(), |node| format!("{node}/{id}"))
-    };
     let all = found.as_array().into_iter().flatten();
     all.map(|it| (key(it), row(it)[2..].join(" ").trim_end().to_owned())).collect()
+}
+
+/// The lines for a change. An instance with the same ID and address on another node has registered through another
+/// agent: it has changed, and neither gone nor come.
+fn lines(known: &Value, found: &Value) -> Vec<String> {
+    let only_in = |list: &Value, others: &BTreeMap<String, String>| -> BTreeMap<Vec<String>, String> {
+        let all = list.as_array().into_iter().flatten().map(|it| (row(it)[1..3].to_vec(), key(it)));
+        all.filter(|(_, key)| !others.contains_key(key)).collect()
+    };
+    let (mut before, now) = (instances(known), instances(found));
+    let removed = only_in(known, &now);
+    for (id_and_address, new_key) in only_in(found, &before) {
+        if let Some(old_key) = removed.get(&id_and_address) {
+            before.remove(old_key);
+            before.insert(new_key, String::new());
+        }
+    }
+    changes(&before, &now)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_instance_that_moves_to_another_agent_stays() {
+        let on = |node: &str, port: u16| json!([{ "Node": { "Node": node }, "Service": { "ID": "x", "Address": "h", "Port": port } }]);
+        assert_eq!(lines(&on("a", 80), &on("b", 80)), ["~ b/x h:80 passing"]);
+        assert_eq!(lines(&on("a", 80), &on("b", 81)), ["- a/x", "+ b/x h:81 passing"]);
+    }
+
+    #[test]
+    fn flags_behind_a_command_are_its_own() {
+        for (line, expected) in [
+            ("web -format=json", Manners::Own),
+            ("service -format=json web", Manners::Own),
+            ("web -token t -- ls -l", Manners::Own),
+            ("-token t web ls -format=json", Manners::Verbatim),
+            ("service web ls -l", Manners::Verbatim),
+        ] {
+            assert_eq!(manners(&line.split(' ').map(OsString::from).collect::<Vec<_>>()), expected, "{line}");
+        }
+    }
 }

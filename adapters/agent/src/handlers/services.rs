@@ -102,7 +102,8 @@ impl Follower {
         }
     }
 
-    /// Queues the state of a service for all its subscribers if it has changed, and for new ones in any case.
+    /// Queues the state of a service for all its subscribers if it has changed, and otherwise for new ones. Of those,
+    /// only the ones that name it are interested in a service without instances.
     fn publish(&mut self, name: &Text, is_new: impl Fn(&Subscription) -> bool) {
         let mut subscribers: Vec<_> = self.subscriptions.iter().filter(|it| it.covers(name)).collect();
         if subscribers.is_empty() {
@@ -115,7 +116,7 @@ impl Follower {
             Some(now) => self.fingerprints.insert(name.clone(), now),
             None => self.fingerprints.remove(name),
         };
-        subscribers.retain(|it| now != before || is_new(it));
+        subscribers.retain(|it| now != before || is_new(it) && (now.is_some() || it.names.contains(name)));
         if subscribers.is_empty() {
             return;
         }
