@@ -111,7 +111,7 @@ mod tests {
         let path = dir.path().join("tags.json");
         for (text, expected) in [
             (&b"{\"a\": \"1\", \"b\": \"2"[..], Ok(1)),
-            (b"{\"a\": \"1\", \"b\": \"\xff\"}", Ok(2)),
+            (b"{\"a\": \"1\", \"b\": \"\xff\"}", Err(())),
             (b"\0\0\0\0\0\0", Ok(0)),
             (b"", Ok(0)),
             (b"{\"tags\": {\"a\": \"1\"}}", Err(())),
