@@ -38,7 +38,7 @@ _tidings_flags() {
     'reload') echo '-config-dir= -config-file= -rpc-addr= -rpc-auth= -help' ;;
     'routers') echo '-format= -rpc-addr= -rpc-auth= -help' ;;
     'rtt') echo '-rpc-addr= -rpc-auth= -help' ;;
-    'service') echo '-format= -http-addr= -http-ca-file= -passing -tag= -token= -help' ;;
+    'service') echo '-format= -http-addr= -http-ca-file= -passing -tag= -token= -wait= -help' ;;
     'services') echo '-format= -http-addr= -http-ca-file= -token= -help' ;;
     'session create') echo '-behavior= -check= -format= -http-addr= -http-ca-file= -lock-delay= -name= -node= -token= -ttl= -help' ;;
     'session destroy') echo '-format= -http-addr= -http-ca-file= -token= -help' ;;
@@ -252,6 +252,7 @@ _tidings_values() {
     'service:http-ca-file') echo '<file>' ;;
     'service:tag') echo '<any>' ;;
     'service:token') echo '<any>' ;;
+    'service:wait') echo '<any>' ;;
     'services:format') echo 'text json' ;;
     'services:http-addr') echo '<any>' ;;
     'services:http-ca-file') echo '<file>' ;;

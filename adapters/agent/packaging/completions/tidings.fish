@@ -50,7 +50,7 @@ complete -c tidings -n __tidings_first -a tags -d 'Modify tags of a running agen
 complete -c tidings -n __tidings_first -a top -d 'Shows the cluster as it lives, on the whole terminal'
 complete -c tidings -n __tidings_first -a version -d 'Prints the version of Tidings'
 complete -c tidings -n __tidings_first -a warn -d 'Reports that checks warn'
-complete -c tidings -n __tidings_first -a watch -d 'Prints each change of a service\'s instances'
+complete -c tidings -n __tidings_first -a watch -d 'Prints each change of a service, or runs a command on it'
 complete -c tidings -n __tidings_first -a handlers
 complete -c tidings -n '__tidings_second handlers' -a add -d 'Has the agent run something on events'
 complete -c tidings -n '__tidings_second handlers' -a remove -d 'Ends what runs on events'
@@ -411,6 +411,7 @@ complete -c tidings -n '__tidings_is service' -o http-ca-file -r -F -d 'PEM file
 complete -c tidings -n '__tidings_is service' -o passing -d 'Only instances that are passing [default: false]'
 complete -c tidings -n '__tidings_is service' -o tag -x -d 'Only instances with this tag; may be given several times'
 complete -c tidings -n '__tidings_is service' -o token -x -d 'Token to show to it [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is service' -o wait -x -d 'Wait so long, such as 10s, for the agent and an instance that is not critical; the exit status is 2 if no instance comes'
 complete -c tidings -n '__tidings_is service' -o help -d 'Show what the command does'
 
 # services
