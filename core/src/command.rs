@@ -103,6 +103,7 @@ pub enum Command {
     },
     /// Tell all members another address of this node, since that of its host has changed. The port counts, too. Members know it
     /// within seconds; those of Serf once they have declared the old address failed.
+    /// Some failed members are contacted at once, also if the address is the same and was only lost for a while.
     Advertise(SocketAddr),
     /// Change or list the encryption keys of the whole cluster.
     Keys(KeyCommand),
@@ -118,6 +119,10 @@ pub enum Command {
         /// `name/address` entries, tried in this order.
         addresses: Vec<String>,
     },
+    /// Report the members of the restored snapshot that have not come back as failed, unless peers know that they left.
+    /// They are reconnected to and reaped like other failed members; their tags are unknown. Hand it in once
+    /// [`Command::Rejoin`] has ended and members that restart at the same time could join. Answered at once.
+    ReportMissing,
 }
 
 /// Where a node finds its cluster, however late either of them comes.

@@ -6,6 +6,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::command::{Command, Token};
+use crate::diagnosis::HostNetwork;
 use crate::registry::check::Health;
 
 /// One thing that happened outside.
@@ -68,6 +69,9 @@ pub enum Input<'a> {
     /// The time of day as [`Output::ReadClock`](crate::Output::ReadClock) asks for it: since 1970, in UTC. Nothing is
     /// decided by it.
     Clock(Duration),
+    /// What the host knows about its own addresses, for [`Command::Examine`] to name the cause of a fault. A driver that
+    /// knows it hands it in together with [`Input::Clock`]; at other times it is ignored.
+    Network(HostNetwork),
     /// A probe asked for by [`Output::RunCheck`](crate::Output::RunCheck) has ended.
     CheckResult {
         /// The number of the request.

@@ -147,6 +147,7 @@ impl Node {
                 }
             }
             Input::Clock(time) => self.swim.on_clock(&self.cx, time),
+            Input::Network(network) => self.swim.checkup.iter_mut().for_each(|it| it.network = network),
             Input::CheckResult { id, status, output } => {
                 if let Some(registry) = &mut self.registry {
                     registry.on_result(&mut self.cx, id, status, &output);
@@ -452,8 +453,13 @@ impl Node {
             Command::UpdateTags { delete, set, replace } => {
                 return or_reply(cx, token, |cx| serf.update_tags(cx, swim, token, delete, set, replace));
             }
+            Command::ReportMissing => {
+                serf.report_missing(cx, swim);
+                Ok(Reply::Done)
+            }
             Command::Advertise(addr) => {
                 swim.set_addr(cx, addr);
+                serf.reconnect_now(cx, swim);
                 Ok(Reply::Done)
             }
             Command::Keys(keys) => return serf.command_keys(cx, swim, token, &keys),

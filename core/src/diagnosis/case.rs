@@ -123,6 +123,24 @@ impl<'e> Case<'e> {
         of.filter(|report| holds(report.peer)).map(|report| report.from).collect()
     }
 
+    /// The members that exchange datagrams with this one.
+    pub(super) fn partners(&self, who: usize) -> BTreeSet<usize> {
+        let pinged = self.reports.iter().filter(|it| it.from == who && it.peer.small > 0);
+        pinged.map(|it| it.about).chain(self.witnesses(who, |peer| peer.small > 0)).collect()
+    }
+
+    /// Discards the failed pings of a member that is cut off by its own fault: they are no evidence against others. If
+    /// it is the member that asked, neither are missing responses and the statuses in its view.
+    pub(super) fn discredit(&mut self, who: usize) {
+        self.reports.retain(|report| report.from != who || report.peer.small > 0);
+        if who == self.asker {
+            let is_unknown =
+                |index: &usize| !self.said.contains_key(index) && self.witnesses(*index, |_| true).is_empty();
+            let unknown: Vec<usize> = self.present().map(|(index, _)| index).filter(is_unknown).collect();
+            self.blamed.extend(unknown);
+        }
+    }
+
     /// The witnesses that a member held for failed.
     pub(super) fn accused_by(&self, who: usize) -> Vec<usize> {
         self.witnesses(who, |peer| peer.accusations > 0)
@@ -201,7 +219,9 @@ impl<'e> Case<'e> {
         let (mut silent, mut mute, mut untried) = (Vec::new(), Vec::new(), Vec::new());
         let tried: BTreeSet<usize> =
             self.reports.iter().filter(|it| it.peer.tries > 0).map(|report| report.about).collect();
-        let quiet = self.present().filter(|(index, _)| !self.said.contains_key(index));
+        let quiet = self
+            .present()
+            .filter(|(index, _)| !self.said.contains_key(index) && !self.blamed.contains(index));
         for (index, member) in quiet.filter(|(_, member)| !named.contains(member.name.as_str())) {
             let list = if !tried.contains(&index) {
                 &mut untried
@@ -216,7 +236,7 @@ impl<'e> Case<'e> {
         let mut findings = self.findings;
         // Of one kind first those that most have seen.
         findings.sort_by(|a, b| {
-            let rank = |it: &Finding| (it.past, it.trouble, Reverse(it.by.len()));
+            let rank = |it: &Finding| (it.past, it.trouble.rank(), Reverse(it.by.len()));
             rank(a).cmp(&rank(b)).then_with(|| a.members.cmp(&b.members))
         });
         let more = findings.len().saturating_sub(most);

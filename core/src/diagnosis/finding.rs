@@ -21,7 +21,7 @@ pub struct Finding {
     pub past: bool,
 }
 
-/// The kinds of trouble, in the order in which to look into them.
+/// The kinds of trouble, in the order in which to look into them; those about addresses come before all others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Trouble {
@@ -61,9 +61,18 @@ pub enum Trouble {
     FormerName,
     /// Members were not reached at times.
     Unsteady,
+    /// The address that a member advertises does not lead to it.
+    Address,
+    /// Members advertise IPv4 and IPv6 addresses, and not all of them can use both.
+    AddressFamily,
 }
 
 impl Trouble {
+    /// Sort key of findings. New variants are appended, since programs may rely on the numbers of the others.
+    pub(super) const fn rank(self) -> (bool, Trouble) {
+        (!matches!(self, Self::Address | Self::AddressFamily), self)
+    }
+
     /// The word for it, as in JSON.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -86,6 +95,8 @@ impl Trouble {
             Self::Refused => "refused",
             Self::FormerName => "former-name",
             Self::Unsteady => "unsteady",
+            Self::Address => "address",
+            Self::AddressFamily => "address-family",
         }
     }
 }

@@ -1,26 +1,23 @@
-//! Who does not fit in: names, addresses, keys, versions and clocks that are not as they should be.
+//! Who does not fit in: addresses, keys and clocks that are not as they should be.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::net::SocketAddr;
 
+use super::Trouble;
 use super::case::Case;
-use super::{Misfit, Trouble};
 use crate::swim::member::Status;
 use crate::time::Time;
 
 /// Clocks that are apart by less are as good as those of most hosts. An answer is under way for less than that.
 const CLOCKS_APART_MIN: u64 = 1000;
-/// Damaged input of one sender that may be an accident.
-const DAMAGED_MAX: u32 = 2;
 
 pub(super) fn judge(case: &mut Case<'_>) {
     addresses(case);
-    refused(case);
     keys(case);
     clocks(case);
 }
@@ -28,13 +25,14 @@ pub(super) fn judge(case: &mut Case<'_>) {
 /// Members at one address.
 fn addresses(case: &mut Case<'_>) {
     let mut places: BTreeMap<SocketAddr, Vec<usize>> = BTreeMap::new();
-    for (index, member) in case.present() {
+    for (index, member) in case.present().filter(|(index, _)| !case.blamed.contains(index)) {
         places.entry(member.addr).or_default().push(index);
     }
     for (addr, all) in places.into_iter().filter(|(_, all)| all.len() > 1) {
         // A name that a host gave up is held failed, and nothing is heard of it.
         let is_there = |index: &usize| {
             case.member(*index).status != Status::Failed
+                || case.said.contains_key(index)
                 || !case.witnesses(*index, |peer| peer.heard || peer.accusations > 0).is_empty()
         };
         let (there, gone): (Vec<usize>, Vec<usize>) = all.into_iter().partition(is_there);
@@ -49,110 +47,15 @@ fn addresses(case: &mut Case<'_>) {
             for former in gone {
                 let (name, now) = (case.name(former), case.name(now));
                 let seen = format!("{name} is held failed, and {now} lives at its address, {addr}.");
+                // From here a renamed host looks the same as a living one whose address leads to another.
                 let advice = format!(
-                    "If {now} is a new name of that host, forget the old one: tidings force-leave -prune {name}"
+                    "If {name} still runs, give it an address of its own (-advertise). If {now} is its new name, \
+                     nothing needs doing: the old one is forgotten after reconnect_timeout."
                 );
                 case.find(Trouble::FormerName, &[former], &by, seen, advice);
             }
         }
     }
-}
-
-/// What members refused of others.
-fn refused(case: &mut Case<'_>) {
-    let mut all: BTreeMap<(Misfit, SocketAddr, &str), (Vec<usize>, u32)> = BTreeMap::new();
-    for (witness, said) in &case.said {
-        for it in &said.refused {
-            let (by, count) = all.entry((it.why, it.source, it.about.as_str())).or_default();
-            by.push(*witness);
-            *count = count.saturating_add(it.count);
-        }
-    }
-    for ((why, source, about), (by, count)) in all {
-        if why == Misfit::Damaged && count <= DAMAGED_MAX {
-            continue;
-        }
-        let member = case.at(source);
-        let place = if source.port() == 0 { source.ip().to_string() } else { source.to_string() };
-        let who = member.map_or_else(|| place.clone(), |member| case.name(member));
-        let Some((trouble, seen, advice)) = misfit(why, &who, &place, about, &case.listed(&by)) else {
-            continue;
-        };
-        // Whoever answers by now has mended it.
-        let past = member.is_some_and(|member| {
-            case.said.contains_key(&member) || !case.witnesses(member, |peer| peer.small > 0).is_empty()
-        });
-        let named = if why == Misfit::Name { about.to_owned() } else { who };
-        case.note_of(trouble, [named].into(), &by, seen, advice, past && why != Misfit::Name);
-        if let Some(member) = member.filter(|_| !past && trouble == Trouble::Keys) {
-            // That nobody gets on with it follows from this.
-            case.blamed.insert(member);
-        }
-    }
-}
-
-/// What is wrong with `who` at `place`, and what to do.
-fn misfit(why: Misfit, who: &str, place: &str, about: &str, by: &str) -> Option<(Trouble, String, String)> {
-    let (trouble, seen, advice) = match why {
-        Misfit::Key => (
-            Trouble::Keys,
-            format!("{who} sends what no key of {by} opens: it encrypts with another key, or not at all."),
-            format!(
-                "Start {who} with the key of the others (-encrypt, -keyring-file); tidings keys -list shows theirs."
-            ),
-        ),
-        Misfit::Plain => (
-            Trouble::Keys,
-            format!("{who} sends without encryption to {by}, where it is required."),
-            format!("Start {who} with the key of the others (-encrypt); tidings keys -list shows theirs."),
-        ),
-        Misfit::Encrypted => (
-            Trouble::Keys,
-            format!("{who} encrypts what it sends to {by}, where there is no key."),
-            format!("Start {who} without -encrypt, or turn encryption on everywhere."),
-        ),
-        Misfit::Name => (
-            Trouble::SharedName,
-            format!("Another host, at {place}, calls itself {about}, too."),
-            "Give each host a name of its own (-node).".to_owned(),
-        ),
-        Misfit::Label => (
-            Trouble::Refused,
-            format!("{who} sends with another label than that of {by}."),
-            format!(
-                "Give {who} the same label if it belongs here; else take this cluster's addresses from it."
-            ),
-        ),
-        Misfit::Version => (
-            Trouble::Refused,
-            format!(
-                "{about}, of which {who} tells, speaks no protocol version that everybody here understands."
-            ),
-            format!(
-                "Start {about} with a -protocol that the others have; tidings members -detailed shows theirs."
-            ),
-        ),
-        Misfit::Datacenter => (
-            Trouble::Refused,
-            format!("{who} tells of {about}, which is of another data centre."),
-            format!(
-                "Two clusters know an address of each other: take those of this one out of what {who} joins."
-            ),
-        ),
-        Misfit::Network => (
-            Trouble::Refused,
-            format!("{who} is in a network that is not allowed at {by}."),
-            "Allow its network, or keep it from joining.".to_owned(),
-        ),
-        Misfit::Damaged => (
-            Trouble::Refused,
-            format!("What {who} sends to {by} is no gossip, or arrives damaged."),
-            format!("See what runs at {place}. If it is an agent, something on the way damages packets."),
-        ),
-        // That follows from the members' addresses.
-        Misfit::Address => return None,
-    };
-    Some((trouble, seen, advice))
 }
 
 /// Keys that some encrypt with and others lack; and rotations that were not finished.
@@ -169,7 +72,8 @@ fn keys(case: &mut Case<'_>) {
         let seen =
             format!("There is a key at {}, and none at {}.", case.listed(&with), case.listed(&without));
         let advice = "Give all of them the key (-encrypt): not everybody can read what the others send.";
-        case.note(Trouble::Keys, &without, &with, seen, advice.to_owned(), false);
+        let (odd, by) = if without.len() <= with.len() { (&without, &with) } else { (&with, &without) };
+        case.note(Trouble::Keys, odd, by, seen, advice.to_owned(), false);
     }
     let used: BTreeSet<u32> = sealed.iter().map(|(_, keys)| keys[0]).collect();
     let mut is_broken = false;

@@ -12,11 +12,13 @@
 //! assert!(nothing_known.findings.is_empty());
 //! ```
 
+mod address;
 mod blame;
 mod case;
 mod finding;
 mod fit;
 mod reach;
+mod refusals;
 mod state;
 mod testimony;
 
@@ -30,7 +32,7 @@ use crate::time::Time;
 
 use self::case::Case;
 pub use self::finding::{Finding, Trouble};
-pub use self::testimony::{Full, Misfit, Peer, Refused, StreamTrial, Testimony, mark};
+pub use self::testimony::{Full, HostNetwork, Misfit, Peer, Refused, StreamTrial, Testimony, mark};
 
 /// Findings in one diagnosis at most; those that weigh least are left out.
 const FINDINGS_MAX: usize = 64;
@@ -97,6 +99,8 @@ pub struct Diagnosis {
 #[must_use]
 pub fn diagnose(evidence: &Evidence) -> Diagnosis {
     let mut case = Case::new(evidence);
+    address::judge(&mut case);
+    refusals::judge(&mut case);
     fit::judge(&mut case);
     reach::judge(&mut case);
     state::judge(&mut case);

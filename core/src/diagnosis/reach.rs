@@ -19,7 +19,8 @@ pub(super) fn judge(case: &mut Case<'_>) {
     past(case);
 }
 
-fn is_deaf(peer: &Peer) -> bool {
+/// Whether it was pinged by UDP and never answered.
+pub(super) fn is_deaf(peer: &Peer) -> bool {
     peer.tries > 0 && peer.small == 0
 }
 
@@ -54,6 +55,9 @@ fn unreached(case: &mut Case<'_>) {
         let advice = "Start its agent. If it runs, it listens at another address or port than it advertises.";
         case.find(Trouble::Down, &[index], &by, seen, advice.to_owned());
     }
+    if isolated(case, &hanging, &silent) {
+        return;
+    }
     for index in hanging {
         let by = case.witnesses(index, is_deaf);
         let seen = "Connections to it are accepted, and nothing is answered, by UDP neither.".to_owned();
@@ -64,21 +68,14 @@ fn unreached(case: &mut Case<'_>) {
     let mut by: Vec<usize> = silent.iter().flat_map(|index| case.witnesses(*index, is_deaf)).collect();
     by.sort_unstable();
     by.dedup();
-    if let [only] = by[..]
-        && silent.len() > 1
-        && case.present().count() == silent.len() + 1
-    {
-        let seen = format!("It reaches none of the {} others, by UDP nor by TCP.", silent.len());
-        let advice = "Look at the network of this host first: interface, routes, firewall. Then see whether the others \
-                      run.";
-        case.find(Trouble::Isolated, &[only], &by, seen, advice.to_owned());
-        case.blamed.extend(silent);
-        return;
-    }
     if !silent.is_empty() {
         let seen = "Nothing comes back from there, by UDP nor by TCP.".to_owned();
-        let advice = if silent.len() == 1 {
-            "See whether the host is up, and whether its firewall lets UDP and TCP in.".to_owned()
+        let advice = if let [only] = silent[..] {
+            let ip = case.member(only).addr.ip();
+            format!(
+                "See whether the host is up, still has the address {ip}, and lets UDP and TCP in: tidings doctor \
+                 there shows its side."
+            )
         } else {
             format!(
                 "See whether these hosts are up. If they are, the network between them and {} is cut: tidings doctor \
@@ -88,6 +85,30 @@ fn unreached(case: &mut Case<'_>) {
         };
         case.find(Trouble::Unreachable, &silent, &by, seen, advice);
     }
+}
+
+/// Blames the member that asked if several others fail to answer it and none does. Returns whether it is so.
+fn isolated(case: &mut Case<'_>, hanging: &[usize], silent: &[usize]) -> bool {
+    let (asker, count) = (case.asker, hanging.len() + silent.len());
+    let is_answered = |peer: &Peer| peer.small > 0 || peer.stream == StreamTrial::Answered;
+    if count < 2 || !case.said.keys().eq([&asker]) || case.reports.iter().any(|it| is_answered(it.peer)) {
+        return false;
+    }
+    let (seen, advice) = if hanging.len() > silent.len() {
+        (
+            format!("{} others accept its connections, and none answers it.", hanging.len()),
+            "Compare its key (-encrypt, -keyring-file) and label with theirs: their logs say why they refuse it. Then \
+             see whether their agents hang.",
+        )
+    } else {
+        (
+            format!("It reaches none of the {} others, by UDP nor by TCP.", case.present().count() - 1),
+            "Look at the network of this host first: interface, routes, firewall. Then see whether the others run.",
+        )
+    };
+    case.find(Trouble::Isolated, &[asker], &[asker], seen, advice.to_owned());
+    case.discredit(asker);
+    true
 }
 
 /// Small datagrams that are never answered.
@@ -125,6 +146,9 @@ fn datagrams(case: &mut Case<'_>) {
             )
         };
         case.find(Trouble::Udp, &[who], &by, seen, advice);
+        if who == case.asker && case.said.len() == 1 {
+            case.discredit(who);
+        }
     }
     for Pair { a, b, .. } in links {
         link(case, a, b);

@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use core::time::Duration;
 
 use bytes::BufMut;
@@ -38,6 +38,22 @@ pub struct Testimony {
     pub peers: Vec<Peer>,
     /// Entries that found no room in its answer.
     pub left_out: u32,
+    /// What its host knows about its own addresses.
+    pub network: HostNetwork,
+}
+
+/// What a host knows about its own addresses. The default claims no fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HostNetwork {
+    /// An address that the node listens on or advertises, and that the host had but has no longer.
+    pub lost: Option<IpAddr>,
+    /// No interface has the advertised address. Behind NAT that is no fault.
+    pub advertises_foreign: bool,
+    /// The gossip socket cannot send to other hosts over IPv4.
+    pub lacks_ipv4: bool,
+    /// The gossip socket cannot send to other hosts over IPv6.
+    pub lacks_ipv6: bool,
 }
 
 /// A queue or table that is nearly full.
@@ -181,7 +197,7 @@ pub fn mark(bytes: &[u8]) -> u32 {
 
 impl Testimony {
     /// Its parts in their order. What later versions add stands behind them.
-    const FIELDS: [&'static str; 10] = [
+    const FIELDS: [&'static str; 11] = [
         "health",
         "health max",
         "stalled",
@@ -192,6 +208,7 @@ impl Testimony {
         "refused",
         "peers",
         "left out",
+        "network",
     ];
 
     /// Decodes what [`encode`](Self::encode) wrote. Of each list 64 entries are read.
@@ -211,7 +228,8 @@ impl Testimony {
                 6 => this.full = list(r, Full::read)?,
                 7 => this.refused = list(r, Refused::read)?.into_iter().flatten().collect(),
                 8 => this.peers = list(r, Peer::read)?,
-                _ => this.left_out = r.u32()?,
+                9 => this.left_out = r.u32()?,
+                _ => this.network = HostNetwork::read(r)?,
             }
             Ok(())
         })?;
@@ -240,6 +258,7 @@ impl Testimony {
             peer.write(&mut w);
         }
         w.uint(self.left_out.into());
+        self.network.write(&mut w);
     }
 
     /// Encodes as much of it as `most` bytes hold: what is wrong before what is well.
@@ -258,6 +277,32 @@ impl Testimony {
             }
             self.left_out += 1;
         }
+    }
+}
+
+impl HostNetwork {
+    const FIELDS: [&'static str; 4] = ["lost", "foreign", "lacks IPv4", "lacks IPv6"];
+
+    fn write<B: BufMut>(&self, w: &mut Writer<'_, B>) {
+        let lost = self.lost.map(|ip| place(SocketAddr::new(ip, 0))).unwrap_or_default();
+        w.array(Self::FIELDS.len()).bytes(&lost);
+        for flag in [self.advertises_foreign, self.lacks_ipv4, self.lacks_ipv6] {
+            w.uint(flag.into());
+        }
+    }
+
+    fn read(r: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let mut this = HostNetwork::default();
+        r.fields(&Self::FIELDS, |index, r| {
+            match index {
+                0 => this.lost = read_place(r.bytes()?).ok().map(|addr| addr.ip()),
+                1 => this.advertises_foreign = r.bool()?,
+                2 => this.lacks_ipv4 = r.bool()?,
+                _ => this.lacks_ipv6 = r.bool()?,
+            }
+            Ok(())
+        })?;
+        Ok(this)
     }
 }
 
@@ -427,6 +472,11 @@ mod tests {
             refused: Misfit::ALL.map(refused).into(),
             peers: (0..peers).map(peer).collect(),
             left_out: 3,
+            network: HostNetwork {
+                lost: Some([10, 0, 0, 9].into()),
+                lacks_ipv6: true,
+                ..HostNetwork::default()
+            },
         }
     }
 

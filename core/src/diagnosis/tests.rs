@@ -309,6 +309,108 @@ fn keys_that_do_not_match() {
         .comes_to(&[("keys", "c")]);
 }
 
+/// Of four members, `who` exchanges no datagram with the others. Only the side of `a`, which asks, responds.
+fn cut_off(who: usize, stream: StreamTrial) -> Story {
+    let story = Story::of(4).reports(|a, b, peer| {
+        if a == who || b == who {
+            deaf(peer, stream)
+        }
+    });
+    if who == 0 { story.silent(&[1, 2, 3]) } else { story.silent(&[who]) }
+}
+
+fn at(addr: &str) -> impl Fn(&mut Known) {
+    move |member| member.addr = addr.parse().unwrap()
+}
+
+#[test]
+fn a_host_that_lacks_its_advertised_address_is_at_fault() {
+    let lost = cut_off(0, StreamTrial::Silent).says(0, |said| said.network.lost = Some(addr(0).ip()));
+    lost.member(1, |member| member.status = Status::Failed).comes_to(&[("address", "a")]);
+    let foreign = |said: &mut Testimony| said.network.advertises_foreign = true;
+    cut_off(0, StreamTrial::Answered).says(0, foreign).comes_to(&[("address", "a")]);
+    // NAT that works.
+    Story::of(4).says(0, foreign).comes_to(&[]);
+    cut_off(2, StreamTrial::Answered).says(0, foreign).comes_to(&[("udp", "c")]);
+}
+
+#[test]
+fn a_loopback_address_is_a_fault_unless_all_run_on_one_host() {
+    let debian = at("127.0.1.1:7946");
+    cut_off(0, StreamTrial::Answered).member(0, &debian).comes_to(&[("address", "a")]);
+    cut_off(2, StreamTrial::Refused).member(2, &debian).comes_to(&[("address", "c")]);
+    Story::of(1).member(0, &debian).comes_to(&[("address", "a")]);
+    Story::of(1).member(0, at("127.0.0.1:7946")).comes_to(&[]);
+    Story::of(3).member(0, &debian).comes_to(&[]);
+    let local = |story: Story, index: usize| {
+        story.member(index, |it| it.addr.set_ip([127, 0, 1, index as u8].into()))
+    };
+    (0..4).fold(cut_off(1, StreamTrial::Refused), local).comes_to(&[("down", "b")]);
+}
+
+#[test]
+fn the_rarer_address_family_is_at_fault() {
+    let v6 = at("[fd00::1]:7946");
+    let story = |who| cut_off(who, StreamTrial::Silent).member(who, &v6);
+    story(0).says(0, |said| said.network.lacks_ipv4 = true).comes_to(&[("address-family", "a")]);
+    story(2).says(0, |said| said.network.lacks_ipv6 = true).comes_to(&[("address-family", "c")]);
+    cut_off(2, StreamTrial::Answered).member(2, &v6).comes_to(&[("address-family", "c")]);
+    // All hosts have both families.
+    Story::of(4).member(2, &v6).comes_to(&[]);
+    story(2).comes_to(&[("unreachable", "c")]);
+}
+
+fn refuses(why: Misfit, sources: &[SocketAddr]) -> impl Fn(&mut Testimony) {
+    move |said| {
+        said.refused.extend(sources.iter().map(|&source| Refused {
+            source,
+            why,
+            about: String::new(),
+            count: 9,
+        }))
+    }
+}
+
+#[test]
+fn one_against_several_is_at_fault_even_if_it_is_the_one_that_asks() {
+    let others = [addr(1), addr(2)];
+    for (why, found) in [
+        (Misfit::Key, "keys"),
+        (Misfit::Plain, "keys"),
+        (Misfit::Encrypted, "keys"),
+        (Misfit::Damaged, "keys"),
+        (Misfit::Label, "refused"),
+        (Misfit::Datacenter, "refused"),
+    ] {
+        Story::of(1).says(0, refuses(why, &others)).comes_to(&[(found, "a")]);
+        cut_off(0, StreamTrial::Unanswered).says(0, refuses(why, &others)).comes_to(&[(found, "a")]);
+    }
+    cut_off(0, StreamTrial::Unanswered).comes_to(&[("isolated", "a")]);
+    // Outsiders do not outvote a cluster.
+    let outsiders = [("keys", "10.0.0.6:7946"), ("keys", "10.0.0.7:7946")];
+    Story::of(2).says(0, refuses(Misfit::Key, &[addr(5), addr(6)])).comes_to(&outsiders);
+    // The datagrams and the streams of one member are one vote.
+    let pair = Story::of(2).reports(|_, _, peer| deaf(peer, StreamTrial::Unanswered)).silent(&[1]);
+    pair.says(0, refuses(Misfit::Key, &[addr(1), SocketAddr::new(addr(1).ip(), 0)]))
+        .comes_to(&[("keys", "b")]);
+}
+
+#[test]
+fn no_advice_weakens_security_or_removes_a_member() {
+    let displaced = |member: &mut Known| (member.addr, member.status) = (addr(1), Status::Failed);
+    let mut stories = Vec::from([cut_off(2, StreamTrial::Unanswered).member(2, displaced)]);
+    for why in [Misfit::Key, Misfit::Plain, Misfit::Encrypted, Misfit::Network] {
+        stories.extend([1, 3].map(|n| Story::of(n).says(0, refuses(why, &[addr(5), addr(6)]))));
+    }
+    for story in stories {
+        let advice = &diagnose(&story.evidence).findings[0].advice;
+        assert!(
+            !["without", " off", "Allow", "force-leave"].iter().any(|it| advice.contains(it)),
+            "{advice}"
+        );
+    }
+}
+
 #[test]
 fn clocks_are_compared_with_the_middle_one() {
     let fast = |said: &mut Testimony| said.clock += ms(90_000);

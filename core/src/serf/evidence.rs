@@ -147,6 +147,7 @@ impl Serf {
             refused: all,
             peers: peers(cx, checkup),
             left_out: 0,
+            network: checkup.network,
         }
     }
 

@@ -204,7 +204,7 @@ impl Serf {
     }
 
     /// Writes a member's status; the only place where it changes.
-    fn set_status(
+    pub(super) fn set_status(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -228,6 +228,11 @@ impl Serf {
     /// Tells the application, at once or after folding, and the snapshot.
     fn tell(&mut self, cx: &mut Context, swim: &Swim, kind: MemberEventKind, member: Member) {
         self.snapshot_member(cx, swim, kind, &member);
+        self.deliver_member_event(cx, kind, member);
+    }
+
+    /// Delivers an event to the application, without a record in the snapshot.
+    pub(super) fn deliver_member_event(&mut self, cx: &mut Context, kind: MemberEventKind, member: Member) {
         let Some(coalescer) = &mut self.member_events else {
             cx.event(Event::Members(MemberEvent { kind, members: smallvec![member] }));
             return;

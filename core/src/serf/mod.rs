@@ -37,6 +37,7 @@ mod kin;
 mod large;
 mod leave;
 mod member;
+mod missing;
 mod order;
 mod overstay;
 mod peers;

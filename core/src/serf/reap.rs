@@ -10,6 +10,9 @@ use crate::swim::Swim;
 use crate::swim::member::{Member, Status};
 use crate::timers::Tick;
 
+/// Failed members that are contacted at once when the host has an address again.
+const RECONNECTS_MAX: usize = 3;
+
 impl Serf {
     /// Forgets members whose time is over, and intents nobody came for.
     pub(crate) fn on_reap(&mut self, cx: &mut Context, swim: &mut Swim) {
@@ -31,6 +34,23 @@ impl Serf {
             .collect();
         for member in over {
             self.erase(cx, swim, &member);
+        }
+    }
+
+    /// The host has an address again. Without one it has declared members failed that live: the latest are tried at once.
+    pub(crate) fn reconnect_now(&self, cx: &mut Context, swim: &mut Swim) {
+        if self.leaving.is_leaving() {
+            return;
+        }
+        let gone = swim
+            .members
+            .all_gone()
+            .filter_map(|(name, gone)| Some((gone.since, swim.members.get(name)?.clone())));
+        let mut failed: Vec<_> = gone.filter(|(_, member)| member.status == Status::Failed).collect();
+        failed.sort_by_key(|(since, _)| *since);
+        for (_, member) in failed.into_iter().rev().take(RECONNECTS_MAX) {
+            swim.dial_reconnect(cx, &member);
+            cx.event(Event::Reconnecting { member });
         }
     }
 

@@ -54,12 +54,18 @@ impl Serf {
     ) {
         let (now, clock) = (cx.now, self.clocks.member.now());
         let Some(snapshot) = &mut self.snapshot else { return };
+        let recorded = snapshot.members().get(member.name()).copied();
         match kind {
             MemberEventKind::Join if *member.name() != *swim.me => {
                 snapshot.joined(now, clock, &member.identity.name, member.addr());
             }
             MemberEventKind::Join => snapshot.joined(now, clock, &swim.me, swim.addr),
             MemberEventKind::Leave | MemberEventKind::Failed => snapshot.gone(now, clock, member.name()),
+            MemberEventKind::Update if recorded.is_some_and(|addr| addr != member.addr()) => {
+                snapshot.joined(now, clock, &member.identity.name, member.addr());
+            }
+            // It was missing since the start.
+            MemberEventKind::Reap if recorded.is_some() => snapshot.gone(now, clock, member.name()),
             MemberEventKind::Update | MemberEventKind::Reap => {}
         }
         self.snapshot_out(cx);

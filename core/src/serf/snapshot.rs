@@ -99,6 +99,11 @@ impl Snapshot {
         self.write_clock(now, clock);
     }
 
+    /// The members that the next run would try to rejoin.
+    pub(super) const fn members(&self) -> &BTreeMap<Arc<str>, SocketAddr> {
+        &self.alive
+    }
+
     /// Records from now on which events were told, beside those of earlier runs.
     pub fn note_events(&mut self, earlier: Told) {
         self.told = Some(earlier);

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::diagnosis::StreamTrial;
+use crate::diagnosis::{HostNetwork, StreamTrial};
 use crate::event::QueryId;
 use crate::notes::Answered;
 use crate::output::Output;
@@ -48,6 +48,8 @@ pub(crate) struct Checkup {
     round: u8,
     /// The time of day, and when it was told.
     clock: Option<(Duration, Time)>,
+    /// What the driver has reported about the host.
+    pub(crate) network: HostNetwork,
     /// Who is to be told what comes of it.
     pub(crate) waiting: Vec<QueryId>,
 }
@@ -111,7 +113,8 @@ impl Swim {
         };
         let targets = self.to_try(cx).into_iter().map(target).collect();
         let waiting = [asker].into();
-        let checkup = Checkup { targets, pings: Vec::new(), round: 0, clock: None, waiting };
+        let network = HostNetwork::default();
+        let checkup = Checkup { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
         self.checkup = Some(Box::new(checkup));
         cx.outputs.push_back(Output::ReadClock);
         self.on_checkup(cx);

@@ -1,0 +1,133 @@
+//! Advertised addresses that do not lead to their members. They are judged first: their symptoms look like a firewall.
+
+use alloc::borrow::ToOwned;
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::{IpAddr, Ipv4Addr};
+
+use super::case::{Case, Report};
+use super::reach::is_deaf;
+use super::{HostNetwork, StreamTrial, Trouble};
+
+/// The address that Debian and Ubuntu give the host's own name in `/etc/hosts`.
+const DEBIAN_HOSTNAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
+
+pub(super) fn judge(case: &mut Case<'_>) {
+    lost(case);
+    loopback(case);
+    foreign(case);
+    families(case);
+}
+
+fn ip(case: &Case<'_>, who: usize) -> IpAddr {
+    case.member(who).addr.ip()
+}
+
+fn network(case: &Case<'_>, who: usize) -> HostNetwork {
+    case.said.get(&who).map(|said| said.network).unwrap_or_default()
+}
+
+fn find(case: &mut Case<'_>, who: usize, by: usize, seen: String, advice: &str) {
+    case.find(Trouble::Address, &[who], &[by], seen, advice.to_owned());
+    case.discredit(who);
+}
+
+/// Hosts that no longer have the address that their agent uses.
+fn lost(case: &mut Case<'_>) {
+    for (who, _) in case.present() {
+        let Some(lost) = network(case, who).lost else { continue };
+        let seen = format!("Its host no longer has the address {lost}, which its agent uses.");
+        let advice = "Give the address back to the host, or restart the agent with the new one (-bind, -advertise). \
+                      An agent that is given no address follows that of its host.";
+        find(case, who, who, seen, advice);
+    }
+}
+
+/// Loopback addresses, unless the cluster runs on one host.
+fn loopback(case: &mut Case<'_>) {
+    let is_local = |who: &usize| ip(case, *who).is_loopback();
+    let (mut local, remote): (Vec<usize>, Vec<usize>) =
+        case.present().map(|(who, _)| who).partition(is_local);
+    let mut answered = case.reports.iter().filter(|it| it.peer.small > 0);
+    if answered.any(|it| remote.is_empty() || is_local(&it.from) != is_local(&it.about)) {
+        return;
+    }
+    if remote.is_empty() {
+        // Any other loopback address was chosen on purpose.
+        local.retain(|who| ip(case, *who) == DEBIAN_HOSTNAME);
+    }
+    for who in local {
+        let seen =
+            format!("It advertises the loopback address {}, which no other host can reach.", ip(case, who));
+        let advice = "Restart its agent with an address of its network (-bind, -advertise). If a host name is given \
+                      there, /etc/hosts resolves it to this address, as Debian and Ubuntu do by default.";
+        find(case, who, case.asker, seen, advice);
+    }
+}
+
+/// Addresses that are not the host's own, and that nothing forwards to it.
+fn foreign(case: &mut Case<'_>) {
+    for (who, member) in case.present() {
+        if !network(case, who).advertises_foreign || case.blamed.contains(&who) {
+            continue;
+        }
+        // Acks go to the advertised address; the answer on a connection does not.
+        let misses_acks =
+            |it: &Report<'_>| it.from == who && is_deaf(it.peer) && it.peer.stream == StreamTrial::Answered;
+        if case.open_reports().any(misses_acks) && case.partners(who).is_empty() {
+            let addr = member.addr;
+            let seen =
+                format!("It advertises {addr}, which is no address of its host, and receives no acks there.");
+            let advice = "Correct its -advertise. Behind NAT or in a container, forward that port to it for UDP and TCP.";
+            find(case, who, who, seen, advice);
+        }
+    }
+}
+
+/// IPv4 and IPv6 members that cannot reach each other. Those of the rarer family are at fault.
+fn families(case: &mut Case<'_>) {
+    let is_v6 = |who: usize| ip(case, who).is_ipv6();
+    let cannot_send = |from: usize, to: usize| {
+        let network = network(case, from);
+        if is_v6(to) { network.lacks_ipv6 } else { network.lacks_ipv4 }
+    };
+    let mixed: Vec<&Report<'_>> =
+        case.open_reports().filter(|it| is_v6(it.from) != is_v6(it.about)).collect();
+    let dual_stack: BTreeSet<usize> =
+        mixed.iter().filter(|it| it.peer.small > 0).flat_map(|it| [it.from, it.about]).collect();
+    // A member that lacks the family of the one that asked cannot send it its testimony either.
+    let seems_single_stack = |it: &Report<'_>| {
+        it.peer.stream == StreamTrial::Answered
+            && !case.said.contains_key(&it.about)
+            && !dual_stack.contains(&it.about)
+            && case.witnesses(it.about, is_deaf).iter().all(|by| is_v6(*by) != is_v6(it.about))
+    };
+    let (v6, v4): (Vec<usize>, Vec<usize>) = case.present().map(|(who, _)| who).partition(|who| is_v6(*who));
+    let is_v6_rare = v6.len() <= v4.len();
+    let (mut odd, mut others, mut by) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for it in mixed.into_iter().filter(|it| is_deaf(it.peer)) {
+        if cannot_send(it.from, it.about) || cannot_send(it.about, it.from) || seems_single_stack(it) {
+            for end in [it.from, it.about] {
+                if is_v6(end) == is_v6_rare { &mut odd } else { &mut others }.insert(end);
+            }
+            by.push(it.from);
+        }
+    }
+    if odd.is_empty() {
+        return;
+    }
+    let (odd, others) = (Vec::from_iter(odd), Vec::from_iter(others));
+    let (rare, common) = if is_v6_rare { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
+    let (few, many) = (case.listed(&odd), case.listed(&others));
+    let seen = format!("No datagram passes between {rare} ({few}) and {common} ({many}).");
+    let advice = format!(
+        "Have {few} advertise {common} as well (-bind, -advertise), or give all hosts both kinds of address and \
+         let their agents listen on both (-bind=[::])."
+    );
+    case.find(Trouble::AddressFamily, &odd, &by, seen, advice);
+    for who in odd {
+        case.discredit(who);
+    }
+}

@@ -1,0 +1,52 @@
+//! Members of a snapshot that do not come back after a restart (`core/docs/serf.md#snapshot`).
+//!
+//! After a power cut no running member has seen them alive, so no probe would ever find them failed.
+
+use alloc::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::context::Context;
+use crate::event::MemberEventKind;
+use crate::lamport::LamportTime;
+use crate::serf::Serf;
+use crate::serf::intent::IntentKind;
+use crate::swim::Swim;
+use crate::swim::member::{Identity, Member, State, Status, Versions};
+use crate::swim::merge::allowed;
+
+impl Serf {
+    /// Adds the members that only the snapshot knows to the view, as failed.
+    pub(crate) fn report_missing(&mut self, cx: &mut Context, swim: &mut Swim) {
+        let Some(snapshot) = self.snapshot.as_ref().filter(|_| !self.leaving.is_leaving()) else { return };
+        for (name, addr) in snapshot.members().clone() {
+            if swim.members.get(&name).is_some() || swim.members.len() >= cx.config.members.max {
+                continue;
+            }
+            let versions = Versions::ours(cx.config.protocol);
+            let member = Member {
+                hash: swim.members.hash(&name),
+                identity: Arc::new(Identity::new(name.clone(), addr, Bytes::new(), versions)),
+                status: Status::None,
+                status_ltime: LamportTime(0),
+                incarnation: 0,
+                // SWIM does not gossip about it, and any alive message brings it back.
+                state: State::Forgotten,
+            };
+            let intent = self.absent.as_ref().and_then(|absent| absent.intents.get(&name));
+            let has_left =
+                intent.is_some_and(|it| it.kind == IntentKind::Leave) || self.pruned(&name).is_some();
+            // At the own address it is a former name of this node.
+            if has_left || addr == swim.addr || !allowed(cx, addr) {
+                self.snapshot_member(cx, swim, MemberEventKind::Leave, &member);
+                continue;
+            }
+            let ltime = intent.map_or(LamportTime(0), |it| it.ltime);
+            let member = self.set_status(cx, swim, &member, Status::Failed, ltime);
+            swim.members.went(&name, cx.now, false);
+            cx.metrics.members_failed += 1;
+            // It stays in the snapshot until it is reaped: a node that starts twice without a network still finds back.
+            self.deliver_member_event(cx, MemberEventKind::Failed, member);
+        }
+    }
+}
