@@ -53,6 +53,13 @@ impl<R: Runtime> Acceptor<R> {
         })
     }
 
+    /// Accepts on another socket from now on.
+    pub(crate) fn replace_socket(&mut self, runtime: &R, listener: std::net::TcpListener) -> io::Result<()> {
+        listener.set_nonblocking(true)?;
+        self.listener = runtime.listener(listener)?;
+        Ok(())
+    }
+
     /// Waits for the next connection. Cancel safe.
     pub(crate) async fn next(&mut self) -> Incoming<R::Stream> {
         loop {

@@ -2,10 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
-use std::time::Duration;
 use std::{fs, io};
 
-use tidings_core::{Config, Time};
+use tidings_core::Config;
 
 use crate::error::SpawnError;
 
@@ -36,47 +35,15 @@ pub(crate) fn bind(addr: SocketAddr) -> Result<Sockets, SpawnError> {
     }
 }
 
-/// The address that this host is found at, if nobody has named one: it may change while the node runs, as with DHCP.
-#[derive(Debug)]
-pub(crate) struct HostAddress {
-    listening: IpAddr,
-    advertised: SocketAddr,
-    next: Time,
-}
-
-/// How often it is looked whether the host still has the advertised address.
-const LOOK: Duration = Duration::from_secs(3);
-
-impl HostAddress {
-    /// The address to advertise from now on, if the host has lost the one before and has another one.
-    pub(crate) fn changed(&mut self, now: Time) -> Option<SocketAddr> {
-        if now < self.next {
-            return None;
-        }
-        self.next = now + LOOK;
-        let all = addresses();
-        if all.iter().any(|found| found.ip == self.advertised.ip()) {
-            return None;
-        }
-        let ip = choose(&all, self.listening, default_route_source())?;
-        self.advertised.set_ip(ip);
-        Some(self.advertised)
-    }
-}
-
 /// Completes the advertised address: the real port, and an address others can use
-/// (`core/docs/gossip.md#transport`). If it is that of the host, it is to be looked at again.
-pub(crate) fn complete_advertise(
-    config: &mut Config,
-    local: SocketAddr,
-) -> Result<Option<HostAddress>, SpawnError> {
+/// (`core/docs/gossip.md#transport`).
+pub(crate) fn complete_advertise(config: &mut Config, local: SocketAddr) -> Result<(), SpawnError> {
     if config.advertise.port() == 0 {
         config.advertise.set_port(local.port());
     }
-    let is_found = config.advertise.ip().is_unspecified() && local.ip().is_unspecified();
     if config.advertise.ip().is_unspecified() {
         let ip = if local.ip().is_unspecified() {
-            choose(&addresses(), local.ip(), default_route_source()).ok_or(SpawnError::NoPrivateAddress)?
+            best_address(local.ip(), None).ok_or(SpawnError::NoPrivateAddress)?
         } else {
             local.ip()
         };
@@ -84,8 +51,7 @@ pub(crate) fn complete_advertise(
     }
     // Without its zone, which others do not hear of.
     config.advertise = SocketAddr::new(config.advertise.ip().to_canonical(), config.advertise.port());
-    let (listening, advertised) = (local.ip(), config.advertise);
-    Ok(is_found.then_some(HostAddress { listening, advertised, next: Time::ZERO + LOOK }))
+    Ok(())
 }
 
 /// An address of this host.
@@ -96,9 +62,13 @@ struct Found {
     is_inner: bool,
 }
 
-fn addresses() -> Vec<Found> {
-    let all = if_addrs::get_if_addrs().unwrap_or_default();
-    all.iter().map(|entry| Found { ip: entry.ip(), is_inner: is_inner(&entry.name) }).collect()
+/// The address that other members should use, of one interface or of all.
+pub(crate) fn best_address(listening: IpAddr, interface: Option<&str>) -> Option<IpAddr> {
+    let mut all = if_addrs::get_if_addrs().ok()?;
+    all.retain(|entry| interface.is_none_or(|name| entry.name == name));
+    let all: Vec<Found> =
+        all.iter().map(|entry| Found { ip: entry.ip(), is_inner: is_inner(&entry.name) }).collect();
+    choose(&all, listening, default_route_source())
 }
 
 /// Whether an interface is a bridge, or down, as far as Linux says so.
@@ -122,7 +92,7 @@ fn choose(all: &[Found], listening: IpAddr, preferred: Option<IpAddr>) -> Option
     usable.min_by_key(rank).map(|found| found.ip)
 }
 
-fn is_link_local(ip: &IpAddr) -> bool {
+pub(crate) fn is_link_local(ip: &IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::UNIX_EPOCH;
@@ -13,12 +14,12 @@ use tidings_core::{
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::accept::{Acceptor, Incoming};
-use crate::bind::HostAddress;
 use crate::checks::Checks;
 use crate::clock::{Clock, Timer};
 use crate::completion::Completion;
 use crate::events::{AnswerSender, Notice};
 use crate::handle::{Request, Shared, Waiting};
+use crate::host::{Change, Host};
 use crate::persist::Records;
 use crate::requests::Requests;
 use crate::resolve::Resolver;
@@ -50,8 +51,8 @@ pub(crate) struct Driver<R: Runtime> {
     pub(crate) clock: Clock,
     pub(crate) timer: Timer<R::Alarm>,
     pub(crate) pending: Pending,
-    /// `None`: the configuration says at which address others find this node.
-    pub(crate) host: Option<HostAddress>,
+    pub(crate) host: Host,
+    pub(crate) runtime: R,
 }
 
 /// Who waits for what.
@@ -111,11 +112,26 @@ impl<R: Runtime> Driver<R> {
 
     /// Tells the node if the address of its host has changed.
     fn follow_host(&mut self) {
-        let now = self.clock.now();
-        if let Some(addr) = self.host.as_mut().and_then(|host| host.changed(now)) {
-            let token = self.pending.token();
-            self.input(Input::Command { token, command: Command::Advertise(addr) });
-        }
+        let change = self.host.check(self.clock.now(), |sockets| {
+            self.udp.replace_socket(&self.runtime, sockets.udp)?;
+            self.acceptor.replace_socket(&self.runtime, sockets.tcp)
+        });
+        let notice = match change {
+            None => return,
+            Some(Change::Moved(addr)) => return self.advertise(addr),
+            Some(Change::Lost(ip)) => Notice::AddressLost(ip),
+            Some(Change::Restored(ip)) => {
+                self.advertise(self.node.advertised());
+                Notice::AddressRestored(ip)
+            }
+        };
+        // There may be no subscriber.
+        let _ = self.events.send(notice);
+    }
+
+    fn advertise(&mut self, addr: SocketAddr) {
+        let token = self.pending.token();
+        self.input(Input::Command { token, command: Command::Advertise(addr) });
     }
 
     async fn wait(&mut self) -> Wake<R::Stream> {
@@ -240,6 +256,7 @@ impl<R: Runtime> Driver<R> {
             } else if std::mem::take(&mut self.pending.reads_clock) {
                 // A clock that was never set may stand before 1970.
                 self.input(Input::Clock(UNIX_EPOCH.elapsed().unwrap_or_default()));
+                self.input(Input::Network(self.host.network(self.node.advertised().ip())));
             } else {
                 break;
             }

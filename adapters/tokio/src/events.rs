@@ -1,5 +1,6 @@
 //! News to those who subscribed, answers to those who asked. Neither can stop the node.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -20,6 +21,11 @@ pub enum Notice {
     /// This many events are gone because they were not read in time. What follows is newer;
     /// [`Handle::view`](crate::Handle::view) tells how things stand.
     Missed(u64),
+    /// The host no longer has this address, which the node listens on or advertises, and the node cannot move to
+    /// another one. Other members cannot reach it.
+    AddressLost(IpAddr),
+    /// The address that was lost is back.
+    AddressRestored(IpAddr),
 }
 
 /// A subscription to a node's events, in their order, from the moment of subscribing.

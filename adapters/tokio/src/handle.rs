@@ -400,7 +400,13 @@ impl Handle {
         self.shared.counters.snapshot()
     }
 
-    /// The address listened on, with the real port.
+    /// The address that other members use now. It differs from the configured one once that of the host has changed.
+    #[must_use]
+    pub fn advertised(&self) -> SocketAddr {
+        self.view().local().map_or(self.config().advertise, |member| member.addr())
+    }
+
+    /// The address listened on at the start, with the real port.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.shared.local_addr

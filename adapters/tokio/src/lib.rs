@@ -51,6 +51,7 @@ mod driver;
 mod error;
 mod events;
 mod handle;
+mod host;
 mod metrics;
 #[cfg(feature = "rt")]
 mod on_tokio;

@@ -16,6 +16,9 @@ pub struct Options {
     /// Address to listen on, for UDP and TCP; port 0 takes any port free for both.
     /// `None` (default): the address in [`Config::advertise`](tidings_core::Config::advertise).
     pub bind: Option<SocketAddr>,
+    /// The interface that the address to listen on was taken from. If it gets another address in place of that one, the
+    /// node listens there. `None` (default): the sockets stay where they are.
+    pub interface: Option<String>,
     /// Seed of all the node's randomness. `None` (default): drawn from the system. A fixed one
     /// repeats choices for tests and is refused together with encryption keys, whose nonces come
     /// from it.
@@ -46,6 +49,7 @@ impl Default for Options {
     fn default() -> Self {
         Options {
             bind: None,
+            interface: None,
             seed: None,
             restored: Restored::default(),
             events_max: 1024,

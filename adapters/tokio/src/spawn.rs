@@ -15,6 +15,7 @@ use crate::driver::{Driver, Pending};
 use crate::error::SpawnError;
 use crate::events::Events;
 use crate::handle::{Handle, Shared, supervise};
+use crate::host::{Follow, Host};
 use crate::metrics::Counters;
 use crate::options::Options;
 use crate::persist::Records;
@@ -77,7 +78,13 @@ pub fn node<R: Runtime>(
     config.validate()?;
     check(&config, &options)?;
     let sockets = bind(options.bind.unwrap_or(config.advertise))?;
-    let host = complete_advertise(&mut config, sockets.local)?;
+    let follow = match (sockets.local.ip().is_unspecified(), &options.interface) {
+        (true, _) if config.advertise.ip().is_unspecified() => Follow::Host,
+        (false, Some(name)) => Follow::Interface(name.clone()),
+        _ => Follow::Nothing,
+    };
+    complete_advertise(&mut config, sockets.local)?;
+    let host = Host::new(follow, sockets.local, config.advertise);
     config.port = sockets.local.port();
     if config.registry.enabled && config.registry.generation == 0 {
         config.registry.generation = this_run();
@@ -122,6 +129,7 @@ pub fn node<R: Runtime>(
         clock,
         timer: Timer::new(runtime.alarm()),
         host,
+        runtime,
         pending: Pending::default(),
     };
     let task = supervise(driver.run(), ender);

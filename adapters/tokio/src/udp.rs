@@ -58,6 +58,16 @@ impl<D: Datagrams> Udp<D> {
         })
     }
 
+    /// Uses another socket from now on. Datagrams that wait are dropped.
+    pub(crate) fn replace_socket(
+        &mut self,
+        runtime: &impl Runtime<Datagrams = D>,
+        socket: std::net::UdpSocket,
+    ) -> io::Result<()> {
+        *self = Udp::new(runtime, socket, self.backlog_max, self.counters.clone())?;
+        Ok(())
+    }
+
     /// Waits until datagrams can be received, or waiting ones sent.
     pub(crate) async fn ready(&self) {
         self.socket.ready(!self.backlog.is_empty()).await;

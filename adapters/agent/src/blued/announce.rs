@@ -111,7 +111,7 @@ impl Blued {
             }
             // Who asks wants to call: a socket file, or none, is of no use to it.
             Event::Query(query) if &*query.name == RPC_ADDR && self.0.rpc_addr.port() != 0 => {
-                let answer = reachable(self.0.rpc_addr, self.0.control.node().config().advertise);
+                let answer = reachable(self.0.rpc_addr, self.0.control.node().advertised());
                 // The query is over, or a script has answered it.
                 let _ = self.0.control.node().respond(query.id, answer.to_string()).await;
             }

@@ -48,7 +48,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
             "TidingsVersion": OWN_VERSION,
         },
         "DebugConfig": {
-            "AdvertiseAddrLAN": config.advertise.ip().to_string(),
+            "AdvertiseAddrLAN": node.advertised().ip().to_string(),
             "BindAddr": bind.ip().to_string(),
             // Nomad asks for these, and warns if they are missing.
             "ConnectEnabled": false,

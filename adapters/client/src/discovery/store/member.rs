@@ -264,7 +264,7 @@ impl Store for Member {
     }
 
     fn address(&self) -> Option<String> {
-        Some(self.node.config().advertise.to_string())
+        Some(self.node.advertised().to_string())
     }
 
     fn local(&self) -> Option<Boxed<'_, Vec<Instance>>> {

@@ -1,0 +1,139 @@
+//! Follows the addresses of the host, which may change while a node runs, as with DHCP.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use tidings_core::Time;
+use tidings_core::diagnosis::HostNetwork;
+
+use crate::bind::{Sockets, best_address, bind, is_link_local};
+
+/// Time between two checks of the host's addresses.
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// What the node does when the host loses its address.
+#[derive(Debug)]
+pub(crate) enum Follow {
+    /// It waits: the configuration names the address.
+    Nothing,
+    /// It listens on all addresses, and advertises another one.
+    Host,
+    /// It moves its sockets to the new address of this interface.
+    Interface(String),
+}
+
+/// What has happened to the address that the node uses.
+#[derive(Debug)]
+pub(crate) enum Change {
+    Lost(IpAddr),
+    Restored(IpAddr),
+    /// This one is to be advertised from now on.
+    Moved(SocketAddr),
+}
+
+/// The addresses that a node uses, compared with those of its host.
+#[derive(Debug)]
+pub(crate) struct Host {
+    follow: Follow,
+    listening: SocketAddr,
+    advertised: SocketAddr,
+    /// The interface that had the address at the start; `None`: loopback, or an address of a NAT.
+    home: Option<String>,
+    is_lost: bool,
+    next_check: Time,
+}
+
+impl Host {
+    pub(crate) fn new(follow: Follow, listening: SocketAddr, advertised: SocketAddr) -> Host {
+        let mut host = Host {
+            follow,
+            listening,
+            advertised,
+            home: None,
+            is_lost: false,
+            next_check: Time::ZERO + INTERVAL,
+        };
+        if !host.ip().is_loopback() {
+            let all = if_addrs::get_if_addrs().unwrap_or_default();
+            host.home = all.into_iter().find(|it| it.ip() == host.ip()).map(|it| it.name);
+        }
+        host
+    }
+
+    /// The address that the host must have.
+    fn ip(&self) -> IpAddr {
+        if self.listening.ip().is_unspecified() { self.advertised.ip() } else { self.listening.ip() }
+    }
+
+    /// Checks the address, if that is due. `listen` takes over new sockets; if it fails, the next check tries again.
+    pub(crate) fn check(
+        &mut self,
+        now: Time,
+        listen: impl FnOnce(Sockets) -> io::Result<()>,
+    ) -> Option<Change> {
+        if now < self.next_check || self.home.is_none() {
+            return None;
+        }
+        self.next_check = now + INTERVAL;
+        let (ip, all) = (self.ip(), if_addrs::get_if_addrs().ok()?);
+        let interface = all.iter().find(|it| it.ip() == ip).map(|it| &it.name);
+        // Between two DHCP leases the node may have moved to whatever was left, such as a bridge of containers.
+        let next = match &self.follow {
+            _ if interface == self.home.as_ref() => None,
+            Follow::Nothing => None,
+            Follow::Interface(name) => best_address(self.listening.ip(), Some(name)),
+            Follow::Host => best_address(self.listening.ip(), self.home.as_deref())
+                .or_else(|| best_address(self.listening.ip(), None)),
+        };
+        if let Some(next) = next.filter(|next| *next != ip)
+            && self.move_to(next, listen).is_ok()
+        {
+            self.is_lost = false;
+            return Some(Change::Moved(self.advertised));
+        }
+        match (std::mem::replace(&mut self.is_lost, interface.is_none()), self.is_lost) {
+            (false, true) => Some(Change::Lost(ip)),
+            (true, false) => Some(Change::Restored(ip)),
+            _ => None,
+        }
+    }
+
+    fn move_to(&mut self, next: IpAddr, listen: impl FnOnce(Sockets) -> io::Result<()>) -> io::Result<()> {
+        let before = self.ip();
+        if !self.listening.ip().is_unspecified() {
+            let addr = SocketAddr::new(next, self.listening.port());
+            listen(bind(addr).map_err(io::Error::other)?)?;
+            self.listening = addr;
+        }
+        if self.advertised.ip() == before {
+            self.advertised.set_ip(next);
+        }
+        Ok(())
+    }
+
+    /// What the host knows about the addresses of a node that advertises this one.
+    pub(crate) fn network(&self, advertised: IpAddr) -> HostNetwork {
+        let mut network = HostNetwork::default();
+        let Ok(all) = if_addrs::get_if_addrs() else { return network };
+        let has = |ip: IpAddr| ip.is_loopback() || all.iter().any(|it| it.ip() == ip);
+        let listening = self.listening.ip().to_canonical();
+        let is_source = |ip: &IpAddr| {
+            (ip.is_ipv4() || listening.is_ipv6())
+                && ip.is_loopback() == advertised.is_loopback()
+                && !is_link_local(ip)
+        };
+        let sources = if listening.is_unspecified() {
+            all.iter().map(|it| it.ip()).filter(is_source).collect()
+        } else {
+            vec![listening]
+        };
+        // The application may have advertised another address by itself.
+        let is_used = advertised == self.advertised.ip() || !listening.is_unspecified();
+        network.lost = Some(self.ip()).filter(|ip| is_used && self.home.is_some() && !has(*ip));
+        network.advertises_foreign = !has(advertised);
+        network.lacks_ipv4 = !sources.iter().any(IpAddr::is_ipv4);
+        network.lacks_ipv6 = !sources.iter().any(IpAddr::is_ipv6);
+        network
+    }
+}
