@@ -1,5 +1,8 @@
 //! Commands that show a cluster as it changes: `members -watch`, and `top` in a terminal.
 
+use std::io::{self, Read as _, Write as _};
+use std::net::TcpListener;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -102,4 +105,64 @@ fn a_terminal_shows_the_cluster_as_it_lives() {
     terminal.shows(|screen| screen.contains("sort by change"));
     terminal.run(&["send-keys", "q"]).status().unwrap();
     terminal.shows(|screen| screen.contains("ended with 0"));
+}
+
+#[test]
+fn top_fills_a_terminal_without_a_size_and_restores_it_however_it_ends() {
+    if !is_here("tmux", "-V", "tmux") {
+        return;
+    }
+    for end in ["q", "-TERM", "-HUP"] {
+        let dir = tempfile::tempdir().unwrap();
+        let (at, pid) = (rpc(dir.path()), dir.path().join("pid"));
+        let a = agent(dir.path(), "a", &[&format!("-rpc-addr={at}")]);
+        let top = format!("{} top -interval=100ms -rpc-addr={at}", env!("CARGO_BIN_EXE_tidings"));
+        let top = format!("sh -c 'echo $$ > {}; exec {top}'", pid.display());
+        let script =
+            format!("stty rows 0 cols 0; echo before; modes=$(stty -g); {top}; test $modes = $(stty -g)");
+        let terminal = Terminal::open(dir.path(), &script);
+        terminal.shows(|screen| screen.contains("1 alive") && !screen.contains("before"));
+        a.signal("STOP");
+        // Nothing shows that a request hangs; after a few intervals one does.
+        std::thread::sleep(Duration::from_millis(300));
+        let sent = match end {
+            "q" => terminal.run(&["send-keys", end]).status(),
+            _ => Command::new("sh").args(["-c", &format!("kill {end} $(cat {})", pid.display())]).status(),
+        };
+        assert!(sent.unwrap().success());
+        terminal.shows(|screen| screen.contains("before") && screen.contains("ended with 0"));
+    }
+}
+
+#[test]
+fn top_requests_all_distances_in_one_round_trip() {
+    let dir = tempfile::tempdir().unwrap();
+    let a = agent(dir.path(), "a", &[&format!("-rpc-addr={}", rpc(dir.path()))]);
+    let join = format!("-join={}", a.shown::<String>("Bind addr"));
+    let _others = ["b", "c"].map(|name| agent(dir.path(), name, &[&join]));
+    a.wait_for("EventMemberJoin", 3);
+    // A slow link, which counts the requests for coordinates that travel together.
+    let link = TcpListener::bind("127.0.0.1:0").unwrap();
+    let flag = format!("-rpc-addr={}", link.local_addr().unwrap());
+    let (socket, (counter, counts)) = (dir.path().join("rpc"), std::sync::mpsc::channel());
+    std::thread::spawn(move || {
+        for mut client in link.incoming().flatten() {
+            let (mut agent, counter) = (UnixStream::connect(&socket).unwrap(), counter.clone());
+            let (mut from, mut to) = (agent.try_clone().unwrap(), client.try_clone().unwrap());
+            std::thread::spawn(move || io::copy(&mut from, &mut to));
+            std::thread::spawn(move || {
+                let mut bytes = [0; 4096];
+                while let Ok(1) = client.peek(&mut [0]) {
+                    std::thread::sleep(Duration::from_millis(50));
+                    let len = client.read(&mut bytes).unwrap_or(0);
+                    let _ = counter
+                        .send(String::from_utf8_lossy(&bytes[..len]).matches("get-coordinate").count());
+                    let _ = agent.write_all(&bytes[..len]);
+                }
+            });
+        }
+    });
+    let (status, page) =
+        Process::start(dir.path(), &["top", "-interval=100ms", &flag].map(str::to_owned)).end();
+    assert_eq!((status, counts.try_iter().max()), (Some(0), Some(3)), "{page}");
 }

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use tidings_client::protocol::StreamRecord;
 use tidings_client::{Client, Error, Subscription};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use self::board::{Board, Look};
 use self::screen::{Key, Screen};
@@ -52,12 +54,11 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     no_words(&flags.words)?;
     let start = Instant::now();
     let mut agent = Some(connect(&flags.rpc, terminal).await?);
-    let mut board = Board::default();
-    let interval = flags.interval.max(INTERVAL_MIN);
     if !io::stdout().is_terminal() {
+        let mut board = Board::default();
         look(agent.as_mut(), &mut board, start).await.context("Error querying agent")?;
         // What happens in a second shows between two looks.
-        tokio::time::sleep(interval).await;
+        tokio::time::sleep(flags.interval.max(INTERVAL_MIN)).await;
         look(agent.as_mut(), &mut board, start).await.context("Error querying agent")?;
         let height = page::height(&board);
         for line in page::render(&board, start.elapsed(), usize::MAX, height) {
@@ -66,12 +67,29 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         return Ok(0);
     }
-    board.takes_keys = true;
     // However this ends, the terminal is restored.
     let mut signals = Signals::of_end()?;
     let screen = Screen::open()?;
-    let mut keys = screen::keys();
-    let mut ticks = tokio::time::interval(interval);
+    let (keys, quit) = screen::keys();
+    // Both work while a request to the agent hangs.
+    tokio::select! {
+        signal = signals.end() => Ok(signals::status(signal as i32)),
+        _ = quit => Ok(0),
+        ended = show(&flags, terminal, &screen, keys, agent) => ended,
+    }
+}
+
+/// Keeps the page up to date.
+async fn show(
+    flags: &Flags,
+    terminal: &Terminal<'_>,
+    screen: &Screen,
+    mut keys: mpsc::Receiver<Key>,
+    mut agent: Option<Agent>,
+) -> Result<u8, Failure> {
+    let (start, mut board) = (Instant::now(), Board::default());
+    board.takes_keys = true;
+    let mut ticks = tokio::time::interval(flags.interval.max(INTERVAL_MIN));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -84,7 +102,6 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
                     agent = None;
                 }
             }
-            signal = signals.end() => return Ok(signals::status(signal as i32)),
             key = keys.recv() => match key {
                 Some(Key::Quit) | None => return Ok(0),
                 Some(Key::Sort) => {
@@ -137,8 +154,14 @@ async fn look(agent: Option<&mut Agent>, board: &mut Board, start: Instant) -> R
     if let Some(own) = client.coordinate(board.stat("agent", "name")).await? {
         board.round_trips.clear();
         let near = board.rows.iter().skip(board.scrolled).take(DISTANCES);
-        for name in near.map(|row| row.member.name.clone()).collect::<Vec<_>>() {
-            let trip = client.coordinate(&name).await?.and_then(|other| own.distance(&other));
+        // All at once: over a slow link each request takes a round trip.
+        let mut requests = JoinSet::new();
+        for row in near {
+            let (client, name) = (client.clone(), row.member.name.clone());
+            requests.spawn(async move { (client.coordinate(&name).await, name) });
+        }
+        for (coordinate, name) in requests.join_all().await {
+            let trip = coordinate?.and_then(|other| own.distance(&other));
             board.round_trips.extend(trip.map(|trip| (name, trip)));
         }
     }

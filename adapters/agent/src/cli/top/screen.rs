@@ -7,7 +7,7 @@ use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use crossterm::style::{Attribute, Color, Print, ResetColor, SetAttribute, SetForegroundColor};
 use crossterm::terminal::{self, Clear, ClearType, EnterAlternateScreen, LeaveAlternateScreen};
 use crossterm::{cursor, execute, queue};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::page::{Line, Look};
 
@@ -68,20 +68,20 @@ impl Drop for Screen {
     }
 }
 
-/// The keys that mean something, until nobody wants them. Reading one blocks, and so has a thread, which ends with the
-/// process.
-pub(super) fn keys() -> mpsc::Receiver<Key> {
-    let (sender, keys) = mpsc::channel(16);
+/// The keys that mean something. Reading one blocks, and so has a thread, which ends with the
+/// process. The second receiver completes on [`Key::Quit`], however many keys are unread, and when the terminal is closed.
+pub(super) fn keys() -> (mpsc::Receiver<Key>, oneshot::Receiver<()>) {
+    let (sender, keys) = mpsc::channel(256);
+    let (quitter, quit) = oneshot::channel();
     thread::spawn(move || {
-        while let Ok(event) = event::read() {
-            if let Some(key) = meant(&event)
-                && sender.blocking_send(key).is_err()
-            {
-                return;
-            }
+        let pressed = std::iter::from_fn(|| event::read().ok()).filter_map(|event| meant(&event));
+        for key in pressed.take_while(|key| *key != Key::Quit) {
+            // Keys that pile up while the agent hangs are dropped.
+            let _ = sender.try_send(key);
         }
+        let _ = quitter.send(());
     });
-    keys
+    (keys, quit)
 }
 
 fn meant(event: &Event) -> Option<Key> {
