@@ -1,5 +1,6 @@
 //! The agent and its commands, one file a topic: one program, since each holds the whole agent and waits for real time.
 
+mod availability;
 mod beside_consul;
 mod blued;
 mod blued_process;

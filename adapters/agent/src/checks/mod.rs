@@ -51,10 +51,14 @@ pub(crate) async fn run_all(
 ) {
     let (probes, scripts) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(Semaphore::new(SCRIPTS_AT_ONCE)));
     let mut running = JoinSet::new();
+    // A dropped reply counts as a failure, which the check that replaces a forbidden one would inherit.
+    let mut withheld = std::collections::BTreeMap::new();
     loop {
         tokio::select! {
             request = requests.recv() => match request {
-                Some(CheckRequest { spec, .. }) if forbidden.iter().any(|it| Arc::ptr_eq(it, &spec)) => {}
+                Some(CheckRequest { spec, reply, .. }) if forbidden.iter().any(|it| Arc::ptr_eq(it, &spec)) => {
+                    withheld.insert(spec.id.clone(), reply);
+                }
                 Some(CheckRequest { spec, reply, .. }) => {
                     let turns = if is_script(&spec) { scripts.clone() } else { probes.clone() };
                     let directory = directory.clone();

@@ -110,7 +110,9 @@ mod addressed {
             // The interface is for the system to choose: the way back may be another.
             ControlMessageOwned::Ipv4PacketInfo(at) => {
                 // Apple's systems fill in only the one, and read only the other.
-                let own = if cfg!(target_vendor = "apple") { at.ipi_addr } else { at.ipi_spec_dst };
+                // So does Linux for a query that arrived while the agent started, before `prepare`.
+                let is_unset = cfg!(target_vendor = "apple") || at.ipi_spec_dst.s_addr == 0;
+                let own = if is_unset { at.ipi_addr } else { at.ipi_spec_dst };
                 Some(Here::V4(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: own, ..at }))
             }
             ControlMessageOwned::Ipv6PacketInfo(at) => Some(Here::V6(in6_pktinfo { ipi6_ifindex: 0, ..at })),
