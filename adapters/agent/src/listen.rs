@@ -81,7 +81,8 @@ pub(crate) fn look_up(address: &str) -> Result<SocketAddr, ListenError> {
         _ => ListenError::UnknownHost { host: host.to_owned() },
     })?;
     let unknown = || ListenError::UnknownHost { host: address.to_owned() };
-    found.into_iter().next().ok_or_else(unknown)
+    // IPv4 first, as in Serf: `localhost` may begin with ::1, and clients default to 127.0.0.1.
+    found.min_by_key(SocketAddr::is_ipv6).ok_or_else(unknown)
 }
 
 /// Opens a port for streams.

@@ -1,6 +1,9 @@
 //! The program as containers run it: as process 1, with single files mounted.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::net::UdpSocket;
+use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -43,6 +46,72 @@ fn ask(words: &[&str]) {
 
 fn text(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
+}
+
+/// Starts an agent with these flags after a script has changed its mounts; `None`: this machine does not allow it.
+fn agent_after(dir: &Path, mounts: &str, flags: &str) -> Option<Process> {
+    let Some(words) = contained() else {
+        eprintln!("SKIPPED: `unshare --mount --pid` is not allowed here");
+        return None;
+    };
+    let script = format!("{mounts} && exec \"$0\" agent -node=alpha -bind=127.0.0.1:0 -rpc-addr=off {flags}");
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]).args(["sh", "-c", &script, env!("CARGO_BIN_EXE_tidings")]).current_dir(dir);
+    Some(Process::spawn(&mut command))
+}
+
+#[test]
+fn a_system_log_that_starts_late_on_a_stream_socket_gets_all_lines() {
+    let dir = tempfile::tempdir().unwrap();
+    let mounts = "mount -n --bind . /dev && mount -n --bind . /var/run";
+    let Some(agent) = agent_after(dir.path(), mounts, "-syslog") else { return };
+    agent.wait_for("Cannot write to the system log", 1);
+    let daemon = UnixListener::bind(dir.path().join("log")).unwrap();
+    agent.wait_for("Connected to the system log", 1);
+    assert_eq!(agent.said().matches("Cannot write").count(), 1);
+    let (stream, _) = daemon.accept().unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+    // RFC 3164: facility local0 (16) times 8, and severity notice (5).
+    assert!(lines.any(|line| line.starts_with("<133>") && line.ends_with("agent: Serf agent starting")));
+}
+
+#[test]
+fn statsd_is_found_at_the_second_address_of_its_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let statsd = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let port = statsd.local_addr().unwrap().port();
+    fs::write(dir.path().join("hosts"), "::1 localhost\n127.0.0.1 localhost\n").unwrap();
+    fs::write(dir.path().join("a.json"), format!(r#"{{"statsd_addr": "localhost:{port}"}}"#)).unwrap();
+    let Some(_agent) = agent_after(dir.path(), "mount --bind hosts /etc/hosts", "-config-file=a.json") else {
+        return;
+    };
+    statsd.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut datagram = [0; 2000];
+    statsd.recv(&mut datagram).unwrap();
+    assert!(datagram.starts_with(b"serf-agent."));
+}
+
+#[test]
+fn the_missing_interpreter_of_a_handler_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = r"printf '#!/no/python -u\n' > a; printf '#!/bin/sh\r\n' > b; chmod +x a b";
+    assert!(Command::new("sh").args(["-c", script]).current_dir(dir.path()).status().unwrap().success());
+    let agent = Process::alpha(dir.path(), &["-event-handler=./a x", "-event-handler=./b"]);
+    agent.wait_for(r#"interpreter "/no/python" is not there"#, 1);
+    agent.wait_for(r#"interpreter "/bin/sh\r" is not there"#, 1);
+}
+
+/// By systemd.exec(5) and capabilities(7).
+#[test]
+fn the_systemd_unit_lets_handlers_compile_code_and_ping() {
+    let unit = include_str!("../packaging/tidings.service");
+    let setting = |key: &str| unit.lines().rev().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    assert!(matches!(setting("MemoryDenyWriteExecute"), None | Some("no")), "JIT compilers need such memory");
+    // Under NoNewPrivileges file capabilities grant nothing new, so that ping has to inherit its own.
+    for key in ["CapabilityBoundingSet", "AmbientCapabilities"] {
+        assert!(setting(key).is_some_and(|it| it.split(' ').any(|name| name == "CAP_NET_RAW")), "{key}");
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::own_addr;
+use crate::support::web::request;
 use crate::support::{Process, is_here};
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -66,6 +67,65 @@ fn whoever_is_killed_in_a_quiet_cluster_is_back_by_itself() {
 }
 
 #[test]
+fn a_member_that_does_not_come_back_is_failed_unless_it_has_left() {
+    let dir = tempfile::tempdir().unwrap();
+    let [a_addr, b_addr, c_addr] = [(); 3].map(|()| own_addr().to_string());
+    fs::write(dir.path().join("b.json"), r#"{"timings": {"gossip": {"to_the_dead": "1s"}}}"#).unwrap();
+    let b = agent(dir.path(), "b", &b_addr, &["-config-file=b.json"]);
+    b.wait_for("Log data will now stream", 1);
+    let d = agent(dir.path(), "d", "127.0.0.1:0", &[&format!("-join={b_addr}")]);
+    let d_addr: String = d.shown("Bind addr");
+    d.signal("INT");
+    d.end();
+    b.wait_for("EventMemberLeave: d", 1);
+    let path = dir.path().join("a.snap");
+    fs::write(
+        &path,
+        format!("alive: b {b_addr}\nalive: c {c_addr}\nalive: d {d_addr}\nalive: former {a_addr}\n"),
+    )
+    .unwrap();
+    let a = agent(dir.path(), "a", &a_addr, &["-event-handler=member-failed=cut -f1 >> failed"]);
+    a.wait_for("have not come back (1): c\n", 1);
+    written(&dir.path().join("failed"), "c");
+    assert_eq!(fs::read_to_string(dir.path().join("failed")).unwrap(), "c\n");
+    assert!(!fs::read_to_string(&path).unwrap().contains("not-alive: c"), "the next start tries it again");
+    let _c = agent(dir.path(), "c", &c_addr, &[&format!("-join={b_addr}")]);
+    a.wait_for("EventMemberJoin: c", 1);
+}
+
+#[test]
+fn a_snapshot_whose_directory_comes_late_leads_back_to_the_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let b = agent(dir.path(), "b", "127.0.0.1:0", &[]);
+    let alpha = Process::alpha(dir.path(), &["-snapshot=mount/snap"]);
+    alpha.wait_for("Cannot keep the snapshot", 1);
+    fs::create_dir(dir.path().join("disk")).unwrap();
+    fs::write(dir.path().join("disk/snap"), format!("alive: b {}\n", b.shown::<String>("Bind addr")))
+        .unwrap();
+    fs::rename(dir.path().join("disk"), dir.path().join("mount")).unwrap();
+    b.wait_for("EventMemberJoin: alpha", 1);
+    written(&dir.path().join("mount/snap"), &format!("alive: alpha {}", alpha.shown::<String>("Bind addr")));
+}
+
+#[test]
+fn an_idle_agent_restores_files_that_were_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["-data-dir=data", "-http-addr=127.0.0.1:0"];
+    let a = agent(dir.path(), "a", "127.0.0.1:0", &flags);
+    let answer = request(a.shown("HTTP addr"), "PUT", "/v1/agent/service/register", r#"{"Name": "web"}"#);
+    assert_eq!(answer.status, 200);
+    for file in ["a.snap", "data/registrations.log"] {
+        fs::remove_file(dir.path().join(file)).unwrap();
+    }
+    a.wait_for("a.snap was removed", 1);
+    a.wait_for("registrations.log was removed", 1);
+    written(&dir.path().join("a.snap"), &format!("alive: a {}", a.shown::<String>("Bind addr")));
+    killed(a);
+    let a = agent(dir.path(), "a", "127.0.0.1:0", &flags);
+    assert_eq!(request(a.shown("HTTP addr"), "GET", "/v1/agent/service/web", "").status, 200);
+}
+
+#[test]
 fn whoever_has_left_comes_back_only_if_told_so() {
     let dir = tempfile::tempdir().unwrap();
     let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
@@ -82,7 +142,7 @@ fn whoever_has_left_comes_back_only_if_told_so() {
             b.wait_for("Ignoring previous leave in snapshot", 1);
             b.wait_for("Re-joined to previously known node: a", 1);
         } else {
-            b.wait_for("Serf agent running!", 1);
+            b.wait_for("The snapshot is void, since this agent left", 1);
         }
         b.signal("INT");
         let (_, said) = b.end();

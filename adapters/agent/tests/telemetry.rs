@@ -1,12 +1,12 @@
-//! What agents tell statsd, statsite and the system's log.
+//! What agents tell statsd and statsite.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
-use std::net::{TcpListener, UdpSocket};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::Process;
+use crate::support::{Process, own_addr};
 
 /// What is told of another member that joins, by the original, too.
 const EXPECTED: [&str; 2] = ["serf-agent.memberlist.msg.alive:", "serf-agent.serf.member.join:1|c"];
@@ -94,12 +94,37 @@ fn names_are_those_of_the_recorded_lines() {
 }
 
 #[test]
-fn without_a_system_log_an_agent_that_is_to_write_there_does_not_start() {
-    if ["/dev/log", "/var/run/syslog", "/var/run/log"].iter().any(|path| Path::new(path).exists()) {
-        // There is one, which is not to be written to by tests.
-        return;
-    }
+fn a_statsite_that_hangs_does_not_hold_up_statsd() {
     let dir = tempfile::tempdir().unwrap();
-    let (status, said) = Process::alpha(dir.path(), &["-syslog"]).end();
-    assert_eq!((status, said), (Some(1), recorded("agent-syslog-no-daemon")));
+    let (statsd, statsite) =
+        (UdpSocket::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (udp, tcp) = (statsd.local_addr().unwrap(), statsite.local_addr().unwrap());
+    // With a full accept queue, further connections get no answer.
+    socket2::SockRef::from(&statsite).listen(0).unwrap();
+    let _queued = TcpStream::connect(tcp).unwrap();
+    fs::write(dir.path().join("a.json"), format!(r#"{{"statsd_addr": "{udp}", "statsite_addr": "{tcp}"}}"#))
+        .unwrap();
+    let agent = Process::alpha(dir.path(), &["-config-file=a.json"]);
+    agent.wait_for("Error sending metrics to statsite", 1);
+    drop(agent);
+    statsd.set_nonblocking(true).unwrap();
+    let (mut datagram, mut lines) = ([0; 2000], String::new());
+    while let Ok(len) = statsd.recv(&mut datagram) {
+        lines.push_str(&String::from_utf8_lossy(&datagram[..len]));
+    }
+    let first_gauge = lines.split_inclusive(':').next().unwrap();
+    assert!(lines.matches(first_gauge).count() >= 3, "one round a second, for five seconds: {lines}");
+}
+
+#[test]
+fn a_statsd_that_starts_late_is_logged_once_and_then_fed() {
+    let (dir, addr) = (tempfile::tempdir().unwrap(), own_addr());
+    fs::write(dir.path().join("a.json"), format!(r#"{{"statsd_addr": "{addr}"}}"#)).unwrap();
+    let agent = Process::alpha(dir.path(), &["-config-file=a.json"]);
+    agent.wait_for("Error sending metrics to statsd", 1);
+    let statsd = UdpSocket::bind(addr).unwrap();
+    agent.wait_for(&format!("Metrics are sent to statsd at {addr} again"), 1);
+    statsd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    assert!(statsd.recv(&mut [0; 2000]).unwrap() > 0);
+    assert_eq!(agent.said().matches("Error sending metrics").count(), 1);
 }

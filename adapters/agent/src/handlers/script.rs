@@ -39,10 +39,13 @@ pub(super) struct Task<'a> {
 
 /// Runs a script until its shell ends. What that leaves running in the background is not waited for.
 pub(super) async fn run(task: Task<'_>) -> Outcome {
-    let timeout = task.timeout;
+    let (script, timeout) = (task.script, task.timeout);
     match execute(task).await {
         Ok((Some(status), output)) => {
-            let failure = (!status.success()).then(|| status_text(status));
+            let failure = (!status.success()).then(|| match missing_interpreter(script, status) {
+                Some(name) => format!("{}: its interpreter {name:?} is not there", status_text(status)),
+                None => status_text(status),
+            });
             Outcome { output, failure }
         }
         Ok((None, output)) => {
@@ -59,6 +62,21 @@ pub(super) async fn run(task: Task<'_>) -> Outcome {
         }
         Err(error) => Outcome::failed(crate::errors::reason(&error)),
     }
+}
+
+/// The interpreter that the script's first word needs, if the shell failed because it is missing: shells report that as if
+/// the script itself were. A carriage return is part of the name, as it is for the kernel.
+fn missing_interpreter(script: &str, status: ExitStatus) -> Option<String> {
+    let program = Path::new(script.split_whitespace().next()?);
+    if !matches!(status.code(), Some(126 | 127)) || !program.is_file() {
+        return None;
+    }
+    let mut start = [0; 256];
+    let len = io::Read::read(&mut std::fs::File::open(program).ok()?, &mut start).ok()?;
+    let text = String::from_utf8_lossy(&start[..len]);
+    let name =
+        text.strip_prefix("#!")?.split('\n').next()?.split([' ', '\t']).find(|word| !word.is_empty())?;
+    (!Path::new(name).exists()).then(|| name.to_owned())
 }
 
 /// The exit status, unless its time was over, and the output.

@@ -1,13 +1,24 @@
 //! The log as the system's own keeps it.
 
+use std::collections::VecDeque;
 use std::io;
-use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use socket2::{Domain, SockAddr, Socket, Type};
+use tokio::time::timeout;
 
 use super::{Level, Line, Log, Subscription};
+use crate::errors::reason;
 
 /// Where systems listen.
 const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
+/// Messages kept while the system log is unavailable; the oldest are dropped.
+const QUEUE_MAX: usize = 512;
+/// Time between attempts to connect.
+const RETRY: Duration = Duration::from_secs(1);
+/// Time between attempts to write to a socket that is full.
+const RETRY_FULL: Duration = Duration::from_millis(50);
 const FACILITIES: [&str; 24] = [
     "KERN", "USER", "MAIL", "DAEMON", "AUTH", "SYSLOG", "LPR", "NEWS", "UUCP", "CRON", "AUTHPRIV", "FTP", "",
     "", "", "", "LOCAL0", "LOCAL1", "LOCAL2", "LOCAL3", "LOCAL4", "LOCAL5", "LOCAL6", "LOCAL7",
@@ -26,52 +37,109 @@ impl Facility {
     }
 }
 
-/// A connection to the system's log.
+/// A connection to the system's log, which may start later than the agent, and restart.
 pub(crate) struct Syslog {
     facility: Facility,
     sockets: Vec<PathBuf>,
-    socket: Option<UnixDatagram>,
+    socket: Option<Socket>,
+    queue: VecDeque<String>,
+    /// Bytes of the first message that a stream has taken.
+    sent: usize,
 }
 
 impl Syslog {
-    /// Connects.
-    ///
-    /// # Errors
-    /// Nobody listens.
-    pub(crate) fn open(facility: Facility) -> io::Result<Syslog> {
+    pub(crate) fn new(facility: Facility) -> Syslog {
         Syslog::at(facility, SOCKETS.map(PathBuf::from).to_vec())
     }
 
-    fn at(facility: Facility, sockets: Vec<PathBuf>) -> io::Result<Syslog> {
-        let mut syslog = Syslog { facility, sockets, socket: None };
-        syslog.socket = Some(syslog.connect()?);
-        Ok(syslog)
+    fn at(facility: Facility, sockets: Vec<PathBuf>) -> Syslog {
+        Syslog { facility, sockets, socket: None, queue: VecDeque::new(), sent: 0 }
     }
 
-    fn connect(&self) -> io::Result<UnixDatagram> {
-        let socket = UnixDatagram::unbound()?;
-        let connected = self.sockets.iter().any(|path| socket.connect(path).is_ok());
-        // Whoever listens may be stuck, and nobody waits for that.
-        socket.set_nonblocking(true)?;
-        if connected { Ok(socket) } else { Err(io::ErrorKind::NotFound.into()) }
+    /// Whether there is a system log now.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.connect().is_ok()
     }
 
-    /// Passes on what is written to a log at the level that it shows, for as long as it is written to.
+    /// journald and rsyslog have a datagram socket; syslog-ng often has a stream socket.
+    fn connect(&self) -> io::Result<Socket> {
+        let connect = |path: &Path, kind| {
+            let socket = Socket::new(Domain::UNIX, kind, None)?;
+            // The daemon may be stuck, and the agent must not wait for it.
+            socket.set_nonblocking(true)?;
+            socket.connect(&SockAddr::unix(path)?).map(|()| socket)
+        };
+        let mut attempts = self
+            .sockets
+            .iter()
+            .map(|path| connect(path, Type::DGRAM).or_else(|_| connect(path, Type::STREAM)));
+        let first = attempts.next().unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()));
+        first.or_else(|error| attempts.find_map(Result::ok).ok_or(error))
+    }
+
+    /// Passes on what is written to a log at the level that it shows, and logs when that fails and works again.
     pub(crate) async fn follow(mut self, log: Log) {
         let Subscription { backlog, mut live } = log.subscribe(Level::Trace, "syslog".into());
         for line in backlog.iter().filter(|line| log.shows(line.level)) {
-            self.write(line);
+            self.push(line);
         }
-        // The log lives as long as its writers, of which this is none.
-        let level = log.clone();
-        while let Some(line) = live.recv().await {
-            if level.shows(line.level) {
-                self.write(&line);
+        let mut is_failing = false;
+        loop {
+            // The second attempt reaches a daemon that has restarted.
+            let flushed = self.flush().or_else(|_| self.flush());
+            match (&flushed, is_failing) {
+                (Err(error), false) => log.warn(
+                    "agent",
+                    format_args!(
+                        "Cannot write to the system log at {}: {}; retrying",
+                        SOCKETS[0],
+                        reason(error)
+                    ),
+                ),
+                (Ok(()), true) => log.info("agent", format_args!("Connected to the system log")),
+                _ => {}
+            }
+            is_failing = flushed.is_err();
+            let next = if self.queue.is_empty() {
+                Ok(live.recv().await)
+            } else {
+                timeout(if is_failing { RETRY } else { RETRY_FULL }, live.recv()).await
+            };
+            match next {
+                Ok(None) => return,
+                Ok(Some(line)) if log.shows(line.level) => self.push(&line),
+                _ => {}
             }
         }
     }
 
-    fn write(&mut self, line: &Line) {
+    /// Sends as much as the socket takes. After an error the next call connects again.
+    fn flush(&mut self) -> io::Result<()> {
+        let socket = match self.socket.take() {
+            Some(socket) => socket,
+            None => {
+                self.sent = 0;
+                self.connect()?
+            }
+        };
+        while let Some(message) = self.queue.front() {
+            match socket.send(&message.as_bytes()[self.sent..]) {
+                Ok(count) => self.sent += count,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                // No retry would help, and it must not hold up later messages.
+                Err(error) if error.raw_os_error() == Some(nix::libc::EMSGSIZE) => self.sent = message.len(),
+                Err(error) => return Err(error),
+            }
+            if self.sent == message.len() {
+                self.queue.pop_front();
+                self.sent = 0;
+            }
+        }
+        self.socket = Some(socket);
+        Ok(())
+    }
+
+    fn push(&mut self, line: &Line) {
         let severity = match line.level {
             Level::Trace | Level::Debug => 7,
             Level::Info => 5,
@@ -83,12 +151,11 @@ impl Syslog {
         let priority = u16::from(self.facility.0) * 8 + severity;
         let now = chrono::Local::now().format("%b %e %H:%M:%S");
         let message = format!("<{priority}>{now} serf[{}]: {text}\n", std::process::id());
-        let sent = self.socket.as_ref().map(|socket| socket.send(message.as_bytes()));
-        if sent.is_none_or(|sent| sent.is_err_and(|error| error.kind() != io::ErrorKind::WouldBlock)) {
-            // It was started again.
-            self.socket = self.connect().ok();
-            let _ = self.socket.as_ref().map(|socket| socket.send(message.as_bytes()));
+        if self.queue.len() == QUEUE_MAX {
+            // A message that was begun is completed.
+            self.queue.remove(usize::from(self.sent > 0));
         }
+        self.queue.push_back(message);
     }
 }
 
@@ -110,9 +177,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let facility = Facility::parse("local0").unwrap();
-        assert!(Syslog::at(facility, vec![path.clone()]).is_err());
+        assert!(!Syslog::at(facility, vec![path.clone()]).is_listening());
         let system = tokio::net::UnixDatagram::bind(&path).unwrap();
-        let syslog = Syslog::at(facility, vec![dir.path().join("none"), path]).unwrap();
+        let syslog = Syslog::at(facility, vec![dir.path().join("none"), path]);
         let log = Log::new(Level::Info, None);
         log.warn("serf", format_args!("early"));
         let follower = tokio::spawn(syslog.follow(log.clone()));

@@ -181,9 +181,9 @@ fn check_served(config: &AgentConfig, found: &mut Findings) {
         found.add(&error, None);
     }
     if let Some(facility) = config.syslog
-        && Syslog::open(facility).is_err()
+        && !Syslog::new(facility).is_listening()
     {
-        found.add(&StartError::NoSyslog, StartError::NoSyslog.hint());
+        found.warn("Warning: no system log listens at /dev/log yet");
     }
 }
 

@@ -204,6 +204,23 @@ impl RegistrationLog {
         })
     }
 
+    /// Whether nothing can be appended until the log is replaced.
+    pub(super) const fn has_failed(&self) -> bool {
+        self.fault.is_some() || self.file.is_none()
+    }
+
+    /// Writes the log again if it was removed. Returns whether it was.
+    ///
+    /// # Errors
+    /// What failed.
+    pub(super) fn restore(&mut self) -> Result<bool, String> {
+        let is_removed = self.fault.is_none() && !self.path.exists();
+        let Some(file) = self.file.as_ref().filter(|_| is_removed) else { return Ok(false) };
+        let bytes =
+            files::read_open(file).map_err(|error| FileError::new("read", &self.path, error).to_string())?;
+        self.replace(&bytes).map(|()| true)
+    }
+
     /// Writes it afresh, as a whole or not at all.
     ///
     /// # Errors
@@ -212,7 +229,7 @@ impl RegistrationLog {
         files::replace_now(&self.path, bytes).map_err(|error| error.to_string())?;
         // What is open is another file now: nothing may be written there and called kept.
         self.file = None;
-        let file = OpenOptions::new().append(true).open(&self.path);
+        let file = OpenOptions::new().read(true).append(true).open(&self.path);
         self.file = Some(file.map_err(|error| FileError::new("open", &self.path, error).to_string())?);
         self.fault = None;
         Ok(())

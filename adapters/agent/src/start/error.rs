@@ -29,7 +29,7 @@ pub enum StartError {
     /// The keyring or the file of tags cannot be used.
     #[error("Failed to setup the Serf agent: {0}")]
     Files(ConfigError),
-    /// The system keeps no log.
+    /// The system keeps no log. No longer returned: the agent starts, and connects when there is one.
     #[error("Syslog setup failed: Unix syslog delivery error")]
     NoSyslog,
     /// Signals cannot be caught.
@@ -84,9 +84,6 @@ impl StartError {
             }
             StartError::Listen { error: ListenError::Unix { path, source }, .. } => {
                 mend_socket(&path.display().to_string(), source)
-            }
-            StartError::NoSyslog => {
-                Some("No system log listens at /dev/log: start it, or leave -syslog out".to_owned())
             }
             StartError::Stop { start, .. } => start.hint(),
             _ => None,

@@ -74,6 +74,16 @@ impl Dispatcher {
             match notice {
                 Some(Notice::Event(event)) => self.take(event),
                 Some(Notice::Decision(trace)) => self.renderer.decision(&trace),
+                Some(Notice::AddressLost(ip)) => self.log.error(
+                    "agent",
+                    format_args!(
+                        "This host no longer has the address {ip}: other members cannot reach this agent. If -bind or \
+                         -advertise names it, restore it, or restart the agent with the new one"
+                    ),
+                ),
+                Some(Notice::AddressRestored(ip)) => {
+                    self.log.info("agent", format_args!("This host has the address {ip} again"));
+                }
                 Some(Notice::Missed(count)) => {
                     self.log.warn("agent", format_args!("{count} events were missed: too many at once"));
                 }

@@ -116,6 +116,7 @@ impl Search<'_> {
         let (mut interval, mut is_away) = (FIRST_INTERVAL, false);
         let mut network = Network::default();
         loop {
+            self.follow_address();
             let wait = match self.ask(&mut network).await {
                 Ok(()) => {
                     if std::mem::take(&mut is_away) {
@@ -138,6 +139,17 @@ impl Search<'_> {
             if self.listen(&network.sockets, Instant::now() + wait).await.is_err() {
                 network = Network::default();
             }
+        }
+    }
+
+    /// Announces the address that the node advertises now.
+    fn follow_address(&mut self) {
+        let node = self.control.node();
+        let addr = node.advertised();
+        if addr != self.addr
+            && let Some(own) = self.cluster.announce(&node.config().name, addr)
+        {
+            (self.addr, self.own) = (addr, own);
         }
     }
 
@@ -193,6 +205,7 @@ impl Search<'_> {
                 heard = receive(sockets, &mut buffer) => {
                     let Heard { by, is_answer, len, from } = heard?;
                     let message = &buffer[..len];
+                    self.follow_address();
                     if is_answer {
                         if let Some(addr) = self.cluster.member(message) {
                             self.answered.put(addr, Instant::now());

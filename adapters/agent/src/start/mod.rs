@@ -1,5 +1,6 @@
 //! A running agent: a node with its log, scripts, RPC server and files.
 
+mod address;
 mod check;
 mod data;
 mod error;
@@ -10,6 +11,7 @@ mod mdns;
 mod metrics;
 mod persist;
 mod registry;
+mod rejoin;
 mod retry;
 mod run;
 mod signals;
@@ -59,11 +61,21 @@ impl Agent {
     /// # Errors
     /// What could not be started. Nothing is left behind.
     pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
+        Agent::start_on(None, config, log).await
+    }
+
+    /// As [`start`](Self::start); gossip follows the address of this interface.
+    async fn start_on(
+        interface: Option<String>,
+        config: &AgentConfig,
+        log: Log,
+    ) -> Result<Agent, StartError> {
         config.check_core().map_err(StartError::Settings)?;
         log.info("agent", format_args!("Serf agent starting"));
         let mut core = config.core.clone();
         let mut options = Options::default();
         options.bind = Some(config.bind);
+        options.interface = interface;
         let started = Starting::prepare(config, &mut core, &mut options, &log)?;
         let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
         match Agent::serve(config, log, started, node.clone(), events).await {
@@ -98,6 +110,7 @@ impl Agent {
         let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
         let control = Control::new(node.clone(), log.clone(), tags, tags_file);
         let known = std::mem::take(&mut started.known);
+        let late_snapshot = started.late_snapshot.take();
         let hub = Hub::new(log.clone());
         let scripts = Arc::clone(&config.live.handlers);
         let programs = config.registry.allowed.scripts;
@@ -128,8 +141,11 @@ impl Agent {
         let server =
             Server::start_with(door, setup, Some(operator)).map_err(StartError::listen(Interface::Rpc))?;
         if !known.is_empty() {
-            let seeds = snapshot::seeds(config, &known);
-            tokio::spawn(snapshot::rejoin(control.clone(), known, seeds));
+            let seeds = rejoin::seeds(config, &known);
+            tokio::spawn(rejoin::run(control.clone(), known, seeds));
+        }
+        if let Some(members) = late_snapshot {
+            tokio::spawn(rejoin::run_late(control.clone(), members, config.retry_interval));
         }
         Ok(Agent { control, server, asked, registry, handlers, dispatcher, name_lost })
     }

@@ -1,10 +1,12 @@
 //! What the node wants on disk: its snapshot, its keyring and the log of its registrations.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use tidings_core::Persist;
 use tidings_tokio::{PersistReply, PersistRequest};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::data::RegistrationLog;
 use super::snapshot::SnapshotFile;
@@ -15,6 +17,8 @@ use crate::log::Log;
 
 /// Requests taken together: their appended records reach the disk by one write.
 const BATCH: usize = 256;
+/// Time without requests after which removed files are restored and failed writes of the snapshot are retried.
+const RECHECK: Duration = Duration::from_secs(3);
 
 pub(super) struct Writer {
     pub(super) keyring: Option<PathBuf>,
@@ -28,7 +32,7 @@ impl Writer {
     pub(super) async fn write_all(mut self, mut requests: mpsc::Receiver<PersistRequest>) {
         let mut batch = Vec::new();
         let mut failing = false;
-        while requests.recv_many(&mut batch, BATCH).await > 0 {
+        while timeout(RECHECK, requests.recv_many(&mut batch, BATCH)).await != Ok(0) {
             let taken = std::mem::take(&mut batch);
             // A disk may be slow, and the agent must not wait for it.
             let written = tokio::task::spawn_blocking(move || {
@@ -43,7 +47,11 @@ impl Writer {
                     failing = true;
                 }
                 Some(_) => {}
-                None => failing = false,
+                None if failing && !self.registrations.as_ref().is_some_and(RegistrationLog::has_failed) => {
+                    self.log.info("agent", format_args!("Files can be written again"));
+                    failing = false;
+                }
+                None => {}
             }
         }
     }
@@ -52,6 +60,13 @@ impl Writer {
     fn write(&mut self, batch: Vec<PersistRequest>) -> Option<String> {
         let (mut pending, mut noted) = (Pending::default(), Pending::default());
         let (mut failure, mut snapshot, mut flushes) = (None, Ok(()), false);
+        match self.registrations.as_mut().map_or(Ok(false), RegistrationLog::restore) {
+            Ok(true) => {
+                self.log.warn("agent", format_args!("registrations.log was removed, and is written again"))
+            }
+            Ok(false) => {}
+            Err(error) => failure = Some(error),
+        }
         for PersistRequest { persist, reply, .. } in batch {
             match (persist, &mut self.registrations) {
                 (Persist::Append { lines, flush }, _) => {
@@ -89,7 +104,8 @@ impl Writer {
                 _ => {}
             }
         }
-        if flushes || !noted.bytes.is_empty() {
+        // Also without new lines: the file may have been removed, or have missed earlier ones.
+        if snapshot.is_ok() || flushes || !noted.bytes.is_empty() {
             snapshot = self.snapshot.as_mut().map_or(Ok(()), |file| file.append(&noted.bytes, flushes));
             noted.finish(&snapshot);
         }

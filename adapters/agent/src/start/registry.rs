@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidings_core::Config;
 use tidings_tokio::{CheckRequest, MemberRequest, Options};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use super::data::{APPS, DataDir, QUERIES};
@@ -47,6 +47,8 @@ pub(super) struct Starting {
     keeper: Option<Arc<Keeper>>,
     /// Whom an earlier run knew.
     pub(super) known: Vec<(String, SocketAddr)>,
+    /// The members of a snapshot that appears after the start.
+    pub(super) late_snapshot: Option<oneshot::Receiver<Vec<(String, SocketAddr)>>>,
     /// There are some, and they are joined.
     rejoins: bool,
     /// The ID of the store that this agent has for all, and the requests of others about it.
@@ -109,6 +111,7 @@ impl Starting {
             known.clone_from(&options.restored.alive);
             known.retain(|(name, _)| *name != core.name);
         }
+        let late_snapshot = snapshot.as_mut().map(SnapshotFile::late_members);
         let mut for_all = None;
         let keeper = match (&registry.store, &data) {
             (Some(StoreConfig::Etcd(etcd)), _) => {
@@ -144,7 +147,7 @@ impl Starting {
         });
         let keeper = keeper.map(Arc::new);
         let rejoins = !known.is_empty();
-        Ok(Starting { probes, http, rest, dns, certificates, keeper, known, rejoins, for_all })
+        Ok(Starting { probes, http, rest, dns, certificates, keeper, known, late_snapshot, rejoins, for_all })
     }
 
     /// Serves the node that was started, whose RPC listens at `rpc_addr`.

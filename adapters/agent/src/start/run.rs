@@ -11,7 +11,7 @@ use tidings_core::{Command, CommandError};
 use tidings_tokio::Error;
 
 use super::signals::{AgentSignal, Signals};
-use super::{Agent, ReloadError, StartError, check, mdns, retry, telemetry};
+use super::{Agent, ReloadError, StartError, address, check, mdns, retry, telemetry};
 use crate::children;
 use crate::config::{
     AgentConfig, ConfigError, EncryptionConfig, FlagError, Flags, HttpConfig, Live, RegistryConfig, Settings,
@@ -119,23 +119,22 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
     let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
     if let Some(facility) = config.syslog {
-        let syslog = Syslog::open(facility).map_err(|_| StartError::NoSyslog)?;
-        tokio::spawn(syslog.follow(log.clone()));
+        tokio::spawn(Syslog::new(facility).follow(log.clone()));
     }
     console.headline("Starting Serf agent...");
     let mut tell = |level, line: String| log.write(level, "agent", format_args!("{line}"));
     config.load_files_at(&mut tell).map_err(StartError::Files)?;
     let mut signals = Signals::listen().map_err(StartError::Signals)?;
-    let agent = Agent::start(&config, log.clone()).await?;
+    tokio::select! {
+        biased;
+        () = address::wait_for_network(&config, console) => {}
+        () = ending(&mut signals) => return Ok(1),
+    }
+    let agent = Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await?;
     console.headline("Starting Serf agent RPC...");
     console.headline("Serf agent running!");
     describe(console, &config, &agent);
-    if config.core.advertise.ip().is_unspecified() {
-        let addr = agent.control().node().local_addr();
-        let why =
-            "private addresses of this host come first, those of bridges last; -advertise names another one";
-        log.info("agent", format_args!("found the address for other members: {addr} ({why})"));
-    }
+    address::explain(&config, agent.control().node().advertised(), &log);
 
     if !config.start_join.is_empty() {
         let replay = config.replay_on_join;

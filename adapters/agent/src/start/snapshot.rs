@@ -6,35 +6,24 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write as _};
 use std::net::SocketAddr;
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use tidings_core::serf::snapshot::Snapshot;
 use tidings_core::serf::told::Told;
-use tidings_core::{CommandError, Restored, Seeds, Time};
-use tidings_tokio::Error;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tidings_core::{Restored, Time};
+use tokio::sync::oneshot;
 
 use super::error::DataError;
-use crate::config::AgentConfig;
-use crate::control::Control;
 use crate::errors::FileError;
 use crate::files;
 use crate::log::Log;
-use crate::quote::Tame;
 
 /// A larger file is none: a million members take less.
 const SIZE_MAX: u64 = 256 << 20;
 /// Bytes that are kept for a disk that does not take them.
 const MISSED_MAX: usize = 1 << 20;
-/// Members that are tried again and again while this agent is alone.
-const SEEDS: usize = 32;
 
 /// A file that is only appended to, and now and then written afresh.
-#[derive(Debug)]
 pub(super) struct SnapshotFile {
     path: PathBuf,
     /// `None`: it has to be written afresh.
@@ -43,6 +32,10 @@ pub(super) struct SnapshotFile {
     missed: Vec<u8>,
     rejoin: bool,
     members_max: usize,
+    /// A file at the path is not the one that this run has read or written.
+    is_detached: bool,
+    late_members: Option<oneshot::Sender<Vec<(String, SocketAddr)>>>,
+    log: Log,
 }
 
 impl SnapshotFile {
@@ -86,11 +79,29 @@ impl SnapshotFile {
         }
         if restored.left && rejoin {
             log.info("serf", format_args!("Ignoring previous leave in snapshot"));
+        } else if restored.left {
+            let advice = "join it with -join or -retry-join; -rejoin keeps the members across a leave";
+            log.warn(
+                "agent",
+                format_args!("The snapshot is void, since this agent left its cluster: {advice}"),
+            );
         }
         let told = Told::read(&bytes, rejoin);
         let (path, missed) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
+        let (is_detached, log) = (file.is_none(), log.clone());
         let file = file.filter(|_| is_writable);
-        Ok((SnapshotFile { path, file, missed, rejoin, members_max }, restored, told))
+        Ok((
+            SnapshotFile { path, file, missed, rejoin, members_max, is_detached, late_members: None, log },
+            restored,
+            told,
+        ))
+    }
+
+    /// Receives the members of a snapshot that appears at the path later, as when its file system is mounted.
+    pub(super) fn late_members(&mut self) -> oneshot::Receiver<Vec<(String, SocketAddr)>> {
+        let (sender, members) = oneshot::channel();
+        self.late_members = Some(sender);
+        members
     }
 
     /// Appends lines. With `flush` they outlive a loss of power, and not only the end of the process.
@@ -99,11 +110,12 @@ impl SnapshotFile {
     /// What failed. The lines are tried again with the next ones.
     pub(super) fn append(&mut self, lines: &[u8], flush: bool) -> Result<(), FileError> {
         self.missed.extend_from_slice(lines);
-        if let Some(file) = self.file.as_mut().filter(|file| !is_at(file, &self.path)) {
-            // It was removed or replaced. What was written is still there for whoever has it open.
-            let mut all = fs::read(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
-            all.append(&mut self.missed);
-            (self.missed, self.file) = (all, None);
+        if let Some(file) = self.file.take_if(|file| !files::is_at(file, &self.path)) {
+            let path = self.path.display();
+            self.log
+                .warn("agent", format_args!("The snapshot {path} was removed or replaced: writing it again"));
+            self.missed.splice(..0, files::read_open(&file).unwrap_or_default());
+            self.is_detached = true;
         }
         let Some(file) = &mut self.file else { return self.replace_all() };
         let written = file.metadata().map(|data| data.len()).and_then(|good| {
@@ -134,13 +146,45 @@ impl SnapshotFile {
         self.replace_all()
     }
 
+    /// Takes over the members of a file that has appeared at the path, before it is overwritten.
+    ///
+    /// # Errors
+    /// It is another program's, or cannot be read.
+    fn adopt(&mut self) -> Result<(), FileError> {
+        if !self.is_detached {
+            return Ok(());
+        }
+        let mut bytes = Vec::new();
+        match File::open(&self.path).and_then(|file| file.take(SIZE_MAX + 1).read_to_end(&mut bytes)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            read => read.map_err(|error| FileError::new("open", &self.path, error))?,
+        };
+        let found = Restored::read(&bytes, self.rejoin, self.members_max);
+        if is_foreign(&bytes, &found) {
+            return Err(FileError::new(
+                "write",
+                &self.path,
+                io::Error::other("the file there is no snapshot"),
+            ));
+        }
+        let lines =
+            found.alive.iter().flat_map(|(name, addr)| format!("alive: {name} {addr}\n").into_bytes());
+        self.missed.splice(..0, lines);
+        self.is_detached = false;
+        if let Some(sender) = self.late_members.take() {
+            // The agent may be stopping.
+            let _ = sender.send(found.alive);
+        }
+        Ok(())
+    }
+
     fn replace_all(&mut self) -> Result<(), FileError> {
-        if let Err(error) = files::replace_now(&self.path, &self.missed) {
+        if let Err(error) = self.adopt().and_then(|()| files::replace_now(&self.path, &self.missed)) {
             self.keep_short();
             return Err(error);
         }
-        self.missed = Vec::new();
-        let file = OpenOptions::new().append(true).open(&self.path);
+        (self.missed, self.is_detached) = (Vec::new(), false);
+        let file = OpenOptions::new().read(true).append(true).open(&self.path);
         self.file = Some(file.map_err(|error| FileError::new("open", &self.path, error))?);
         Ok(())
     }
@@ -160,12 +204,6 @@ impl SnapshotFile {
     }
 }
 
-/// Whether a file is still the one at a path.
-fn is_at(file: &File, path: &Path) -> bool {
-    let (Ok(open), Ok(there)) = (file.metadata(), fs::metadata(path)) else { return false };
-    (open.dev(), open.ino()) == (there.dev(), there.ino())
-}
-
 /// Whether a file is no snapshot, but another program's. One that a power cut has filled with zeros is.
 pub(super) fn is_foreign(bytes: &[u8], restored: &Restored) -> bool {
     let clocks = [restored.clock, restored.event_clock, restored.query_clock];
@@ -174,77 +212,11 @@ pub(super) fn is_foreign(bytes: &[u8], restored: &Restored) -> bool {
     bytes.len() as u64 > SIZE_MAX || restored.ignored > 0 && says_nothing && !is_wiped
 }
 
-/// Whether a file cannot be written for a reason that may pass, and that no other name would mend.
+/// Whether a file cannot be written for a reason that may pass. A missing directory may be mounted later.
 fn is_for_the_disk(error: &io::Error) -> bool {
-    use io::ErrorKind::{PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+    use io::ErrorKind::{NotFound, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
 
-    matches!(error.kind(), PermissionDenied | QuotaExceeded | ReadOnlyFilesystem | StorageFull)
-}
-
-/// Time after which the next member is tried as well if one does not answer.
-const HEAD_START: Duration = Duration::from_millis(500);
-
-/// Finds the way back to the members of the snapshot: each is tried a moment after the one before, until one answers. It may
-/// have started in the same moment, after a power cut, and know as little: those that it does not know are tried, too. If
-/// nobody answers, they are looked for as long as this agent is alone, unless it was told whom to look for.
-pub(super) async fn rejoin(control: Control, known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
-    let (node, log) = (control.node(), control.log());
-    let (mut attempts, mut left) = (JoinSet::new(), known.into_iter());
-    // Members that may still be tried though one was reached; `None`: none was.
-    let mut missing_left = None;
-    loop {
-        let next = match &mut missing_left {
-            None => left.next(),
-            Some(0) => None,
-            Some(count) => {
-                *count -= 1;
-                left.find(|(name, _)| node.view().get(name).is_none())
-            }
-        };
-        let is_last = next.is_none();
-        if let Some((name, addr)) = next {
-            log.info(
-                "serf",
-                format_args!("Attempting re-join to previously known node: {}: {addr}", Tame(&name)),
-            );
-            let node = node.clone();
-            attempts.spawn(async move {
-                let joined = node.rejoin(vec![format!("{name}/{addr}")]).await;
-                (name, addr, joined)
-            });
-        }
-        let ended = match timeout(HEAD_START, attempts.join_next()).await {
-            // Some are still being tried.
-            Err(_) => continue,
-            Ok(ended) => ended,
-        };
-        match ended {
-            Some(Ok((name, addr, Ok(_)))) => {
-                log.info("serf", format_args!("Re-joined to previously known node: {}: {addr}", Tame(&name)));
-                missing_left.get_or_insert(SEEDS);
-            }
-            Some(Ok((.., Err(Error::Command(CommandError::Join(_) | CommandError::OnlyItself(_)))))) => {}
-            // The node has left, or stopped.
-            Some(_) => return,
-            None if is_last => break,
-            None => {}
-        }
-    }
-    if missing_left.is_some() {
-        return;
-    }
-    log.warn("serf", format_args!("Failed to re-join any previously known node"));
-    if let Some(seeds) = seeds {
-        let _ = node.seek(seeds).await;
-    }
-}
-
-/// Whom an agent looks for that has found nobody of its snapshot; `None`: the configuration says whom.
-pub(super) fn seeds(config: &AgentConfig, known: &[(String, SocketAddr)]) -> Option<Seeds> {
-    let is_told = !(config.start_join.is_empty() && config.retry_join.is_empty());
-    let addresses: Vec<String> =
-        known.iter().take(SEEDS).map(|(name, addr)| format!("{name}/{addr}")).collect();
-    (!is_told).then(|| Seeds::new(addresses, config.retry_interval))
+    matches!(error.kind(), NotFound | PermissionDenied | QuotaExceeded | ReadOnlyFilesystem | StorageFull)
 }
 
 #[cfg(test)]

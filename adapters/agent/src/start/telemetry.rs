@@ -5,9 +5,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use tidings_net::dial;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::Agent;
 use super::metrics::Counted;
@@ -25,24 +26,22 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Sends until it is dropped. Without an address for it, it does nothing.
 pub(super) async fn send(agent: &Agent, config: &AgentConfig) {
-    let log = agent.control().log();
-    let mut statsd = config.statsd.clone().map(|addr| Sink::new("statsd", addr));
-    let mut statsite = config.statsite.clone().map(|addr| Sink::new("statsite", addr));
-    if statsd.is_none() && statsite.is_none() {
-        std::future::pending::<()>().await;
-    }
+    // Each has its own schedule: one that does not answer does not hold up the other.
+    tokio::join!(
+        feed(agent, "statsd", config.statsd.as_deref()),
+        feed(agent, "statsite", config.statsite.as_deref())
+    );
+}
+
+async fn feed(agent: &Agent, name: &'static str, addr: Option<&str>) {
+    let Some(addr) = addr else { return std::future::pending().await };
+    let mut sink = Sink::new(name, addr.to_owned());
     let (mut ticks, mut told) = (interval(INTERVAL), Told::default());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         let lines = lines(&agent.counted().await, &mut told);
-        let send = async |sink: &mut Option<Sink>| {
-            if let Some(sink) = sink {
-                sink.send(&lines, log).await;
-            }
-        };
-        // Side by side: one that does not answer does not hold up the other.
-        tokio::join!(send(&mut statsd), send(&mut statsite));
+        sink.send(&lines, agent.control().log()).await;
     }
 }
 
@@ -134,7 +133,7 @@ impl Sink {
         }
         let stream = match &mut self.stream {
             Some(stream) => stream,
-            None => self.stream.insert(TcpStream::connect(&self.addr).await.map_err(text)?),
+            None => self.stream.insert(dial::connect(&self.addr, Instant::now() + PATIENCE).await?),
         };
         let text_of_all: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         stream.write_all(text_of_all.as_bytes()).await.map_err(text)

@@ -13,7 +13,7 @@ const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 const ASKED: &str = "c";
 
 /// Namespaces that end with this, and all that runs in them.
-struct Network {
+pub(crate) struct Network {
     /// What their names begin with.
     prefix: String,
     agents: Vec<Process>,
@@ -32,8 +32,11 @@ fn succeeds(command: &mut Command) -> bool {
 
 impl Network {
     /// `None`: this machine does not allow it.
-    fn build() -> Option<Network> {
-        let network = Network { prefix: format!("doctor{}", std::process::id()), agents: Vec::new() };
+    pub(crate) fn build(test: &str) -> Option<Network> {
+        if !is_here("ip", "-Version", "iproute2") || !is_here("nft", "--version", "nftables") {
+            return None;
+        }
+        let network = Network { prefix: format!("{test}{}", std::process::id()), agents: Vec::new() };
         let bridge = network.space("bridge");
         let mut steps = vec![
             format!("netns add {bridge}"),
@@ -52,7 +55,11 @@ impl Network {
             ]);
         }
         let works = steps.iter().all(|step| succeeds(Command::new("ip").args(step.split(' '))));
-        (works && HOSTS.iter().all(|host| network.forget_rules(host))).then_some(network)
+        let works = works && HOSTS.iter().all(|host| network.forget_rules(host));
+        if !works {
+            eprintln!("SKIPPED: network namespaces with nftables are not allowed here");
+        }
+        works.then_some(network)
     }
 
     fn space(&self, host: &str) -> String {
@@ -60,7 +67,7 @@ impl Network {
     }
 
     /// A command as it runs on a host.
-    fn on(&self, host: &str, program: &str) -> Command {
+    pub(crate) fn on(&self, host: &str, program: &str) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.space(host), program]).env("TZ", "UTC");
         command
@@ -93,8 +100,8 @@ impl Network {
     }
 
     /// What is wrong with whom, without what a busy machine brings about.
-    fn findings(&self) -> Result<Vec<String>, String> {
-        let mut command = self.on(ASKED, env!("CARGO_BIN_EXE_tidings"));
+    fn findings(&self, asked: &str) -> Result<Vec<String>, String> {
+        let mut command = self.on(asked, env!("CARGO_BIN_EXE_tidings"));
         let output = command.args(["doctor", "-format=json"]).output().unwrap();
         let said: Value =
             serde_json::from_slice(&output.stdout).map_err(|error| format!("{error}: {output:?}"))?;
@@ -109,8 +116,8 @@ impl Network {
     }
 
     #[track_caller]
-    fn wait_for_findings(&self, why: &str, expected: &[&str]) {
-        wait_until(&format!("{why}: {expected:?}"), || match self.findings() {
+    pub(crate) fn wait_for_findings(&self, asked: &str, why: &str, expected: &[&str]) {
+        wait_until(&format!("{why}: {expected:?}"), || match self.findings(asked) {
             Ok(found) if found == expected => Ok(()),
             seen => Err(format!("{seen:?}")),
         });
@@ -131,14 +138,9 @@ type Rules<'a> = &'a [(&'a str, &'a str, &'a str)];
 
 #[test]
 fn the_doctor_names_the_host_at_which_packets_are_dropped() {
-    if !is_here("ip", "-Version", "iproute2") || !is_here("nft", "--version", "nftables") {
-        return;
-    }
-    let Some(mut network) = Network::build() else {
-        return eprintln!("SKIPPED: network namespaces with nftables are not allowed here");
-    };
+    let Some(mut network) = Network::build("doctor") else { return };
     network.start_agents();
-    network.wait_for_findings("in peace", &[]);
+    network.wait_for_findings(ASKED, "in peace", &[]);
     let (a, c, d) = (ip_of("a"), ip_of("c"), ip_of("d"));
     let other_side = format!("ip saddr {{ {c}, {d} }} drop");
     let rules: [(Rules<'_>, &str); 8] = [
@@ -155,7 +157,7 @@ fn the_doctor_names_the_host_at_which_packets_are_dropped() {
         for (host, hook, rule) in rules {
             network.rule(host, hook, rule);
         }
-        network.wait_for_findings(&format!("{rules:?}"), &[found]);
+        network.wait_for_findings(ASKED, &format!("{rules:?}"), &[found]);
         if found == "tcp b" {
             // A query goes by UDP, and reaches all.
             let reached =
@@ -168,6 +170,6 @@ fn the_doctor_names_the_host_at_which_packets_are_dropped() {
         for (host, ..) in rules {
             assert!(network.forget_rules(host));
         }
-        network.wait_for_findings("in peace again", &[]);
+        network.wait_for_findings(ASKED, "in peace again", &[]);
     }
 }

@@ -1,0 +1,126 @@
+//! The way back to the members of a snapshot.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tidings_core::{Command, CommandError, Seeds};
+use tidings_tokio::Error;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::config::AgentConfig;
+use crate::control::Control;
+use crate::quote::Tame;
+
+/// Members that are tried again and again while this agent is alone.
+const SEEDS: usize = 32;
+/// Time after which the next member is tried as well if one does not answer.
+const HEAD_START: Duration = Duration::from_millis(500);
+/// Probe intervals that members which restart together have to come back, before they are reported as failed.
+const GRACE_PROBES: u32 = 10;
+/// Missing members that the warning names.
+const NAMES_MAX: usize = 8;
+
+/// Rejoins the cluster, then reports the members that have not come back.
+pub(super) async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
+    let node = control.node();
+    tokio::join!(rejoin(&control, known.clone(), seeds), sleep(node.config().probe.interval * GRACE_PROBES));
+    let before = node.view();
+    if node.command(Command::ReportMissing).await.is_err() {
+        return;
+    }
+    let after = node.view();
+    known.retain(|(name, _)| before.get(name).is_none() && after.get(name).is_some());
+    if !known.is_empty() {
+        let names: Vec<&str> = known.iter().take(NAMES_MAX).map(|(name, _)| name.as_str()).collect();
+        let (count, names) = (known.len(), names.join(", "));
+        control.log().warn(
+            "serf",
+            format_args!("Members of the snapshot that have not come back ({count}): {}", Tame(&names)),
+        );
+    }
+}
+
+/// Joins the members of a snapshot that appears after the start. Its clocks came too late to tell old events from
+/// new ones, so none is replayed.
+pub(super) async fn run_late(
+    control: Control,
+    members: oneshot::Receiver<Vec<(String, SocketAddr)>>,
+    interval: Duration,
+) {
+    let Ok(mut members) = members.await else { return };
+    members.retain(|(name, _)| *name != control.node().config().name);
+    let is_cut_off = || members.iter().all(|(name, _)| control.node().view().get(name).is_none());
+    while !members.is_empty() && is_cut_off() {
+        match control.join(addresses(&members), false).await {
+            Err(Error::Command(CommandError::Join(_))) => sleep(interval).await,
+            _ => return,
+        }
+    }
+}
+
+fn addresses(members: &[(String, SocketAddr)]) -> Vec<String> {
+    members.iter().take(SEEDS).map(|(name, addr)| format!("{name}/{addr}")).collect()
+}
+
+/// Finds the way back to the members of the snapshot: each is tried a moment after the one before, until one answers. It may
+/// have started in the same moment, after a power cut, and know as little: those that it does not know are tried, too. If
+/// nobody answers, they are looked for as long as this agent is alone, unless it was told whom to look for.
+async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
+    let (node, log) = (control.node(), control.log());
+    let (mut attempts, mut left) = (JoinSet::new(), known.into_iter());
+    // Members that may still be tried though one was reached; `None`: none was.
+    let mut missing_left = None;
+    loop {
+        let next = match &mut missing_left {
+            None => left.next(),
+            Some(0) => None,
+            Some(count) => {
+                *count -= 1;
+                left.find(|(name, _)| node.view().get(name).is_none())
+            }
+        };
+        let is_last = next.is_none();
+        if let Some((name, addr)) = next {
+            log.info(
+                "serf",
+                format_args!("Attempting re-join to previously known node: {}: {addr}", Tame(&name)),
+            );
+            let node = node.clone();
+            attempts.spawn(async move {
+                let joined = node.rejoin(vec![format!("{name}/{addr}")]).await;
+                (name, addr, joined)
+            });
+        }
+        let ended = match timeout(HEAD_START, attempts.join_next()).await {
+            // Some are still being tried.
+            Err(_) => continue,
+            Ok(ended) => ended,
+        };
+        match ended {
+            Some(Ok((name, addr, Ok(_)))) => {
+                log.info("serf", format_args!("Re-joined to previously known node: {}: {addr}", Tame(&name)));
+                missing_left.get_or_insert(SEEDS);
+            }
+            Some(Ok((.., Err(Error::Command(CommandError::Join(_) | CommandError::OnlyItself(_)))))) => {}
+            // The node has left, or stopped.
+            Some(_) => return,
+            None if is_last => break,
+            None => {}
+        }
+    }
+    if missing_left.is_some() {
+        return;
+    }
+    log.warn("serf", format_args!("Failed to re-join any previously known node"));
+    if let Some(seeds) = seeds {
+        let _ = node.seek(seeds).await;
+    }
+}
+
+/// Whom an agent looks for that has found nobody of its snapshot; `None`: the configuration says whom.
+pub(super) fn seeds(config: &AgentConfig, known: &[(String, SocketAddr)]) -> Option<Seeds> {
+    let is_told = !(config.start_join.is_empty() && config.retry_join.is_empty());
+    (!is_told).then(|| Seeds::new(addresses(known), config.retry_interval))
+}
