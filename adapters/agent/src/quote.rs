@@ -44,14 +44,14 @@ impl fmt::Display for Tame<'_> {
     }
 }
 
-/// A message for the log, escaped like [`Tame`]. Tabs and indented lines stay, as in Serf's lists of errors: they cannot
-/// pass for another entry.
+/// A message for the log, escaped like [`Tame`]. Tabs stay, and lines that begin with a tab or a comma, as in and after
+/// Serf's lists of errors: they cannot pass for another entry.
 pub(crate) struct LogText<'a>(pub(crate) &'a str);
 
 impl fmt::Display for LogText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.char_indices().try_for_each(|(at, c)| match (c, self.0.as_bytes().get(at + 1)) {
-            ('\t', _) | ('\n', None | Some(b'\t' | b'\n')) => write!(f, "{c}"),
+            ('\t', _) | ('\n', None | Some(b'\t' | b'\n' | b',')) => write!(f, "{c}"),
             _ => escape(c, f),
         })
     }
