@@ -1,10 +1,11 @@
 //! The command that runs under a lock, as a service or as a leader, with all that it starts.
 
 use std::ffi::OsString;
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, IsTerminal as _};
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill, killpg};
@@ -12,6 +13,7 @@ use nix::unistd::Pid;
 use tokio::process::{Child as Process, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::gate::Gate;
 use super::guard::Guard;
 use super::signals;
 use super::terminal::Terminal;
@@ -36,24 +38,41 @@ pub(super) struct Child {
 }
 
 impl Child {
-    /// Starts a command. `stdin`: it reads our standard input; otherwise it has an empty one.
+    /// Starts a command. `stdin`: it reads our standard input; otherwise it has an empty one. `deadline`: as for
+    /// [`end_by`](Self::end_by), in force before the command runs.
     ///
     /// # Errors
     /// The system does not start it.
-    pub(super) fn start(words: &[OsString], env: &[(&str, &str)], stdin: bool) -> io::Result<Child> {
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).envs(env.iter().copied());
-        command.stdin(if stdin { Stdio::inherit() } else { Stdio::null() });
+    pub(super) fn start(
+        words: &[OsString],
+        env: &[(&str, &str)],
+        stdin: bool,
+        deadline: Option<Instant>,
+    ) -> io::Result<Child> {
         // A terminal lets only the group in its foreground read, which is ours.
         let leads = !(stdin && io::stdin().is_terminal());
+        let input: OwnedFd =
+            if stdin { io::stdin().as_fd().try_clone_to_owned()? } else { File::open("/dev/null")?.into() };
+        if !Guard::is_available() {
+            let mut command = Command::new(&words[0]);
+            command.args(&words[1..]).stdin(input);
+            return Child::spawn(command, env, leads);
+        }
+        let (gate, command) = Gate::new(words)?;
+        let mut child = Child::spawn(command, env, leads)?;
+        child.guard = Some(Guard::start(child.id, leads, deadline)?);
+        gate.open(input.as_fd())?;
+        Ok(child)
+    }
+
+    fn spawn(mut command: Command, env: &[(&str, &str)], leads: bool) -> io::Result<Child> {
         if leads {
             command.process_group(0);
         }
-        let process = command.spawn()?;
+        let process = command.envs(env.iter().copied()).spawn()?;
         let id = process.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
         let id = id.ok_or_else(|| io::Error::other("the process has no ID"))?;
-        let guard = Guard::start(id, leads);
-        Ok(Child { process, id, leads, guard })
+        Ok(Child { process, id, leads, guard: None })
     }
 
     /// Starts a command in whose place we stand: its exit status will be ours.
@@ -65,11 +84,7 @@ impl Child {
         env: &[(&str, &str)],
         terminal: &mut Terminal<'_>,
     ) -> Result<Child, u8> {
-        Child::start(words, env, false).map_err(|error| {
-            let (name, why) = (words[0].to_string_lossy(), not_started(words[0].as_ref(), &error));
-            let _ = writeln!(terminal.stderr, "Error: cannot run '{}': {why}", Tame(&name));
-            if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_RUN }
-        })
+        Child::start(words, env, false, None).map_err(|error| report_not_started(words, &error, terminal))
     }
 
     /// Has it ended by this moment, even if we stand still, unless a later one is given meanwhile.
@@ -111,15 +126,15 @@ impl Child {
             self.signal(Signal::SIGCONT);
             let _ = timeout_at(deadline, self.process.wait()).await;
         }
-        if let Some(guard) = self.guard.take() {
-            guard.stop().await;
-        }
         while self.is_there() && Instant::now() < deadline {
             sleep(PAUSE).await;
         }
         if self.is_there() {
             self.signal(Signal::SIGKILL);
             let _ = self.process.wait().await;
+        }
+        if let Some(guard) = self.guard.take() {
+            guard.stop().await;
         }
     }
 
@@ -135,18 +150,27 @@ impl Child {
     }
 
     fn is_there(&self) -> bool {
-        if self.leads { has_living(self.id) } else { self.process.id().is_some() }
+        let guard = self.guard.as_ref().and_then(Guard::id);
+        if self.leads { has_living(self.id, guard) } else { self.process.id().is_some() }
     }
 }
 
-/// Whether somebody in a process group lives. Who has ended stays in it until its parent takes note, which the first
-/// processes of some containers never do.
-fn has_living(group: Pid) -> bool {
+/// Prints why a command did not start, and returns the exit status that a shell would give.
+pub(super) fn report_not_started(words: &[OsString], error: &io::Error, terminal: &mut Terminal<'_>) -> u8 {
+    let (name, why) = (words[0].to_string_lossy(), not_started(words[0].as_ref(), error));
+    let _ = writeln!(terminal.stderr, "Error: cannot run '{}': {why}", Tame(&name));
+    if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_RUN }
+}
+
+/// Whether a process of the group other than the guard is alive. A zombie stays in the group until its parent reaps it, which
+/// the first processes of some containers never do.
+fn has_living(group: Pid, guard: Option<u32>) -> bool {
     if killpg(group, None::<Signal>).is_err() {
         return false;
     }
     let Ok(processes) = fs::read_dir("/proc") else { return true };
-    processes.flatten().any(|process| {
+    let guard = guard.map(|id| OsString::from(id.to_string()));
+    processes.flatten().filter(|process| Some(process.file_name()) != guard).any(|process| {
         let stat = fs::read_to_string(process.path().join("stat")).unwrap_or_default();
         // The program's name stands in parentheses, and may have some of its own.
         let behind = stat.rsplit(')').next().unwrap_or_default();

@@ -168,10 +168,11 @@ impl Term<'_, '_> {
     /// Runs the command while it leads. `None`: the lead was lost, and the command has ended.
     async fn serve(&mut self, leadership: Leadership) -> Option<u8> {
         let token = leadership.token().to_string();
-        let told = [("TIDINGS_ELECTION", self.name), ("TIDINGS_ELECTION_TOKEN", &token)];
-        let mut child = match Child::exec(self.command, &told, self.terminal) {
+        let env = [("TIDINGS_ELECTION", self.name), ("TIDINGS_ELECTION_TOKEN", &token)];
+        let mut child = match Child::start(self.command, &env, false, Some(leadership.end_by().into())) {
             Ok(child) => child,
-            Err(status) => {
+            Err(error) => {
+                let status = child::report_not_started(self.command, &error, self.terminal);
                 self.resign(leadership).await;
                 return Some(status);
             }

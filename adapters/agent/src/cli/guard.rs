@@ -3,10 +3,11 @@
 //! It is this program once more, so that it is there in images without a shell. We write to its standard input by when
 //! the command has to have ended; the end of the input means that we are gone.
 
-use std::ffi::{OsStr, OsString};
-use std::fs::File;
-use std::io::{self, BufRead as _, Write as _};
+use std::ffi::OsString;
+use std::io::{self, BufRead as _, PipeWriter, Read as _, Write as _};
+use std::path::Path;
 use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
@@ -17,37 +18,61 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
+use super::gate;
+
+/// The running program, even if an upgrade has replaced its file.
+pub(super) const OWN_PROGRAM: &str = "/proc/self/exe";
 /// The first word of a guard's command line, and no command for people.
 const WORD: &str = "guard-of-a-command";
 /// The clock is read this often: while a machine is suspended no timer runs, but locks elsewhere do.
 const LOOK: Duration = Duration::from_millis(500);
+
+/// Whether the process's own arguments reach [`dispatch`]. They do not in a program that runs commands as a library.
+static IS_DISPATCHED: AtomicBool = AtomicBool::new(false);
 
 /// Ends a command with all it has started.
 #[derive(Debug)]
 pub(super) struct Guard {
     // Dropped first, which kills the guard: if it saw the end of its input, it would end the command.
     process: Child,
-    input: File,
+    input: PipeWriter,
 }
 
 impl Guard {
-    /// Starts one for a process group or, if the command has none of its own, for one process.
-    pub(super) fn start(id: Pid, is_group: bool) -> Option<Guard> {
-        let mut command = Command::new("/proc/self/exe");
+    /// Whether this program can be started as a guard and as a [gate].
+    pub(super) fn is_available() -> bool {
+        IS_DISPATCHED.load(Ordering::Relaxed) && Path::new(OWN_PROGRAM).exists()
+    }
+
+    /// Starts one for a process group or, if the command has none of its own, for one process. Returns once signals to
+    /// the group no longer end it.
+    pub(super) fn start(id: Pid, is_group: bool, deadline: Option<Instant>) -> io::Result<Guard> {
+        let mut command = Command::new(OWN_PROGRAM);
         // In the same group, whose number nobody else can get while the guard is in it.
         let (target, group) = if is_group { (-id.as_raw(), id.as_raw()) } else { (id.as_raw(), 0) };
         command.args([WORD, &target.to_string()]).process_group(group).kill_on_drop(true);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut process = command.spawn().ok()?;
-        let input = process.stdin.take()?.into_owned_fd().ok()?;
-        Some(Guard { process, input: input.into() })
+        let ((stdin, input), (mut ready, stdout)) = (io::pipe()?, io::pipe()?);
+        let process = command.stdin(stdin).stdout(stdout).stderr(Stdio::null()).spawn()?;
+        drop(command);
+        let mut guard = Guard { process, input };
+        if let Some(deadline) = deadline {
+            guard.end_by(deadline);
+        }
+        ready.read_exact(&mut [0]).map_err(|_| io::Error::other("its guard process did not start"))?;
+        Ok(guard)
+    }
+
+    /// The guard's own process ID.
+    pub(super) fn id(&self) -> Option<u32> {
+        self.process.id()
     }
 
     /// The command must have ended by this moment, unless a later one is given meanwhile.
     pub(super) fn end_by(&mut self, deadline: Instant) {
-        let left = deadline.saturating_duration_since(Instant::now());
+        // In this order: a pause between the two readings must not postpone the deadline.
+        let (now, left) = (now(), deadline.saturating_duration_since(Instant::now()));
         // A guard that is gone can do no more.
-        let _ = writeln!(self.input, "{}", (now() + left).as_nanos());
+        let _ = writeln!(self.input, "{}", (now + left).as_nanos());
     }
 
     /// Ends the guard, not the command.
@@ -61,14 +86,18 @@ fn now() -> Duration {
     clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default()
 }
 
-/// What this program is to guard, if it was started as a guard.
-pub(super) fn target(args: &[OsString]) -> Option<i32> {
-    let [word, target] = args else { return None };
-    (word == WORD).then(|| OsStr::to_str(target)?.parse().ok()).flatten()
+/// Runs as a guard or a gate, if these arguments start the program as one.
+pub(super) fn dispatch(args: &[OsString]) -> Option<io::Result<()>> {
+    IS_DISPATCHED.store(std::env::args_os().skip(1).eq(args.iter().cloned()), Ordering::Relaxed);
+    match args {
+        [word, target] if word == WORD => Some(run(target.to_str()?.parse().ok()?)),
+        [word, program, args @ ..] if word == gate::WORD => Some(gate::run(program, args)),
+        _ => None,
+    }
 }
 
 /// Waits until the command has to be ended, and ends it.
-pub(super) fn run(target: i32) -> io::Result<()> {
+fn run(target: i32) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _context = runtime.enter();
     // What is sent to the whole group, by a terminal for instance, is not meant for the guard.
@@ -90,9 +119,10 @@ pub(super) fn run(target: i32) -> io::Result<()> {
             let _ = line.parse().map(|nanos| sender.send(Duration::from_nanos(nanos)));
         }
     });
+    writeln!(io::stdout())?;
     let mut deadline = Duration::MAX;
     while now() < deadline {
-        match deadlines.recv_timeout(LOOK) {
+        match deadlines.recv_timeout(LOOK.min(deadline.saturating_sub(now()))) {
             Ok(next) => deadline = next,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,

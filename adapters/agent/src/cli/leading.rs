@@ -14,7 +14,7 @@ use super::terminal::Terminal;
 use crate::quote::Tame;
 
 /// How often the guard learns that the command may run on.
-const LOOK: Duration = Duration::from_secs(1);
+const LOOK: Duration = Duration::from_millis(250);
 
 /// What ended a wait for the command.
 pub(super) enum End {

@@ -164,7 +164,7 @@ impl Flags {
             ("TIDINGS_LOCK_SESSION", session),
             ("TIDINGS_LOCK_TOKEN", &token),
         ];
-        let mut child = match Child::start(&words, &held, self.pass_stdin) {
+        let mut child = match Child::start(&words, &held, self.pass_stdin, Some(leadership.end_by().into())) {
             Ok(child) => child,
             Err(error) => {
                 free(&key, leadership, signals, terminal).await;

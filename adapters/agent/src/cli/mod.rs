@@ -14,6 +14,7 @@ mod event;
 pub(crate) mod flags;
 mod force_leave;
 mod format;
+mod gate;
 mod go_value;
 mod guard;
 mod handlers;
@@ -226,8 +227,8 @@ pub fn run(
     stdout: &mut dyn Write,
     stderr: &mut dyn Write,
 ) -> u8 {
-    if let Some(target) = guard::target(args) {
-        return u8::from(guard::run(target).is_err());
+    if let Some(outcome) = guard::dispatch(args) {
+        return u8::from(outcome.is_err());
     }
     let terminal = &mut Terminal { stdout, stderr, env };
     let place = args.iter().position(|arg| arg == "--" || !arg.is_empty() && !starts_with_dash(arg));

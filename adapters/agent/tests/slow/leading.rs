@@ -69,3 +69,19 @@ fn a_new_leader_follows_within_a_ttl_and_the_old_one_gives_its_lead_back() {
     first.end();
     fs::remove_file(store.dir.path().join("beats")).unwrap();
 }
+
+#[test]
+fn a_command_is_guarded_from_its_first_instruction() {
+    let store = Store::start();
+    // No kill comes earlier than one by the command itself. The signal to its group must not end the guard either.
+    let script = "trap '' TERM; kill -TERM 0; kill -KILL $PPID; sleep 20; echo >> survived";
+    for round in 0..10 {
+        for words in [["lock", "-shell=false"], ["elect", "-once"]] {
+            let name = format!("{}-{round}", words[0]);
+            // The output ends when the command has ended, too.
+            let output =
+                store.command(&[&words[..], &[&name, "sh", "-c", script]].concat()).output().unwrap();
+            assert_eq!((output.status.code(), store.file("survived")), (None, String::new()), "{name}");
+        }
+    }
+}
