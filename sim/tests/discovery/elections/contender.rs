@@ -137,7 +137,7 @@ impl Contender {
         {
             self.turn = None;
             self.candidate.handle_turn(time, token.as_ref().copied().map_err(outcome));
-            self.give_up(time, token.err());
+            self.check_error(token.err());
             return true;
         }
         let answer = self.request.as_mut().map(|request| time::poll(request.answer.as_mut()));
@@ -155,15 +155,15 @@ impl Contender {
                     self.history.borrow_mut().renewal_is(Stage::Confirmed);
                 }
             }
-            Err(error) => self.give_up(time, Some(error)),
+            Err(error) => self.check_error(Some(error)),
         }
         true
     }
 
-    /// Who is refused stands down, and begins anew. Who has led ends its work first.
-    fn give_up(&mut self, time: Time, error: Option<Error>) {
-        if error.is_some_and(|error| error.is_final()) && self.candidate.end_by().is_none() {
-            self.candidate.resign(time);
+    /// No fault is a reason for a final error: `tidings lock` would end with it.
+    fn check_error(&self, error: Option<Error>) {
+        if let Some(error) = error.filter(Error::is_final) {
+            self.history.borrow_mut().wrong.get_or_insert(format!("refused: {}: {error}", self.host));
         }
     }
 

@@ -87,6 +87,10 @@ impl History {
         if token <= newest {
             self.wrong.get_or_insert(format!("token: {who} begins at {now} with {token} after {newest}"));
         }
+        if self.terms.iter().any(|term| term.token == token) {
+            self.wrong
+                .get_or_insert(format!("token: {who} begins at {now} with {token}, which was used before"));
+        }
         self.last_holder = who;
         self.terms.push(Term { token, confirmed: now, end_by, ended: None });
         self.terms.len() - 1

@@ -34,14 +34,17 @@ pub(crate) fn check_holders(works: &[Work], holders: usize, stalls: &Stalls) -> 
     Ok(())
 }
 
-/// Checks that fencing tokens grow: with each holder if there is one at a time; else with each whose command was started
+/// Checks that fencing tokens are unique, and grow: with each holder if there is one at a time; else with each whose command was started
 /// after another one had the lock.
 ///
 /// # Errors
 /// Two that do not.
 pub(crate) fn check_tokens(works: &[Work], holders: usize) -> Result<(), String> {
     let begun = |work: &Work| work.spans[0].0;
-    for earlier in works {
+    for (number, earlier) in works.iter().enumerate() {
+        if let Some(other) = works[..number].iter().find(|other| other.token == earlier.token) {
+            return Err(format!("two have the same fencing token: {other:?} and {earlier:?}"));
+        }
         let is_later = |it: &&Work| begun(earlier) < if holders == 1 { begun(it) } else { it.stood };
         if let Some(later) = works.iter().filter(is_later).find(|later| later.token <= earlier.token) {
             return Err(format!("the fencing token has not grown: {earlier:?}, then {later:?}"));
@@ -132,6 +135,8 @@ mod tests {
         let mut both = turns(4);
         both[1].stood = 5;
         assert_eq!(check_tokens(&both, 2), Ok(()));
+        both[1].token = 5;
+        assert!(check_tokens(&both, 2).is_err());
     }
 
     #[test]

@@ -65,12 +65,13 @@ struct Others {
 }
 
 impl Agent {
-    /// Waits until the seat is among the holders: the index at which it was listed.
+    /// Waits until the seat is among the holders, and returns its fencing token.
+    ///
+    /// The token is the index of a write to its own key after it was listed. That of the list will not do: a second holder
+    /// may change the list before the first one reads it, and both would have the same token.
     pub(super) async fn wait_for_place(&self, seat: &Seat, limit: usize) -> Result<u64, Error> {
         let own = seat.contender(&seat.session);
-        if !self.write(&own, FLAGS, Condition::Acquire(&seat.session), b"").await? {
-            return Err(self.refused(format!("the key {own:?} is held by another session")));
-        }
+        self.write_own(seat, b"").await?;
         let mut after = None;
         loop {
             let (entries, version) = self.entries(seat.prefix(), true, after).await?;
@@ -82,7 +83,15 @@ impl Agent {
             }
             let mut list = found.map(List::of).unwrap_or_default();
             if list.holders.contains(&seat.session) {
-                return Ok(list.index);
+                let is_marked = |entry: &&Entry| {
+                    entry.key == own && entry.holder() == Some(&seat.session) && entry.value.is_some()
+                };
+                if let Some(entry) = entries.iter().find(is_marked) {
+                    return Ok(entry.modify_index);
+                }
+                self.write_own(seat, b"holder").await?;
+                after = None;
+                continue;
             }
             let others = self.remove_ended(seat, &entries, &mut list).await?;
             if list.holders.is_empty() || list.limit == limit && list.holders.len() < limit {
@@ -99,6 +108,15 @@ impl Agent {
                 after = Some(version);
             }
         }
+    }
+
+    /// Locks and writes the contender's own key.
+    ///
+    /// # Errors
+    /// [`Error::Gone`] if that is refused: the key is in lock-delay or another's only after its session has ended.
+    async fn write_own(&self, seat: &Seat, value: &[u8]) -> Result<(), Error> {
+        let (key, acquire) = (seat.contender(&seat.session), Condition::Acquire(&seat.session));
+        if self.write(&key, FLAGS, acquire, value).await? { Ok(()) } else { Err(Error::Gone) }
     }
 
     /// Whether the seat is among the holders.
