@@ -140,17 +140,10 @@ impl Directory {
 
     /// Whether what the catalog lacks exists nowhere, as far as this agent can know. Just after the start it cannot, even if
     /// it has compared its records: the other member may have started in the same moment.
-    pub(crate) async fn is_complete(&self) -> bool {
-        let age = self.0.started.elapsed();
-        if age < PATIENCE || age >= 2 * PATIENCE {
-            return age >= PATIENCE;
-        }
-        let is_alone = {
-            let view = self.0.node.view();
-            view.iter().filter(|member| member.status() == Status::Alive).nth(1).is_none()
-        };
-        // A node that has ended learns nothing more.
-        is_alone || self.0.node.inspect(|node| node.has_compared_registry()).await.unwrap_or(true)
+    pub(crate) fn is_complete(&self) -> bool {
+        let view = self.0.node.view();
+        let is_alone = view.iter().filter(|member| member.status() == Status::Alive).nth(1).is_none();
+        self.0.started.elapsed() >= if is_alone { PATIENCE } else { 2 * PATIENCE }
     }
 
     /// The node it is about.

@@ -134,7 +134,7 @@ impl Forwarder {
         if holders.is_empty() {
             let mut changed = directory.watch(Watch::Service(SERVICE.into()));
             while holders.is_empty() {
-                if directory.is_complete().await {
+                if directory.is_complete() {
                     return Err(Unanswered::NoStore);
                 }
                 let _ = timeout(PAUSE, changed.changed()).await;
