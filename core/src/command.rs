@@ -41,6 +41,10 @@ pub enum Command {
     Seek(Seeds),
     /// Leave gracefully; answered when the word has spread (or could not).
     Leave,
+    /// Announce that this process is about to end without leaving, and that another one will take its place; answered once
+    /// that was sent. Members then wait for [`Suspicion::restart`](crate::config::Suspicion::restart) before they declare it
+    /// failed. Has no effect unless [fast detection](crate::View::has_fast_detection) is in force.
+    AnnounceRestart,
     /// Turn a failed member into one that left. It is an error if there is no such member.
     ForceLeave {
         /// The failed member's name.

@@ -143,7 +143,7 @@ impl Probe {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Suspicion {
-    /// Lower bound of the time-out in probe intervals times `log10(members)`, default 4.0
+    /// Lower bound of the time-out in probe intervals, without [`fast`](Self::fast) times `log10(members)`, default 4.0
     /// (SuspicionMult; the Lifeguard paper's alpha). Higher: fewer false positives, later finds.
     pub mult: f64,
     /// Upper bound as a multiple of the lower, default 6.0 (SuspicionMaxTimeoutMult; the paper's
@@ -161,6 +161,15 @@ pub struct Suspicion {
     /// Nobody is declared dead before this node could hear for so long, default 500 ms: when a process or its
     /// network stood still, what refutes its suspicions waits to be read. `None`: as in the original.
     pub hearing: Option<Duration>,
+    /// Fast failure detection (`core/docs/detection.md`), default on: time-outs that do not grow with the cluster, active
+    /// confirmation, and a second probe in each interval. In force only while all live members have this and
+    /// [`Gossip::rings`] on.
+    pub fast: bool,
+    /// With fast detection, the time-out once three members have found the suspect's TCP port closed, default 1 s.
+    /// `None`: a closed port counts like silence.
+    pub closed_port: Option<Duration>,
+    /// The shortest time-out for a member that has [announced a restart](crate::Command::AnnounceRestart), default 10 s.
+    pub restart: Duration,
 }
 
 /// Local health (`core/docs/gossip.md#local-health`).

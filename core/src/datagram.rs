@@ -10,7 +10,7 @@ use crate::swim::merge::allowed;
 use crate::swim::owned;
 use crate::trace::Cause;
 use crate::wire::digest;
-use crate::wire::message::{Alive, Message, malformed};
+use crate::wire::message::{Alive, Dead, Flag, Message, Suspect, malformed};
 use crate::wire::packet;
 use crate::wire::serf_message::{Join, Leave, Query, QueryResponse, Relay, SerfType, UserEvent};
 
@@ -67,21 +67,19 @@ impl Node {
                 }
             }
             Message::Nack(nack) => swim.on_nack(from, nack.seq),
-            Message::Alive(alive) => self.on_alive(from, &alive),
-            Message::Suspect(said) => {
-                let said = Accusation { node: said.node, from: said.from, incarnation: said.incarnation };
-                swim.apply_suspect(cx, &said);
+            Message::Alive(alive) => self.on_alive(from, &alive, Flag::of(bytes)),
+            Message::Suspect(Suspect { node, from, incarnation }) => {
+                swim.apply_suspect(cx, &Accusation { node, from, incarnation, flag: Flag::of(bytes) });
             }
-            Message::Dead(said) => {
-                let said = Accusation { node: said.node, from: said.from, incarnation: said.incarnation };
-                swim.apply_dead(cx, &said, None);
+            Message::Dead(Dead { node, from, incarnation }) => {
+                swim.apply_dead(cx, &Accusation::new(node, from, incarnation), None);
             }
             Message::User(body) => self.on_user_message(from, body, bytes),
         }
         self.deliver_notices();
     }
 
-    fn on_alive(&mut self, from: SocketAddr, alive: &Alive<'_>) {
+    fn on_alive(&mut self, from: SocketAddr, alive: &Alive<'_>, flag: Option<Flag>) {
         if !allowed(&self.cx, from) {
             return self.cx.refuse(from, Refusal::NotAllowed(from.ip()));
         }
@@ -96,6 +94,7 @@ impl Node {
             incarnation: alive.incarnation,
             meta: alive.meta,
             versions,
+            is_restarting: flag == Some(Flag::Restart),
         };
         self.swim.own_claim_heard |= *claim.name == *self.swim.me && claim.addr == self.swim.addr;
         self.swim.apply_alive(&mut self.cx, from, &claim);

@@ -14,9 +14,9 @@ pub(crate) struct Deferred(Vec<Waiting>);
 
 #[derive(Clone, Debug)]
 enum Waiting {
-    /// A user event: until the first round of gossip that has it was sent, or this moment at the latest. A program may end
+    /// An update of these classes: until the first round of gossip that has it was sent, or this moment at the latest. A program may end
     /// as soon as it has the answer.
-    Event { token: Token, until: Time },
+    Update { token: Token, classes: &'static [Class], until: Time },
     /// A join: until it is known whether another living member has this node's name.
     Join { token: Token, reply: Reply },
 }
@@ -26,10 +26,16 @@ impl Deferred {
         self.0.is_empty()
     }
 
-    /// An event was issued.
-    pub(crate) fn event(&mut self, cx: &mut Context, swim: &Swim, token: Token) {
+    /// A command has issued an update of one of these classes.
+    pub(crate) fn until_sent(
+        &mut self,
+        cx: &mut Context,
+        swim: &Swim,
+        token: Token,
+        classes: &'static [Class],
+    ) {
         if swim.others_alive() {
-            self.0.push(Waiting::Event { token, until: cx.now + cx.config.gossip.interval });
+            self.0.push(Waiting::Update { token, classes, until: cx.now + cx.config.gossip.interval });
         } else {
             reply(cx, token, Ok(Reply::Done));
         }
@@ -48,17 +54,18 @@ impl Deferred {
                 reply(cx, *token, Err(CommandError::NameTaken { name, contacted }));
                 false
             }
-            Waiting::Join { .. } | Waiting::Event { .. } => true,
+            Waiting::Join { .. } | Waiting::Update { .. } => true,
         });
     }
 
     /// Answers what can be answered by now.
     pub(crate) fn settle(&mut self, cx: &mut Context, swim: &Swim) {
-        let is_sent = swim.has_sent(&[Class::Event, Class::Query]);
         let is_sure = !swim.is_name_contested();
         self.0.retain(|waiting| {
             let (is_due, token, answer) = match waiting {
-                Waiting::Event { token, until } => (is_sent || *until <= cx.now, *token, Reply::Done),
+                Waiting::Update { token, classes, until } => {
+                    (swim.has_sent(classes) || *until <= cx.now, *token, Reply::Done)
+                }
                 Waiting::Join { token, reply } => (is_sure, *token, reply.clone()),
             };
             if is_due {

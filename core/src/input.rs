@@ -132,7 +132,8 @@ pub enum StreamEvent<'a> {
     /// The peer finished sending.
     Closed,
     /// Connecting, reading or writing failed; the text goes into error messages
-    /// (for example `connect: connection refused`).
+    /// (for example `connect: connection refused`). Failure detection takes the peer's port for closed if the text ends
+    /// in `refused`, or has the system's words `Connection refused`.
     Failed(&'a str),
 }
 

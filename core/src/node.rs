@@ -309,7 +309,7 @@ impl Node {
             Key::Suspicion(name) => swim.on_suspicion_due(cx, &name),
             Key::Forget(name) => swim.on_forget(cx, &name),
             // That it was set is all there is to know.
-            Key::TakenOver(_) => {}
+            Key::TakenOver(_) | Key::Restart(_) => {}
             Key::Contest(name) => swim.on_contest(cx, &name),
             Key::Forward(seq) => swim.on_forward_over(cx, seq),
             Key::Stream(id) => swim.on_stream_over(cx, id),
@@ -433,6 +433,10 @@ impl Node {
                 Ok(Reply::Done)
             }
             Command::Leave => return serf.leave(cx, swim, token),
+            Command::AnnounceRestart => {
+                swim.announce_restart(cx);
+                return deferred.until_sent(cx, swim, token, &[Class::Member]);
+            }
             Command::ForceLeave { node, prune } => return serf.force_leave(cx, swim, token, &node, prune),
             Command::Remove { node, prune } => return serf.remove(cx, swim, token, &node, prune),
             Command::Announce { name, payload, coalesce, within } => {
@@ -444,7 +448,7 @@ impl Node {
             }
             Command::UserEvent { name, payload, coalesce } => {
                 match serf.issue_event(cx, swim, &name, &payload, coalesce) {
-                    Ok(_) => return deferred.event(cx, swim, token),
+                    Ok(_) => return deferred.until_sent(cx, swim, token, &[Class::Event, Class::Query]),
                     Err(error) => Err(error),
                 }
             }

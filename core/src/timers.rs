@@ -73,6 +73,8 @@ const _: () = assert!(TICKS[TICKS.len() - 1] as usize == TICKS.len() - 1);
 pub(crate) enum Key {
     /// A suspicion runs out.
     Suspicion(Arc<str>),
+    /// A member has announced a restart: until then fast detection does not apply to it.
+    Restart(Arc<str>),
     /// SWIM forgets a dead or left member.
     Forget(Arc<str>),
     /// A name went to another address: until then older claims to it do not count.

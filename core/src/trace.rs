@@ -69,6 +69,18 @@ pub enum Decision {
         /// The number of the probe.
         seq: u32,
     },
+    /// The probe that begins next is no step of the round robin: its target is the ring neighbour, or a suspect to confirm.
+    ExtraProbe {
+        /// The member probed.
+        target: Arc<str>,
+    },
+    /// The target's TCP port is closed: the probe ends early.
+    ProbeRefused {
+        /// The member probed.
+        target: Arc<str>,
+        /// The number of the probe.
+        seq: u32,
+    },
     /// A probe is over.
     ProbeEnded {
         /// The member probed.
@@ -110,6 +122,20 @@ pub enum Decision {
         from: Arc<str>,
         /// Other members that have suspected it since the first.
         confirmations: u32,
+        /// Time until it is declared dead, unless it refutes.
+        remaining: Duration,
+    },
+    /// The accuser that was just counted found the suspect's TCP port closed.
+    PortClosed {
+        /// The suspected member.
+        member: Arc<str>,
+        /// The accuser.
+        from: Arc<str>,
+    },
+    /// Fast detection has ceased to apply to a suspicion, which lasts longer for it.
+    SuspicionExtended {
+        /// The suspected member.
+        member: Arc<str>,
         /// Time until it is declared dead, unless it refutes.
         remaining: Duration,
     },

@@ -21,7 +21,9 @@ pub struct View {
     /// How many members have a status other than `None`.
     known: usize,
     /// How many members are alive or suspect and told on the rings.
-    on_rings: usize,
+    on_rings: u32,
+    /// How many of those take part in fast failure detection.
+    with_fast_detection: u32,
     /// The versions spoken.
     census: Census,
     hash_seed: u64,
@@ -31,7 +33,15 @@ pub struct View {
 impl View {
     /// The view of a node that knows nobody, not even itself.
     pub(crate) fn new(hash_seed: u64, local: Arc<str>) -> Self {
-        View { members: Trie::new(), known: 0, on_rings: 0, census: Census::default(), hash_seed, local }
+        View {
+            members: Trie::new(),
+            known: 0,
+            on_rings: 0,
+            with_fast_detection: 0,
+            census: Census::default(),
+            hash_seed,
+            local,
+        }
     }
 
     /// Number of members the application knows of, of any status.
@@ -109,7 +119,14 @@ impl View {
 
     /// How many members are alive or suspect and told on the rings.
     pub(crate) const fn on_rings(&self) -> usize {
-        self.on_rings
+        self.on_rings as usize
+    }
+
+    /// Whether [fast failure detection](crate::config::Suspicion::fast) is in force: all members that are alive or
+    /// suspect take part in it.
+    #[must_use]
+    pub fn has_fast_detection(&self) -> bool {
+        self.with_fast_detection as usize == self.members.live()
     }
 
     /// The versions spoken by the members SWIM knows.
@@ -142,7 +159,8 @@ impl View {
     pub(crate) fn upsert(&mut self, member: Member, pool: Option<&mut Pool<Member>>) -> Option<Member> {
         debug_assert_eq!(member.hash, self.hash_of(member.name()), "the hash of another seed");
         self.known += usize::from(known(&member));
-        self.on_rings += usize::from(on_rings(&member));
+        self.on_rings += u32::from(on_rings(&member));
+        self.with_fast_detection += u32::from(member.has_fast_detection());
         self.census.add(&member);
         let old = self.members.upsert(member, pool);
         self.uncount(old.as_ref());
@@ -159,7 +177,8 @@ impl View {
     fn uncount(&mut self, old: Option<&Member>) {
         if let Some(old) = old {
             self.known -= usize::from(known(old));
-            self.on_rings -= usize::from(on_rings(old));
+            self.on_rings -= u32::from(on_rings(old));
+            self.with_fast_detection -= u32::from(old.has_fast_detection());
             self.census.remove(old);
         }
     }

@@ -194,12 +194,12 @@ mod tests {
             _ => steps += 1,
         });
         assert!(measured.agreed && steps == 3);
-        assert!(reached.since(Time::ZERO) > Duration::from_secs(7), "{reached}");
+        assert!(reached.since(Time::ZERO) > Duration::from_secs(4), "{reached}");
         assert_eq!(measured.quiet.virtual_time, Duration::from_secs(3));
-        // Three inputs a member and second: the time to probe, a ping, an ack.
-        assert!((300..500).contains(&measured.quiet.inputs), "{}", measured.quiet.inputs);
+        // Three inputs for each of two probes a member and second: the time to probe, a ping, an ack.
+        assert!((600..900).contains(&measured.quiet.inputs), "{}", measured.quiet.inputs);
         let crash = measured.crash.unwrap();
-        assert!(crash.virtual_time > Duration::from_secs(4), "{:?}", crash.virtual_time);
+        assert!(crash.virtual_time > Duration::from_secs(1), "{:?}", crash.virtual_time);
     }
 
     #[test]

@@ -262,6 +262,12 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
+    /// From now on partitions and cuts refuse new connections, as a firewall that rejects does, instead of dropping them.
+    pub fn reject_connections(&mut self) -> &mut Self {
+        self.world.net_mut().rejects = true;
+        self
+    }
+
     /// This share of the packets is lost from now on.
     pub fn loss(&mut self, rate: f64) -> &mut Self {
         let cut = self.world.begin(Trouble::Loss { rate, links: LinkPick::default() });

@@ -194,6 +194,7 @@ mod cluster;
 pub mod compare;
 mod decode;
 mod defaults;
+mod detection;
 mod digest;
 mod disk;
 mod draw;

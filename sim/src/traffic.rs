@@ -16,6 +16,8 @@ use crate::ties::Cause;
 
 /// Dialled streams come from ports above this.
 const PORTS_FROM: u16 = 40_000;
+/// Round trip to a firewall that rejects a connection.
+const REJECT_TIME: Duration = Duration::from_micros(500);
 
 /// The network, with its open connections and what waits for links to be released.
 #[derive(Clone, Debug)]
@@ -221,11 +223,16 @@ impl<R> Carrier<'_, R> {
         let Some(found) = self.traffic.connections.get_mut(connection) else { return };
         let (from, to) = (found.ends[side].host, found.ends[1 - side].host);
         let net = &self.traffic.net;
-        let passes = net.passes(from, to, Carriage::Stream)
-            && net.held_by(from, to).is_none()
-            && self.hosts[from].blocked == 0;
+        let is_open = net.passes(from, to, Carriage::Stream);
+        let rejects = net.rejects && !is_open && self.hosts[from].blocked == 0;
+        let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
         let Some(found) = self.traffic.connections.get_mut(connection) else { return };
         let end = &mut found.ends[side];
+        if rejects && matches!(end.unsent.front(), Some(Part::Open)) {
+            end.unsent.clear();
+            let event = SimEvent::Segment { connection, side: 0, part: Box::new(Part::Refused) };
+            return self.schedule.push(self.schedule.now() + REJECT_TIME, Cause::Host(from as u32), event);
+        }
         if !passes {
             if end.retry > RETRY_LONGEST && end.done {
                 // Nobody will hear the end of it.

@@ -43,5 +43,5 @@ fn threads_make_no_difference() {
 #[test]
 fn every_build_tells_the_story_that_is_recorded_here() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
-    assert_eq!(digests, ["8e56787432a47af6", "3dadcda29f9bda14", "8675ee45d6a477d8"]);
+    assert_eq!(digests, ["de6020bbd5dcf730", "429b84a66f898563", "72c369b687c5f5c1"]);
 }

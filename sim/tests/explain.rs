@@ -46,8 +46,8 @@ const CRASH: &str =
 #[test]
 fn a_crash_is_explained_by_the_probe_that_nobody_answered() {
     for (seed, member) in [(1, "n0"), (2, "n1"), (3, "n5")] {
-        let why = why(CRASH, seed, 38, member, "n3");
-        assert_eq!(why.headline, format!("At 38.000000s {member} holds n3 failed."));
+        let why = why(CRASH, seed, 30, member, "n3");
+        assert_eq!(why.headline, format!("At 30.000000s {member} holds n3 failed."));
         let told = details(&why);
         let origin = why.steps.last().unwrap();
         assert!(origin.what.contains("holds n3 suspect"), "{why}");
@@ -108,7 +108,7 @@ fn a_false_suspicion_is_explained_by_the_slow_member_that_raised_it() {
 
 #[test]
 fn news_is_followed_over_several_hops() {
-    let text = "members = 16\ntime = '60s'\nconfig = { eager = false, gossip_nodes = 1 }\n[[fault]]\nat = '5s'\n\
+    let text = "members = 16\ntime = '60s'\nconfig = { eager = false, rings = false, gossip_nodes = 1 }\n[[fault]]\nat = '5s'\n\
         do.crash = { members = [5], return = 'never' }\n";
     let mut most = 0;
     for member in ["n0", "n1", "n2", "n3", "n4", "n6", "n7", "n8"] {
@@ -125,9 +125,9 @@ fn news_that_came_by_push_pull_is_followed_to_the_peer() {
     // Datagrams to and from n7 are lost; streams work, and keep it a member.
     let text = "members = 12\ntime = '60s'\nconfig = { push_pull_interval = '2s' }\n[[fault]]\nat = '1s'\nfor = '55s'\n\
         do.block = { datagrams = true, streams = false, links = { from = [7], to = 'all', both = true } }\n\
-        [[fault]]\nat = '10s'\ndo.crash = { members = [3], return = 'never' }\n";
+        [[fault]]\nat = '10s'\ndo.power-loss = { members = [3], return = 'never' }\n";
     let by_stream = |seed: &u64| {
-        let why = why(text, *seed, 50, "n7", "n3");
+        let why = why(text, *seed, 45, "n7", "n3");
         assert!(why.headline.ends_with("holds n3 failed."), "{why}");
         let place = why.steps.iter().position(|step| {
             step.details.iter().any(|detail| detail.starts_with("learned in a push/pull with n"))

@@ -173,9 +173,9 @@ fn periods(late: bool) -> Vec<Duration> {
 
 #[test]
 fn late_timers_move_the_phases_of_what_is_periodic() {
-    assert!(periods(false).iter().all(|period| period.abs_diff(secs(1)) <= ms(1)));
+    assert!(periods(false).iter().all(|period| period.abs_diff(ms(500)) <= ms(1)));
     let late = periods(true);
-    let different = late.iter().filter(|period| period.abs_diff(secs(1)) > ms(20)).count();
+    let different = late.iter().filter(|period| period.abs_diff(ms(500)) > ms(20)).count();
     assert!(different > 20, "{late:?}");
 }
 

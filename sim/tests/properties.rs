@@ -124,8 +124,8 @@ fn the_load_of_a_member_does_not_grow_with_the_cluster() {
     }
     let (_, slope, error) = line(&points);
     assert!(slope.abs() <= SURE * error, "{slope} +- {error} per doubling: {points:?}");
-    // A ping and an ack in a period.
-    assert!(points.iter().all(|(_, sent)| (sent - 2.0).abs() < 0.01), "{points:?}");
+    // Two pings and two acks in a period.
+    assert!(points.iter().all(|(_, sent)| (sent - 4.0).abs() < 0.01), "{points:?}");
 }
 
 /// Seconds until a member has an event, on average over the members.
@@ -201,7 +201,11 @@ fn everybody_is_as_likely_as_the_others_to_be_probed() {
     const MEMBERS: usize = 48;
     let mut choices = Choices::new(MEMBERS);
     for seed in 0..800 {
-        let mut cluster = Cluster::lan(MEMBERS).seed(seed).traced().start();
+        let mut cluster = Cluster::lan(MEMBERS)
+            .seed(seed)
+            .traced()
+            .configure(|_, config| config.suspicion.fast = false)
+            .start();
         let probes = collect(&mut cluster, |_, host, output| match decision(output)? {
             Decision::ProbeStarted { target, .. } => Some((host, number(target))),
             _ => None,
@@ -237,10 +241,11 @@ fn everybody_is_as_likely_as_the_others_to_be_told_news() {
 }
 
 /// What became of a crash at a random moment: seconds until somebody began to probe the dead, and
-/// until somebody suspected it.
+/// until somebody suspected it. With the round robin alone, as in the SWIM paper.
 fn detection(members: usize, seed: u64, name: impl Fn(HostId) -> String) -> (f64, f64) {
     let plan = Cluster::lan(members).seed(seed).traced();
-    let mut cluster = plan.configure(|host, config| config.name = name(host)).start();
+    let mut cluster =
+        plan.configure(|host, config| (config.name, config.suspicion.fast) = (name(host), false)).start();
     cluster.run(secs(2) + secs(1) * (seed % 97) as u32 / 97);
     let (victim, crashed) = (seed as usize * 5 % members, cluster.now());
     let name = cluster.host(victim).name().to_owned();

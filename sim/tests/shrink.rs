@@ -110,7 +110,7 @@ fn the_time_allowed_for_agreement_is_not_what_is_shrunk() {
         config.gossip_nodes = 2
         [[fault]]
         at = '20s'
-        do.crash = { members = [2], return = 'never' }
+        do.power-loss = { members = [2], return = 'never' }
         [[fault]]
         at = '5s'
         for = '2s'

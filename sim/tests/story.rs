@@ -80,6 +80,7 @@ fn a_host_whose_io_is_blocked_is_missed_and_accuses_nobody_for_what_it_could_not
 fn suspicions_of_a_host_whose_io_is_blocked_run_out_once_it_hears() {
     for waits in [false, true] {
         let plan = Cluster::lan(10).seed(4).configure(|_, config| {
+            config.suspicion.fast = false;
             if !waits {
                 config.suspicion.hearing = None;
             }

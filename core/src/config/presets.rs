@@ -47,6 +47,9 @@ impl Config {
                 fixed: None,
                 buddy: true,
                 hearing: Some(ms(500)),
+                fast: true,
+                closed_port: Some(secs(1)),
+                restart: secs(10),
             },
             awareness: Awareness { max: 8, scale_timeout: false },
             gossip: Gossip {
@@ -142,6 +145,7 @@ impl Config {
         let mut config = Self::lan(name, advertise);
         config.stream.timeout = secs(30);
         config.suspicion.mult = 6.0;
+        config.suspicion.closed_port = Some(secs(5));
         config.push_pull.interval = Some(secs(60));
         config.probe.timeout = secs(3);
         config.probe.interval = secs(5);

@@ -55,6 +55,7 @@ impl Config {
         let positive = [
             ("probe.interval", self.probe.interval),
             ("probe.timeout", self.probe.timeout),
+            ("suspicion.closed_port", self.suspicion.closed_port.unwrap_or(DAY)),
             ("gossip.interval", self.gossip.interval),
             ("gossip.eager_gap", self.gossip.eager_gap),
             ("push_pull.interval", self.push_pull.interval.unwrap_or(DAY)),

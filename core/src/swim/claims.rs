@@ -6,6 +6,7 @@ use core::net::SocketAddr;
 use bytes::Bytes;
 
 use crate::swim::member::{Identity, Incarnation, Member, Versions};
+use crate::wire::message::Flag;
 
 /// A claim that a member lives, with every default filled in.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +16,8 @@ pub(crate) struct AliveClaim<'a> {
     pub(crate) incarnation: Incarnation,
     pub(crate) meta: &'a [u8],
     pub(crate) versions: Versions,
+    /// The member announces a restart.
+    pub(crate) is_restarting: bool,
 }
 
 /// A claim that a member is suspect, dead or (by itself) gone.
@@ -23,6 +26,14 @@ pub(crate) struct Accusation<'a> {
     pub(crate) node: &'a str,
     pub(crate) from: &'a str,
     pub(crate) incarnation: Incarnation,
+    pub(crate) flag: Option<Flag>,
+}
+
+impl<'a> Accusation<'a> {
+    /// One without a flag.
+    pub(crate) const fn new(node: &'a str, from: &'a str, incarnation: Incarnation) -> Self {
+        Accusation { node, from, incarnation, flag: None }
+    }
 }
 
 impl AliveClaim<'_> {

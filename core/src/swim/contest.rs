@@ -186,7 +186,11 @@ impl Swim {
         let (addr, claim) = (contest.asked, contest.claim.clone());
         cx.trace(|| Decision::Silent { member: name.clone(), addr });
         let Claim { addr, incarnation, versions, meta } = claim;
-        self.weigh_alive(cx, addr, &AliveClaim { name, addr, incarnation, meta: &meta, versions });
+        self.weigh_alive(
+            cx,
+            addr,
+            &AliveClaim { name, addr, incarnation, meta: &meta, versions, is_restarting: false },
+        );
     }
 
     /// A name has gone to another address.

@@ -39,7 +39,7 @@ impl Swim {
         // An accusation raises the incarnation held: only that of a member held alive is surely one it gave itself.
         let accused = self.members.known(accusation.node).filter(|accused| accused.state == State::Alive);
         let Some(accused) = accused.cloned() else { return };
-        let (alive, room) = (self.alive(&accused), self.room(cx, CRC_OVERHEAD));
+        let (alive, room) = (self.alive(cx, &accused), self.room(cx, CRC_OVERHEAD));
         let corrections = &mut self.packets.scratch().corrections;
         // What fits no more, the accuser hears when it says it again, or with a push/pull.
         if corrections.alive.encoded_len() + 2 * MESSAGE_OVERHEAD + alive.len() <= room {

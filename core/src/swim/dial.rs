@@ -130,7 +130,10 @@ impl Swim {
             Purpose::Request => self.notices.push(Notice::RequestFailed { id, reason: reason.into() }),
             Purpose::Transfer => self.notices.push(Notice::TransferFailed(id)),
             Purpose::Ping { seq, .. } => {
-                let refused = reason.ends_with("refused");
+                let refused = reason.ends_with("refused") || reason.contains("Connection refused");
+                if refused {
+                    self.on_ping_refused(cx, seq);
+                }
                 let outcome = if refused { StreamTrial::Refused } else { StreamTrial::Silent };
                 self.on_stream_trial(cx, seq, outcome);
             }

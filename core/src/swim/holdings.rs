@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::holdings::Holding;
 use crate::swim::Swim;
 use crate::swim::checkup::WAITING_MAX;
+use crate::swim::confirmation::QUEUED_MAX;
 use crate::swim::contest::CONTESTS_MAX;
 use crate::swim::gossip::Class;
 use crate::swim::joins::JOINS_MAX;
@@ -11,7 +12,7 @@ use crate::swim::probing::FORWARDS_MAX;
 use crate::swim::rings::{STORED_MAX, WANTED_MAX};
 
 impl Swim {
-    pub(crate) fn holdings(&self, config: &Config) -> [Holding; 18] {
+    pub(crate) fn holdings(&self, config: &Config) -> [Holding; 19] {
         let members = config.members.max;
         let queue = match config.queues.depth_min {
             0 => config.queues.depth_max,
@@ -25,6 +26,7 @@ impl Swim {
             Holding::new("members", self.members.len(), members),
             Holding::new("members that are gone", self.members.all_gone().len(), members),
             Holding::new("suspicions", self.suspicions.len(), members),
+            Holding::new("suspects to confirm", self.probing.suspects.len(), QUEUED_MAX),
             Holding::new("member queue", self.waiting(Class::Member), members),
             Holding::new("intent queue", self.waiting(Class::Intent), queue),
             Holding::new("event queue", self.waiting(Class::Event), queue),

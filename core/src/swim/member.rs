@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::hash;
 use crate::lamport::LamportTime;
-use crate::swim::meta::{is_marked, is_on_rings, is_without, takes_requests};
+use crate::swim::meta::{has_fast_detection, is_marked, is_on_rings, is_without, takes_requests};
 use crate::swim::tags::Tags;
 use crate::trie::Record;
 
@@ -32,6 +32,8 @@ pub struct Identity {
     registry: bool,
     /// Whether the meta says that it is told on the rings.
     rings: bool,
+    /// Whether the meta has the marker of fast failure detection.
+    fast_detection: bool,
     /// Where its places on the rings follow from, the same at all members.
     pub(crate) place: u64,
 }
@@ -57,7 +59,8 @@ impl Identity {
         }
         let (registry, rings) = (is_marked(&meta), is_on_rings(&meta));
         let place = hash::bytes(2, name.as_bytes());
-        Identity { digest, name, addr, meta, versions, registry, rings, place }
+        let fast_detection = rings && has_fast_detection(&meta);
+        Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, place }
     }
 
     /// The tags, decoded.
@@ -165,6 +168,11 @@ impl Member {
     #[must_use]
     pub fn tags(&self) -> Tags {
         self.identity.tags()
+    }
+
+    /// Whether it is alive or suspect, and takes part in fast failure detection.
+    pub(crate) fn has_fast_detection(&self) -> bool {
+        self.live() && self.identity.fast_detection
     }
 }
 

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use crate::context::give_back;
 use crate::rng::Rng;
-use crate::swim::member::{Member, State, Status};
+use crate::swim::member::{Identity, Member, State, Status};
 use crate::swim::rings::{Order, Successors, on_rings};
 use crate::time::Time;
 use crate::trie::{Pool, Record as _, Trie};
@@ -43,6 +43,8 @@ pub(crate) struct Members {
     told: Vec<Name>,
     /// The next members on the rings: of all, and of those with a registry. `None` until somebody asks.
     successors: [Option<Arc<Successors>>; 2],
+    /// The last result of [`ring_neighbour`](Self::ring_neighbour): all that an idle node needs of its successors.
+    neighbour: Option<Arc<Identity>>,
     /// Lent by the caller for the length of one input.
     pub(crate) lent: Option<Box<Lent>>,
 }
@@ -65,6 +67,7 @@ impl Members {
             gone: BTreeMap::new(),
             told: Vec::new(),
             successors: [None, None],
+            neighbour: None,
             lent: None,
         }
     }
@@ -130,6 +133,7 @@ impl Members {
     pub(crate) fn put(&mut self, member: Member) {
         self.known += usize::from(member.state != State::Forgotten);
         self.statuses[member.status as usize] += 1;
+        self.neighbour = None;
         self.shift_successors(&member);
         if let Some(old) = self.view.upsert(member, self.lent.as_mut().map(|lent| &mut lent.pool)) {
             self.uncount(&old);
@@ -139,6 +143,7 @@ impl Members {
     /// Takes a member out.
     pub(crate) fn remove(&mut self, name: &str) {
         if let Some(old) = self.view.remove(name, self.lent.as_mut().map(|lent| &mut lent.pool)) {
+            self.neighbour = None;
             self.forget_successors(|known| known.has(&old));
             self.uncount(&old);
         }
@@ -197,6 +202,16 @@ impl Members {
     /// The same among the members that keep a registry.
     pub(crate) fn successors_with_registry(&mut self) -> Arc<Successors> {
         self.find_successors(true)
+    }
+
+    /// The successor on the first ring; while that is suspect, the one on the next ring.
+    pub(crate) fn ring_neighbour(&mut self) -> Option<Member> {
+        if self.neighbour.is_none() {
+            let successors = self.successors();
+            let is_alive = |name: &str| self.get(name).is_some_and(|member| member.state == State::Alive);
+            self.neighbour = successors.told().find(|next| is_alive(&next.name)).cloned();
+        }
+        self.get(&self.neighbour.as_ref()?.name).cloned()
     }
 
     fn find_successors(&mut self, with_registry: bool) -> Arc<Successors> {

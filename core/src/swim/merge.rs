@@ -17,12 +17,13 @@ use crate::swim::members::Name;
 use crate::swim::meta::foreign_datacenter;
 use crate::swim::precedence::{Opinion, overrides, refutation};
 use crate::swim::probing::CRC_SINCE;
+use crate::swim::restart::{is_restarting, set_restarting};
 use crate::swim::suspicion::Suspicion;
 use crate::swim::takeover::Takeover;
 use crate::swim::{Notice, Swim, belief};
 use crate::timers::Key;
 use crate::trace::{Cause, Decision};
-use crate::wire::message::{Alive, Dead, Suspect};
+use crate::wire::message::{Alive, Dead, Flag, Suspect};
 
 impl Swim {
     /// A peer at `source` claims that a member is alive.
@@ -163,6 +164,7 @@ impl Swim {
         };
         let name = member.identity.name.clone();
         self.end_suspicion(cx, &name);
+        set_restarting(cx, &name, claim.is_restarting);
         self.change(cx, member, before, &name);
         self.gossip_alive(cx, &name, None);
         match before {
@@ -195,36 +197,58 @@ impl Swim {
             return self.refute(cx, accusation.incarnation, State::Suspect, accusation.from);
         }
         let from: Name = self.shared_name(accusation.from);
-        let mut suspicion = Suspicion::new(&cx.config, self.members.trie().live(), from.clone(), cx.now);
-        suspicion.began(cx.now, self.rings.age(cx));
-        plan_death(cx, &name, &suspicion);
-        self.suspicions.begin(name.clone(), suspicion);
+        if accusation.flag == Some(Flag::Restart) {
+            set_restarting(cx, &name, true);
+        }
+        self.begin_suspicion(cx, &name, from.clone());
         let suspected = Member { incarnation: accusation.incarnation, state: State::Suspect, ..member };
         self.change(cx, suspected, Some(member.state), &from);
-        self.trace_suspicion(cx, &name, accusation.from, 0);
-        self.gossip_accusation(cx, Accuse::Suspect, accusation, None);
+        self.on_accuser_counted(cx, &name, accusation);
     }
 
     /// Another accusation of a member that is suspect already. Most messages about a failure are such,
     /// and most of them repeat what is known.
     fn confirm(&mut self, cx: &mut Context, accusation: &Accusation<'_>) {
         debug_assert!(self.suspicions.get(accusation.node).is_some(), "a suspect has a suspicion");
+        if accusation.flag == Some(Flag::Restart) {
+            set_restarting(cx, &self.shared_name(accusation.node), true);
+        }
         let earlier = self.suspicions.began(accusation.node, cx.now, self.rings.age(cx));
-        let counts = |suspicion: &Suspicion| suspicion.would_confirm(accusation.from);
-        let counts = self.suspicions.get(accusation.node).is_some_and(counts);
-        if !earlier && !counts {
-            return;
+        let is_witness = accusation.flag == Some(Flag::Closed);
+        let counts = |suspicion: &Suspicion| suspicion.would_confirm(accusation.from, is_witness);
+        if self.suspicions.get(accusation.node).is_some_and(counts) {
+            let (name, from) = (self.shared_name(accusation.node), self.shared_name(accusation.from));
+            self.suspicions.confirm(&name, from, is_witness);
+            self.awareness.on_gone(cx, &name);
+            self.on_accuser_counted(cx, &name, accusation);
+        } else if earlier {
+            self.schedule_suspicion(cx, &self.shared_name(accusation.node));
         }
-        let (name, from) = (self.shared_name(accusation.node), self.shared_name(accusation.from));
-        let Some(suspicion) = self.suspicions.confirm(&name, from) else { return };
-        plan_death(cx, &name, suspicion);
-        if !counts {
-            return;
+    }
+
+    /// An accusation has begun a suspicion, or confirmed it.
+    fn on_accuser_counted(&mut self, cx: &mut Context, name: &Name, accusation: &Accusation<'_>) {
+        let is_witness = accusation.flag == Some(Flag::Closed);
+        if is_witness {
+            self.add_witness(cx, name);
         }
-        let confirmations = suspicion.confirmations();
-        self.awareness.on_gone(cx, &name);
-        self.trace_suspicion(cx, &name, accusation.from, confirmations);
+        self.schedule_suspicion(cx, name);
+        let Some(suspicion) = self.suspicions.get(name) else { return };
+        let (confirmations, remaining) = (suspicion.confirmations(), suspicion.deadline().since(cx.now));
+        let (from, witnesses) = (accusation.from, suspicion.witnesses());
+        cx.trace(|| Decision::Suspicion {
+            member: name.clone(),
+            from: from.into(),
+            confirmations,
+            remaining,
+        });
+        if is_witness && witnesses > 0 {
+            cx.trace(|| Decision::PortClosed { member: name.clone(), from: from.into() });
+        }
         self.gossip_accusation(cx, Accuse::Suspect, accusation, None);
+        if confirmations == 0 || is_witness && witnesses == 1 {
+            self.queue_confirmation(cx, name);
+        }
     }
 
     /// A member is said to be dead or, if it says so itself, has left.
@@ -252,6 +276,7 @@ impl Swim {
             self.awareness.on_gone(cx, &name);
         }
         self.end_suspicion(cx, &name);
+        set_restarting(cx, &name, false);
         let state = if accusation.node == accusation.from { State::Left } else { State::Dead };
         let from = self.shared_name(accusation.from);
         let gone = Member { incarnation: accusation.incarnation, state, ..member };
@@ -284,7 +309,7 @@ impl Swim {
         let confirmations = suspicion.map_or(0, Suspicion::confirmations);
         cx.trace(|| Decision::SuspicionOver { member: member.identity.name.clone(), confirmations });
         let (node, me) = (member.identity.name.clone(), self.me.clone());
-        let accusation = Accusation { node: &node, from: &me, incarnation: member.incarnation };
+        let accusation = Accusation::new(&node, &me, member.incarnation);
         self.apply_dead(cx, &accusation, None);
     }
 
@@ -353,17 +378,6 @@ impl Swim {
         }
     }
 
-    fn trace_suspicion(&self, cx: &mut Context, name: &Name, from: &str, confirmations: u32) {
-        let remaining =
-            self.suspicions.get(name).map_or_else(Default::default, |s| s.deadline().since(cx.now));
-        cx.trace(|| Decision::Suspicion {
-            member: name.clone(),
-            from: from.into(),
-            confirmations,
-            remaining,
-        });
-    }
-
     /// A name as the table shares it, or a new one.
     fn shared_name(&self, name: &str) -> Name {
         self.members.get(name).map_or_else(|| name.into(), |member| member.identity.name.clone())
@@ -379,12 +393,12 @@ impl Swim {
     /// Tells everybody that a member is alive.
     fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
         let Some(member) = self.to_tell(name) else { return };
-        let bytes = self.alive(&member);
+        let bytes = self.alive(cx, &member);
         self.spread_member(cx, &member, name, bytes, waiter);
     }
 
     /// The alive message of a member.
-    pub(super) fn alive(&mut self, member: &Member) -> Bytes {
+    pub(super) fn alive(&mut self, cx: &Context, member: &Member) -> Bytes {
         let identity = &member.identity;
         let message = Alive {
             node: &identity.name,
@@ -394,7 +408,12 @@ impl Swim {
             meta: &identity.meta,
             versions: Some(identity.versions),
         };
-        self.packets.encode(|out| message.encode(out))
+        self.packets.encode(|out| {
+            message.encode(out);
+            if is_restarting(cx, &identity.name) {
+                Flag::Restart.append_to(out);
+            }
+        })
     }
 
     fn gossip_accusation(
@@ -404,10 +423,17 @@ impl Swim {
         accusation: &Accusation<'_>,
         waiter: Option<Waiter>,
     ) {
-        let Accusation { node, from, incarnation } = *accusation;
+        let Accusation { node, from, incarnation, flag } = *accusation;
         let Some(member) = self.to_tell(node) else { return };
         let bytes = self.packets.encode(|out| match what {
-            Accuse::Suspect => Suspect { node, from, incarnation }.encode(out),
+            Accuse::Suspect => {
+                Suspect { node, from, incarnation }.encode(out);
+                // Members that joined after the announcement learn of it here.
+                if let Some(flag) = is_restarting(cx, &member.identity.name).then_some(Flag::Restart).or(flag)
+                {
+                    flag.append_to(out);
+                }
+            }
             Accuse::Dead => Dead { node, from, incarnation }.encode(out),
         });
         self.spread_member(cx, &member, from, bytes, waiter);
@@ -422,18 +448,6 @@ fn counts(cx: &Context, state: State, incarnation: Incarnation, member: &Member)
     overrides(claim, held)
         || claim.state != held.state && bug!(cx, IgnoresPrecedence)
         || accuses_the_left && bug!(cx, SuspectsTheLeft)
-}
-
-/// Sets when a suspect is declared dead, if it does not refute.
-fn plan_death(cx: &mut Context, name: &Name, suspicion: &Suspicion) {
-    if bug!(cx, NeverBuries) {
-        return;
-    }
-    let mut at = suspicion.first_look().max(cx.now);
-    if bug!(cx, DoubtsForLong) {
-        at = cx.now + 20 * suspicion.deadline().max(cx.now).since(cx.now);
-    }
-    cx.timers.set(Key::Suspicion(name.clone()), at);
 }
 
 /// The two kinds of accusation.

@@ -22,6 +22,8 @@ const REQUESTS: u8 = 2;
 /// The marker of a member that is told on the rings, with the version that it understands. Older versions read no
 /// further than the first marker.
 const RINGS: [u8; 3] = [0xc1, b'E', 1];
+/// The same marker of a member that also takes part in fast failure detection.
+const FAST_DETECTION: [u8; 3] = [RINGS[0], RINGS[1], 2];
 /// First Serf protocol whose metas hold a map.
 const TAGS_PROTOCOL: u8 = 3;
 
@@ -41,7 +43,7 @@ pub(crate) fn encode_meta(tags: &Tags, config: &Config, out: &mut Vec<u8>) {
     encode(tags, config.protocol, version(config), &config.members.datacenter, out);
     let room = META_MAX.saturating_sub(out.len() - start);
     if config.gossip.rings && config.protocol >= TAGS_PROTOCOL && room >= RINGS.len() {
-        out.extend_from_slice(&RINGS);
+        out.extend_from_slice(if config.suspicion.fast { &FAST_DETECTION } else { &RINGS });
     }
 }
 
@@ -85,16 +87,26 @@ fn marked(meta: &[u8]) -> Option<&[u8]> {
 
 /// Whether the member with this meta is told on the rings.
 pub(crate) fn is_on_rings(meta: &[u8]) -> bool {
+    has_marker(meta, RINGS)
+}
+
+/// Whether the member with this meta takes part in fast failure detection.
+pub(crate) fn has_fast_detection(meta: &[u8]) -> bool {
+    has_marker(meta, FAST_DETECTION)
+}
+
+/// Whether a meta has this marker, in this version or a later one.
+fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
     // No text holds the first byte, so the marker is found without reading what stands before it.
-    let is_marker = |bytes: &[u8]| bytes[..2] == RINGS[..2] && bytes[2] >= RINGS[2];
-    behind_tags(meta, [RINGS[0], RINGS[1]]).is_some_and(|rest| rest.windows(RINGS.len()).any(is_marker))
+    let is_marker = |bytes: &[u8]| bytes[..2] == [first, letter] && bytes[2] >= version;
+    behind_tags(meta, [first, letter]).is_some_and(|rest| rest.windows(3).any(is_marker))
 }
 
 /// The data centre that a member with this meta names, if it is another one than `own`; `None` as well where
 /// either names none.
 pub(crate) fn foreign_datacenter<'a>(meta: &'a [u8], own: &str) -> Option<&'a str> {
     // Nearly all members end in the own name, with the length of a short text before it.
-    let named = meta.strip_suffix(&RINGS).unwrap_or(meta);
+    let named = meta.strip_suffix(&FAST_DETECTION).or_else(|| meta.strip_suffix(&RINGS)).unwrap_or(meta);
     let before = named.strip_suffix(own.as_bytes()).and_then(<[u8]>::last);
     if own.is_empty() || own.len() < 32 && before == Some(&(0xa0 | own.len() as u8)) {
         return None;

@@ -11,6 +11,7 @@ mod belief;
 pub(crate) mod census;
 pub(crate) mod checkup;
 pub(crate) mod claims;
+mod confirmation;
 pub(crate) mod contest;
 mod corrections;
 mod dial;
@@ -28,6 +29,7 @@ mod precedence;
 mod probe;
 pub(crate) mod probing;
 pub(crate) mod push_pull;
+mod restart;
 pub(crate) mod rings;
 mod seeds;
 mod spread;
@@ -236,7 +238,7 @@ impl Swim {
     pub(crate) fn leave(&mut self, cx: &mut Context, waiter: Option<Waiter>) {
         self.leaving = true;
         let me = self.me.clone();
-        let accusation = Accusation { node: &me, from: &me, incarnation: self.incarnation };
+        let accusation = Accusation::new(&me, &me, self.incarnation);
         self.apply_dead(cx, &accusation, waiter);
     }
 
@@ -345,6 +347,11 @@ impl Swim {
         });
         lately.extend(marked.iter().map(|target| target.hash));
         marked
+    }
+
+    /// Whether fast failure detection is in force (`core/docs/detection.md`).
+    fn has_fast_detection(&self) -> bool {
+        self.members.view().has_fast_detection()
     }
 
     /// Whether another member is alive or suspect.

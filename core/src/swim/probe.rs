@@ -17,9 +17,10 @@ use crate::swim::members::Name;
 use crate::swim::probing::{
     CRC_SINCE, FORWARDS_MAX, Forward, NACK_SINCE, Probe, RoundTrip, STREAM_PING_SINCE,
 };
+use crate::swim::restart::is_restarting;
 use crate::timers::{Key, Tick};
 use crate::trace::{Decision, ProbeResult};
-use crate::wire::message::{Ack, Dead, IndirectPing, Nack, Ping, Source, Suspect};
+use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
 
 /// At which incarnation a member is suspect, and whether it understands checksums.
 type Doubt = (Incarnation, bool);
@@ -32,7 +33,8 @@ fn doubt(cx: &Context, member: &Member) -> Option<Doubt> {
 impl Swim {
     /// Time for a probe: the next one begins, unless one is still under way.
     pub(crate) fn on_probe_tick(&mut self, cx: &mut Context) {
-        let mut next = cx.now + cx.config.probe.interval;
+        let is_fast = self.has_fast_detection() && self.others_alive();
+        let mut next = cx.now + cx.config.probe.interval / if is_fast { 2 } else { 1 };
         if bug!(cx, ProbesAtRandom) {
             (self.probing.current, self.walk) = Default::default();
         }
@@ -46,12 +48,21 @@ impl Swim {
         if self.leaving {
             return;
         }
-        if let Some(target) = self.walk.next(&self.members, &mut cx.rng, &self.me) {
-            self.probe(cx, &target);
+        if let Some(suspect) = self.next_to_confirm(cx) {
+            self.probe(cx, &suspect, true);
+            return self.try_port_if_closed(cx);
+        }
+        self.probing.is_neighbours_turn = is_fast && !self.probing.is_neighbours_turn;
+        if self.probing.is_neighbours_turn
+            && let Some(neighbour) = self.members.ring_neighbour()
+        {
+            self.probe(cx, &neighbour, true);
+        } else if let Some(target) = self.walk.next(&self.members, &mut cx.rng, &self.me) {
+            self.probe(cx, &target, false);
         }
     }
 
-    fn probe(&mut self, cx: &mut Context, target: &Member) {
+    fn probe(&mut self, cx: &mut Context, target: &Member, is_extra: bool) {
         let interval = self.awareness.stretch(cx.config.probe.interval);
         let late = if cx.config.awareness.scale_timeout {
             self.awareness.stretch(cx.config.probe.timeout)
@@ -74,7 +85,12 @@ impl Swim {
             silent: Vec::new(),
             stream: None,
             acked_by_stream: false,
+            is_refused: false,
+            is_extra,
         });
+        if is_extra {
+            cx.trace(|| Decision::ExtraProbe { target: target.identity.name.clone() });
+        }
         cx.trace(|| Decision::ProbeStarted { target: target.identity.name.clone(), seq });
         self.ping(cx, target.identity.addr, &target.identity.name, seq, doubt(cx, target));
     }
@@ -133,6 +149,21 @@ impl Swim {
         self.probing.current = Some(probe);
     }
 
+    /// The connection for a ping was refused. The probe waits only a moment longer, for an ack through a helper.
+    pub(super) fn on_ping_refused(&mut self, cx: &mut Context, seq: u32) {
+        let is_evidence = self.has_fast_detection() && cx.config.suspicion.closed_port.is_some();
+        if let Some(probe) = self.probing.current.as_mut().filter(|probe| probe.seq == seq)
+            && is_evidence
+            && !is_restarting(cx, &probe.target.name)
+        {
+            probe.is_refused = true;
+            probe.deadline = probe.deadline.min(cx.now + cx.config.probe.timeout / 5);
+            cx.timers.set_tick(Tick::ProbeEnd, probe.deadline);
+            cx.timers.set_tick(Tick::Probe, probe.deadline);
+            cx.trace(|| Decision::ProbeRefused { target: probe.target.name.clone(), seq });
+        }
+    }
+
     /// The probe's time is over without an ack.
     pub(crate) fn on_probe_end(&mut self, cx: &mut Context) {
         let Some(probe) = self.probing.current.take() else { return };
@@ -149,15 +180,22 @@ impl Swim {
         let nacks = expected - silent.len() as u8;
         let missed = silent.iter().map(|(_, helper)| helper).chain((expected == 0).then_some(&target.name));
         let missed: SmallVec<[Name; 3]> = missed.filter(|name| !self.others_miss(name)).cloned().collect();
-        self.awareness.worse(cx, missed.into_iter().map(Some));
+        // A refusal is an answer, and it came before the nacks were due.
+        if !probe.is_refused {
+            self.awareness.worse(cx, missed.into_iter().map(Some));
+        }
+        let flag = probe.is_refused.then_some(Flag::Closed);
         self.probe_ended(cx, probe, ProbeResult::Failed { nacks, expected });
         let me = self.me.clone();
-        self.apply_suspect(cx, &Accusation { node: &target.name, from: &me, incarnation });
+        self.apply_suspect(cx, &Accusation { node: &target.name, from: &me, incarnation, flag });
     }
 
     fn probe_ended(&mut self, cx: &mut Context, probe: Probe, result: ProbeResult) {
         cx.timers.clear_tick(Tick::ProbeLate);
         cx.timers.clear_tick(Tick::ProbeEnd);
+        if !self.probing.suspects.is_empty() {
+            cx.timers.set_tick(Tick::Probe, cx.now);
+        }
         if let Some(stream) = probe.stream {
             self.drop_stream(cx, stream);
         }
@@ -268,7 +306,8 @@ impl Swim {
                 true => Answered::ByHelper,
             };
             cx.notes.probed(cx.now, &probe.target.name, answered);
-            let trip = (!probe.late)
+            // Coordinates need samples of all members alike.
+            let trip = (!probe.late && !probe.is_extra)
                 .then(|| RoundTrip { name: probe.target.name.clone(), time: cx.now.since(probe.sent) });
             self.probe_ended(cx, probe, ProbeResult::Acked);
             return trip;

@@ -35,6 +35,10 @@ pub(crate) struct Probe {
     pub(super) silent: Vec<(SocketAddr, Name)>,
     pub(crate) stream: Option<StreamId>,
     pub(super) acked_by_stream: bool,
+    /// The target's TCP port is closed.
+    pub(super) is_refused: bool,
+    /// The round robin did not choose the target.
+    pub(super) is_extra: bool,
 }
 
 /// A ping sent on behalf of another member.
@@ -54,6 +58,10 @@ pub(super) struct Forward {
 pub(crate) struct Probing {
     pub(crate) current: Option<Probe>,
     pub(super) next_seq: u32,
+    /// With fast detection every other probe is for the ring neighbour: whether the last one was.
+    pub(super) is_neighbours_turn: bool,
+    /// Suspects that this node has to confirm.
+    pub(super) suspects: Vec<Name>,
     pub(super) forwards: HashMap<u32, Forward, foldhash::fast::FixedState>,
 }
 
@@ -61,6 +69,7 @@ impl Probing {
     /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.forwards.shrink_to(0);
+        self.suspects.shrink_to(0);
     }
 
     /// How many pings were sent on behalf of others and are not over.

@@ -162,16 +162,17 @@ impl Swim {
                         incarnation: node.incarnation,
                         meta: node.meta,
                         versions,
+                        is_restarting: false,
                     };
                     self.apply_alive(cx, source, &claim);
                 }
                 State::Left => {
-                    let said = Accusation { node: node.name, from: node.name, incarnation: node.incarnation };
+                    let said = Accusation::new(node.name, node.name, node.incarnation);
                     self.apply_dead(cx, &said, None);
                 }
                 // A state is hearsay: it only raises suspicion, so that the member can refute.
                 State::Suspect | State::Dead | State::Forgotten => {
-                    let said = Accusation { node: node.name, from: &me, incarnation: node.incarnation };
+                    let said = Accusation::new(node.name, &me, node.incarnation);
                     self.apply_suspect(cx, &said);
                 }
             }

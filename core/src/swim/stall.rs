@@ -41,8 +41,12 @@ impl Stall {
     /// When this node will have heard what others said while it could not; `None`: it has.
     pub(crate) fn deaf_until(&self, cx: &Context) -> Option<Time> {
         let grace = cx.config.suspicion.hearing?;
-        let since = if self.stalled { cx.now } else { self.heard_since? };
-        Some(since + grace).filter(|until| *until > cx.now)
+        Some(self.last_stalled(cx.now)? + grace).filter(|until| *until > cx.now)
+    }
+
+    /// The last moment at which this node could not receive; `None`: there was none.
+    pub(crate) const fn last_stalled(&self, now: Time) -> Option<Time> {
+        if self.stalled { Some(now) } else { self.heard_since }
     }
 
     pub(crate) const fn is_stalled(&self) -> bool {

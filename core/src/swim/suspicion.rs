@@ -9,6 +9,9 @@ use smallvec::SmallVec;
 use crate::config;
 use crate::time::Time;
 
+/// Members that must find a port closed. One or two may sit behind a firewall that rejects connections.
+const WITNESSES: usize = 3;
+
 /// A member under suspicion.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
@@ -19,6 +22,26 @@ pub(crate) struct Suspicion {
     needed: u32,
     /// The members that suspect it; the first accuser is no confirmation.
     accusers: SmallVec<[Arc<str>; 4]>,
+    /// Live members when it began.
+    members: usize,
+    /// `None`: a closed port is no evidence.
+    closed_port: Option<ClosedPort>,
+}
+
+/// Evidence that the suspect's process has ended: the kernel accepts connections for one that is only slow.
+#[derive(Clone, Copy, Debug)]
+struct ClosedPort {
+    timeout: Duration,
+    /// When the first witness found the port closed.
+    since: Time,
+    witnesses: u8,
+    needed: u8,
+}
+
+impl ClosedPort {
+    const fn is_proven(&self) -> bool {
+        self.witnesses >= self.needed
+    }
 }
 
 impl Suspicion {
@@ -29,7 +52,44 @@ impl Suspicion {
         let needed = needed(&config.suspicion, members);
         let mut accusers = SmallVec::new();
         accusers.push(from);
-        Suspicion { start: now, min, max, needed, accusers }
+        Suspicion { start: now, min, max, needed, accusers, members, closed_port: None }
+    }
+
+    /// Switches to fast detection: the time-outs of a small cluster, and a closed port as evidence.
+    pub(crate) fn shorten(&mut self, config: &config::Config) {
+        (self.min, self.max) = bounds(config, 1);
+        // All others in a cluster of three, and never one alone.
+        let needed = self.members.saturating_sub(1).clamp(2, WITNESSES) as u8;
+        let evidence = |timeout| ClosedPort { timeout, since: Time::MAX, witnesses: 0, needed };
+        self.closed_port = config.suspicion.closed_port.map(evidence);
+    }
+
+    /// Goes back to the time-outs without fast detection, and to no less than `floor`. Returns whether one has grown.
+    pub(crate) fn extend(&mut self, config: &config::Config, floor: Duration) -> bool {
+        let before = (self.first_look(), self.deadline());
+        let (min, max) = bounds(config, self.members);
+        (self.min, self.max) = (self.min.max(min).max(floor), self.max.max(max).max(floor));
+        self.closed_port = None;
+        before != (self.first_look(), self.deadline())
+    }
+
+    /// The accuser that was counted last found the port closed, `age` ago. At most a quarter of the time-out is taken off
+    /// for that, so that a member that learns of it late still has time to receive a refutation.
+    pub(crate) fn add_witness(&mut self, now: Time, age: Duration) {
+        if let Some(port) = &mut self.closed_port {
+            port.witnesses = port.witnesses.saturating_add(1);
+            port.since = port.since.min(now.before(age.min(port.timeout / 4)));
+        }
+    }
+
+    /// How many accusers found the port closed.
+    pub(crate) fn witnesses(&self) -> u8 {
+        self.closed_port.map_or(0, |port| port.witnesses)
+    }
+
+    /// Whether some accusers found the port closed, but not enough.
+    pub(crate) fn lacks_witnesses(&self) -> bool {
+        self.closed_port.is_some_and(|port| port.witnesses > 0 && !port.is_proven())
     }
 
     /// An accusation has been on its way for so long: the suspicion began by then, but no more than a quarter of the
@@ -43,17 +103,19 @@ impl Suspicion {
     }
 
     /// Counts an accuser; whether that was news.
-    pub(crate) fn confirm(&mut self, from: Arc<str>) -> bool {
-        let news = self.would_confirm(&from);
+    pub(crate) fn confirm(&mut self, from: Arc<str>, is_witness: bool) -> bool {
+        let news = self.would_confirm(&from, is_witness);
         if news {
             self.accusers.push(from);
         }
         news
     }
 
-    /// Whether an accuser would count.
-    pub(crate) fn would_confirm(&self, from: &str) -> bool {
-        self.confirmations() < self.needed && !self.accusers.iter().any(|known| **known == *from)
+    /// Whether an accuser would count. `is_witness`: it found the port closed.
+    pub(crate) fn would_confirm(&self, from: &str, is_witness: bool) -> bool {
+        let is_needed = self.confirmations() < self.needed
+            || is_witness && self.closed_port.is_some_and(|port| !port.is_proven());
+        is_needed && !self.accusers.iter().any(|known| **known == *from)
     }
 
     /// Independent confirmations so far.
@@ -68,7 +130,7 @@ impl Suspicion {
 
     /// Whether no further accuser counts.
     pub(crate) fn is_confirmed(&self) -> bool {
-        self.confirmations() >= self.needed
+        self.confirmations() >= self.needed && !self.lacks_witnesses()
     }
 
     /// Whether others suspect the member as well.
@@ -83,7 +145,9 @@ impl Suspicion {
 
     /// When the suspect is declared dead.
     pub(crate) fn deadline(&self) -> Time {
-        self.start + timeout(self.min, self.max, self.confirmations(), self.needed)
+        let deadline = self.start + timeout(self.min, self.max, self.confirmations(), self.needed);
+        let proven = self.closed_port.filter(ClosedPort::is_proven);
+        proven.map_or(deadline, |port| deadline.min(port.since + port.timeout))
     }
 
     /// When it is first looked at whether enough members are left to confirm it.
@@ -105,7 +169,7 @@ fn needed(config: &config::Suspicion, members: usize) -> u32 {
 }
 
 /// The shortest and longest time-out for a cluster's size.
-fn bounds(config: &config::Config, members: usize) -> (Duration, Duration) {
+pub(super) fn bounds(config: &config::Config, members: usize) -> (Duration, Duration) {
     let min = config.suspicion.fixed.unwrap_or_else(|| {
         let scale = libm::log10(members.max(1) as f64).max(1.0);
         let scale = libm::floor(1000.0 * scale) / 1000.0;
@@ -143,7 +207,7 @@ mod tests {
         let mut suspicion = Suspicion::new(config, members, "first".into(), Time::ZERO);
         let mut seen = alloc::vec![suspicion.deadline().since(Time::ZERO).as_millis()];
         for accuser in ["a", "b", "c", "d", "e", "f"] {
-            if suspicion.confirm(accuser.into()) {
+            if suspicion.confirm(accuser.into(), false) {
                 seen.push(suspicion.deadline().since(Time::ZERO).as_millis());
             }
         }
@@ -163,13 +227,46 @@ mod tests {
         assert_eq!(timeouts(&lan, 3), [4_000], "too few others to confirm");
     }
 
+    /// The deadline in milliseconds after accusations: when each arrived, its age, its accuser, and whether the port was closed.
+    fn fast_deadline(members: usize, accusations: &[(u64, u64, &str, bool)]) -> u128 {
+        let lan = config(|n, a| Config::lan(n, a));
+        let mut suspicion = Suspicion::new(&lan, members, accusations[0].2.into(), Time::ZERO);
+        suspicion.shorten(&lan);
+        for (number, &(at, age, from, is_closed)) in accusations.iter().enumerate() {
+            if (number == 0 || suspicion.confirm(from.into(), is_closed)) && is_closed {
+                suspicion.add_witness(Time::ZERO + Duration::from_millis(at), Duration::from_millis(age));
+            }
+        }
+        suspicion.deadline().since(Time::ZERO).as_millis()
+    }
+
+    #[test]
+    fn three_witnesses_of_a_closed_port_end_a_suspicion_a_second_after_the_first() {
+        let (silent, closed) = (|from| (0, 0, from, false), |at, from| (at, 0, from, true));
+        let late = |from| (2000, 2000, from, true);
+        for (members, accusations, expected) in [
+            (1000, &[silent("a")][..], 24_000),
+            (1000, &[silent("a"), silent("b"), silent("c")], 4000),
+            (1000, &[closed(0, "a"), silent("b"), silent("c")], 4000),
+            (1000, &[closed(0, "a"), closed(100, "b"), silent("c")], 4000),
+            (1000, &[closed(0, "a"), closed(100, "b"), closed(200, "c")], 1000),
+            (1000, &[closed(0, "a"), closed(100, "b"), closed(200, "b"), closed(300, "a")], 11_381),
+            (1000, &[silent("a"), silent("b"), closed(900, "c"), closed(950, "d"), closed(990, "e")], 1900),
+            (1000, &[silent("a"), late("b"), late("c"), late("d")], 2750),
+            (3, &[closed(0, "a"), closed(100, "b")], 1000),
+            (2, &[closed(0, "a")], 4000),
+        ] {
+            assert_eq!(fast_deadline(members, accusations), expected, "{members}: {accusations:?}");
+        }
+    }
+
     #[test]
     fn an_accuser_counts_once_and_the_first_not_at_all() {
         let lan = config(|n, a| Config::lan(n, a));
         let mut suspicion = Suspicion::new(&lan, 10, "a".into(), Time::ZERO);
-        assert!(!suspicion.confirm("a".into()));
-        assert!(suspicion.confirm("b".into()));
-        assert!(!suspicion.confirm("b".into()));
+        assert!(!suspicion.confirm("a".into(), false));
+        assert!(suspicion.confirm("b".into(), false));
+        assert!(!suspicion.confirm("b".into(), false));
         assert_eq!(suspicion.confirmations(), 1);
     }
 }

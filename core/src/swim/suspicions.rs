@@ -13,9 +13,11 @@ use crate::context::Context;
 use crate::swim::Swim;
 use crate::swim::member::State;
 use crate::swim::members::Name;
-use crate::swim::suspicion::Suspicion;
+use crate::swim::restart::is_restarting;
+use crate::swim::suspicion::{Suspicion, bounds};
 use crate::time::Time;
 use crate::timers::Key;
+use crate::trace::Decision;
 
 /// The suspicions by the names of their members.
 #[derive(Clone, Debug)]
@@ -43,7 +45,7 @@ impl Suspicions {
         self.by_name.keys()
     }
 
-    pub(super) fn begin(&mut self, name: Name, suspicion: Suspicion) {
+    fn begin(&mut self, name: Name, suspicion: Suspicion) {
         debug_assert!(!suspicion.has_confirmation(), "nobody can confirm what has not begun");
         let before = self.by_name.insert(name, suspicion);
         debug_assert!(before.is_none(), "a member is under one suspicion at a time");
@@ -54,14 +56,12 @@ impl Suspicions {
         self.by_name.get_mut(name).is_some_and(|suspicion| suspicion.began(now, age))
     }
 
-    /// Counts an accuser, unless it has been counted.
-    pub(super) fn confirm(&mut self, name: &str, from: Name) -> Option<&Suspicion> {
-        let suspicion = self.by_name.get_mut(name)?;
-        let before = suspicion.has_confirmation();
-        if suspicion.confirm(from) {
-            self.confirmed += usize::from(!before);
+    /// Counts an accuser that [would count](Suspicion::would_confirm).
+    pub(super) fn confirm(&mut self, name: &str, from: Name, is_witness: bool) {
+        if let Some(suspicion) = self.by_name.get_mut(name) {
+            let before = suspicion.has_confirmation();
+            self.confirmed += usize::from(suspicion.confirm(from, is_witness) && !before);
         }
-        Some(suspicion)
     }
 
     pub(super) fn end(&mut self, name: &str) -> Option<Name> {
@@ -91,8 +91,59 @@ impl Swim {
         })
     }
 
+    /// Begins a suspicion with the time-outs that apply to this member now.
+    pub(super) fn begin_suspicion(&mut self, cx: &Context, name: &Name, from: Name) {
+        let mut suspicion = Suspicion::new(&cx.config, self.members.trie().live(), from, cx.now);
+        if is_restarting(cx, name) {
+            suspicion.extend(&cx.config, cx.config.suspicion.restart);
+        } else if self.has_fast_detection() {
+            suspicion.shorten(&cx.config);
+        }
+        suspicion.began(cx.now, self.rings.age(cx));
+        self.suspicions.begin(name.clone(), suspicion);
+    }
+
+    /// The accuser that was counted last found the suspect's port closed.
+    pub(super) fn add_witness(&mut self, cx: &Context, name: &str) {
+        if let Some(suspicion) = self.suspicions.by_name.get_mut(name) {
+            suspicion.add_witness(cx.now, self.rings.age(cx));
+        }
+    }
+
+    /// Sets when a suspect is declared dead, if it does not refute.
+    pub(super) fn schedule_suspicion(&self, cx: &mut Context, name: &Name) {
+        let Some(suspicion) = self.suspicions.get(name) else { return };
+        if bug!(cx, NeverBuries) {
+            return;
+        }
+        let mut at = suspicion.first_look().max(cx.now);
+        if bug!(cx, DoubtsForLong) {
+            at = cx.now + 20 * suspicion.deadline().max(cx.now).since(cx.now);
+        }
+        cx.timers.set(Key::Suspicion(name.clone()), at);
+    }
+
+    /// Extends a suspicion for which fast detection has ceased to apply: the suspect restarts, a member without fast detection
+    /// has joined, or this node has stalled and may have missed the refutation. Returns the earliest time at which it may end.
+    fn review_suspicion(&mut self, cx: &mut Context, name: &Name) -> Option<Time> {
+        let is_fast = self.has_fast_detection();
+        let suspicion = self.suspicions.by_name.get_mut(name)?;
+        let resumed = self.stall.last_stalled(cx.now).filter(|at| is_fast && *at >= suspicion.start());
+        let restart = is_restarting(cx, name).then_some(cx.config.suspicion.restart);
+        let is_exempt = !is_fast || resumed.is_some() || restart.is_some();
+        if is_exempt && suspicion.extend(&cx.config, restart.unwrap_or_default()) {
+            let remaining = suspicion.deadline().since(cx.now);
+            cx.trace(|| Decision::SuspicionExtended { member: name.clone(), remaining });
+        }
+        let (listen_time, _) = bounds(&cx.config, 1);
+        resumed.map(|at| at + listen_time).max(Some(suspicion.first_look()))
+    }
+
     /// A suspicion has lasted for its shortest time at least: it is over, or is looked at again.
-    pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, name: &str) {
+    pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, name: &Name) {
+        if let Some(earliest) = self.review_suspicion(cx, name).filter(|earliest| *earliest > cx.now) {
+            return cx.timers.set(Key::Suspicion(name.clone()), earliest);
+        }
         if let Some(suspicion) = self.suspicions.get(name).filter(|suspicion| suspicion.deadline() > cx.now) {
             // Who is suspect by one member's word alone may well speak: a slow member suspects many, and must not
             // take that for a reason to be quick.
@@ -100,7 +151,7 @@ impl Swim {
                 self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
             if !suspicion.is_hopeless(&cx.config.suspicion, there) {
                 let next = (cx.now + cx.config.gossip.interval).min(suspicion.deadline());
-                return cx.timers.set(Key::Suspicion(name.into()), next);
+                return cx.timers.set(Key::Suspicion(name.clone()), next);
             }
         }
         self.on_suspicion_over(cx, name);

@@ -1,16 +1,16 @@
 //! M2, M3, M5 to M7, M12, M16 and S7: what hosts hold of each other, and what they tell of it.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use tidings_core::{
-    Cause, Decision, Event, Incarnation, Member, MemberEventKind, State, Status, Time, Trace, View,
+    Cause, Decision, Event, Incarnation, Member, MemberEventKind, State, Status, Trace, View,
 };
 
 use super::claim::Claim;
 use super::lies::Lies;
 use super::names::{ByName, NameId, Names};
 use super::place::Place;
+use super::suspicion::Suspicion;
 use super::transition::Turns;
 use crate::host::Host;
 use crate::rider::Rider;
@@ -60,16 +60,6 @@ impl Issued {
     }
 }
 
-/// A suspicion that a host has.
-#[derive(Clone, Debug)]
-struct Suspicion {
-    since: Time,
-    min: Duration,
-    max: Duration,
-    deadline: Time,
-    accusers: Vec<NameId>,
-}
-
 /// What an application was told of each member: since a start in the middle of a cluster, of which
 /// it needs no telling.
 #[derive(Clone, Debug, Default)]
@@ -107,6 +97,11 @@ pub(super) struct HostState {
 }
 
 impl HostState {
+    /// Whether the host suspects this member, and knows that its port was found closed.
+    pub(super) fn has_closed_port(&self, member: NameId) -> bool {
+        self.doubts.get(&member).is_some_and(Suspicion::has_closed_port)
+    }
+
     /// Of a host that starts with this view.
     pub(super) fn starting(view: View) -> Self {
         let told = Notified { start: view.clone(), since: ByName::default() };
@@ -365,13 +360,27 @@ pub(super) fn on_trace<R>(
             }
             let doubt = seen.doubts.remove(&names.id(member));
             if let (Some(doubt), State::Dead, Cause::Timer) = (doubt, after, &trace.cause) {
-                return window(place, host, member, &doubt);
+                return doubt.on_timeout(place, host, member);
             }
             None
         }
         Decision::Suspicion { member, from, confirmations, remaining } => {
-            let id = names.id(from);
-            suspicion(place, host, seen, (names.id(member), member), (id, from), *confirmations, *remaining)
+            let (id, from_id) = (names.id(member), names.id(from));
+            if let Some(doubt) = seen.doubts.get_mut(&id) {
+                return doubt.on_confirmed(place, member, (from_id, from), *confirmations, *remaining);
+            }
+            // The view may have changed within the step.
+            let is_fast = seen.view.has_fast_detection() || host.node()?.members().has_fast_detection();
+            seen.doubts.insert(id, Suspicion::new(place.local, seen.live, is_fast, from_id, *remaining));
+            None
+        }
+        Decision::PortClosed { member, .. } => {
+            seen.doubts.get_mut(&names.id(member))?.on_port_closed(place.local);
+            None
+        }
+        Decision::SuspicionExtended { member, remaining } => {
+            seen.doubts.get_mut(&names.id(member))?.on_extended(place.local + *remaining);
+            None
         }
         Decision::Awareness { after, .. } => {
             let most = host.config().awareness.max;
@@ -382,67 +391,4 @@ pub(super) fn on_trace<R>(
         }
         _ => None,
     }
-}
-
-/// M7: who suspects counts once, and the time-out never grows.
-fn suspicion<R>(
-    place: Place<'_>,
-    host: &Host<R>,
-    seen: &mut HostState,
-    (id, member): (NameId, &str),
-    (from_id, from): (NameId, &str),
-    confirmations: u32,
-    remaining: Duration,
-) -> Option<Violation> {
-    const NAME: &str = "M7 suspicion window";
-    let deadline = place.local + remaining;
-    match seen.doubts.get_mut(&id) {
-        None => {
-            let (min, max) = bounds(host, seen.live);
-            let accusers = vec![from_id];
-            let doubt = Suspicion { since: place.local, min, max, deadline, accusers };
-            seen.doubts.insert(id, doubt);
-            None
-        }
-        Some(doubt) => {
-            if doubt.accusers.contains(&from_id) {
-                return place.violation(NAME, member, format!("{from} counts twice"));
-            }
-            doubt.accusers.push(from_id);
-            if doubt.accusers.len() as u32 != confirmations + 1 {
-                return place.violation(NAME, member, format!("{confirmations} confirmations are too many"));
-            }
-            if deadline > doubt.deadline.max(place.local) {
-                return place.violation(NAME, member, "a confirmation made the time-out longer".into());
-            }
-            doubt.deadline = deadline;
-            None
-        }
-    }
-}
-
-/// M7: a death on one's own timer comes neither too soon nor, timers being on time, too late.
-fn window<R>(place: Place<'_>, host: &Host<R>, member: &str, doubt: &Suspicion) -> Option<Violation> {
-    let took = place.local.since(doubt.since);
-    // It began where it was raised, up to a quarter before it was heard of, and goes by who is left.
-    let (left, _) = bounds(host, host.node()?.members().all().live());
-    let least = doubt.min.min(left) * 3 / 4;
-    let soon = took + Duration::from_millis(1) < least;
-    let late = took > doubt.max + Duration::from_millis(1) && place.was_on_time(host, took);
-    if !soon && !late {
-        return None;
-    }
-    let what = format!("declared dead after {took:?}; allowed are {least:?} to {:?}", doubt.max);
-    place.violation("M7 suspicion window", member, what)
-}
-
-/// Shortest and longest time-out in a cluster of `n`.
-fn bounds<R>(host: &Host<R>, n: usize) -> (Duration, Duration) {
-    let config = host.config();
-    let suspicion = &config.suspicion;
-    let min = suspicion.fixed.unwrap_or_else(|| {
-        let scale = libm::log10(n.max(1) as f64).max(1.0);
-        config.probe.interval.mul_f64(suspicion.mult * libm::floor(1000.0 * scale) / 1000.0)
-    });
-    (min, min.mul_f64(suspicion.max_mult.max(1.0)))
 }

@@ -14,12 +14,12 @@
 //! | M4 no resurrection | A member held dead or left lives again only at a higher incarnation; taking over a free name from another address is the exception. |
 //! | M5 left stays left | A member held as left is never suspected, and never turned into a failed one. |
 //! | M6 self is alive | A running member that is not leaving holds itself alive, and answers an accusation with a higher incarnation in the same step. |
-//! | M7 suspicion window | A suspicion that ends by its own timer lasts between its shortest and longest time; each accuser counts once, and none makes it longer. |
+//! | M7 suspicion window | A suspicion that ends by its own timer lasts between its shortest and longest time, and less only with three witnesses of a closed port; each accuser counts once, and none makes it longer. |
 //! | M8 one probe | A member has one probe under way at most, and probes neither itself nor anybody it holds dead or left. |
-//! | M9 round robin | Between two probes of the same target lie fewer than twice as many probes as there are live members, newcomers counted extra. |
+//! | M9 round robin | Between two probes of the same target lie fewer than twice as many probes as there are live members, newcomers counted extra. Probes of the ring neighbour and confirmations do not count. |
 //! | M10 retransmit limit | An update is sent no more often than the limit for the size of the view, and not at all once a newer one about the same member was sent. |
 //! | M11 packet bound | A datagram is no longer than configured, encryption, label and checksum included; a Serf message straight to one member has its own limit. |
-//! | M12 LHM bounds | The local health score stays below its maximum, and stretches the times of a probe by no more than that maximum. |
+//! | M12 LHM bounds | The local health score stays below its maximum, and stretches the times of a probe by no more than that maximum. Only a closed port shortens them. |
 //! | M13 buddy | A ping to a member held suspect carries the suspicion, so that the member can refute it. |
 //! | M14 nack timing | Who is asked for an indirect probe and hears no ack sends one nack, at the configured time, and never after an ack. |
 //! | M15 conflict | Of several running members with one name, the vote leaves one at most, and all come to hold the name at its address. |
@@ -85,6 +85,7 @@ mod registry;
 mod rings;
 mod routine;
 mod serf;
+mod suspicion;
 mod transition;
 mod updates;
 

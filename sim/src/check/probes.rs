@@ -18,6 +18,11 @@ use crate::watch::Violation;
 pub(super) struct HostState {
     /// The probe under way, and when it began by the host's clock.
     running: Option<(Arc<str>, u32, Time)>,
+    /// The target of the running probe has refused the connection.
+    is_refused: bool,
+    /// The next probe is no step of the round robin.
+    is_extra: bool,
+    /// Steps of the round robin.
     count: u32,
     /// The number of each target's last probe, and `came` as it was then. Keyed by hashes of the names,
     /// since each probe looks here and the table is large.
@@ -64,13 +69,22 @@ pub(super) fn on_trace<R>(
         Decision::ProbeStarted { target, seq } => {
             started(place, host, names, (seen, membership), target, *seq)
         }
+        Decision::ExtraProbe { .. } => {
+            seen.is_extra = true;
+            None
+        }
+        Decision::ProbeRefused { .. } => {
+            seen.is_refused = true;
+            None
+        }
         Decision::ProbeLate { target, seq } => {
             let running = seen.running.as_ref();
             let (.., since) = running.filter(|(known, number, _)| **known == **target && number == seq)?;
             let probe = &host.config().probe;
             // A time-out longer than the interval ends with it.
             let base = probe.timeout.min(probe.interval);
-            stretched(place, host, target, "helpers are asked", *since, base)
+            let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
+            stretched(place, host, target, "helpers are asked", *since, (least, base))
         }
         Decision::ProbeEnded { target, seq, result } => {
             let running = seen.running.take();
@@ -83,7 +97,9 @@ pub(super) fn on_trace<R>(
             if *result == ProbeResult::Acked {
                 return None;
             }
-            stretched(place, host, target, "the probe ends", *since, host.config().probe.interval)
+            let probe = &host.config().probe;
+            let least = if seen.is_refused { probe.timeout / 5 } else { probe.interval };
+            stretched(place, host, target, "the probe ends", *since, (least, probe.interval))
         }
         Decision::State { member, before, after, .. } => {
             let live = |state: &State| matches!(state, State::Alive | State::Suspect);
@@ -136,6 +152,10 @@ fn started<R>(
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));
     seen.running = Some((target.clone(), seq, place.local));
+    seen.is_refused = false;
+    if std::mem::take(&mut seen.is_extra) {
+        return None;
+    }
     seen.count += 1;
     seen.live.put(seen.count, view.all().live());
     let (last, came) = seen.last.insert(FastHasher::of(target.as_bytes()), (seen.count, seen.came))?;
@@ -148,21 +168,21 @@ fn started<R>(
     place.violation("M9 round robin", target, what)
 }
 
-/// M12: a time of a probe, which health stretches up to its bound and nothing makes shorter.
+/// M12: a time of a probe, which health stretches up to its bound and only a closed port makes shorter.
 fn stretched<R>(
     place: Place<'_>,
     host: &Host<R>,
     target: &str,
     what: &str,
     since: Time,
-    base: Duration,
+    (least, base): (Duration, Duration),
 ) -> Option<Violation> {
     let (took, most) = (place.local.since(since), base * host.config().awareness.max.max(1));
     let late = took > most + Duration::from_millis(1) && place.was_on_time(host, took);
-    if took >= base && !late {
+    if took >= least && !late {
         return None;
     }
-    let what = format!("{what} after {took:?}; allowed are {base:?} to {most:?}");
+    let what = format!("{what} after {took:?}; allowed are {least:?} to {most:?}");
     place.violation("M12 LHM bounds", target, what)
 }
 

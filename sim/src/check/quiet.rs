@@ -24,7 +24,10 @@ const QUIET_PACKETS: f64 = 3.0;
 pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], lies: bool) -> Result<(), Violation> {
     let (before, datagrams) = pause(cluster, living)?;
     let rate = datagrams as f64 / SETTLE.as_secs_f64();
-    let probes = living.iter().map(|host| cluster.host(*host).config().probe.interval.as_secs_f64().recip());
+    let probes = living.iter().map(|host| cluster.host(*host)).map(|host| {
+        let is_fast = host.node().is_some_and(|node| node.members().has_fast_detection());
+        f64::from(1 + u8::from(is_fast)) / host.config().probe.interval.as_secs_f64()
+    });
     let most = QUIET_PACKETS * probes.sum::<f64>();
     if rate > most {
         let what = format!("{rate:.1} packets a second in all, {most:.1} are allowed");

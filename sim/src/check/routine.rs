@@ -56,7 +56,11 @@ pub(super) fn is_routine(observed: &Observation<'_>) -> bool {
 pub(super) const fn is_probe(decision: &Decision) -> bool {
     matches!(
         decision,
-        Decision::ProbeStarted { .. } | Decision::ProbeLate { .. } | Decision::ProbeEnded { .. }
+        Decision::ProbeStarted { .. }
+            | Decision::ProbeLate { .. }
+            | Decision::ProbeEnded { .. }
+            | Decision::ExtraProbe { .. }
+            | Decision::ProbeRefused { .. }
     )
 }
 

@@ -4,6 +4,7 @@
 mod bench;
 mod check;
 mod compare;
+mod detect;
 mod explain;
 mod junit;
 mod pages;
@@ -78,6 +79,7 @@ enum Ask {
     /// reason that is stated beside it.
     Paper(paper::Paper),
     Spread(spread::Ask),
+    Detect(detect::Detect),
     Trace(trace::TraceArgs),
     Explain(explain::Explain),
     Compare(compare::Compare),
@@ -136,6 +138,10 @@ pub fn main() -> ExitCode {
         }
         Ask::Paper(paper) => paper.run(),
         Ask::Spread(spread) => spread.run(),
+        Ask::Detect(detect) => {
+            detect.run();
+            Ok(())
+        }
         Ask::Trace(trace) => trace.run(),
         Ask::Explain(explain) => explain.run(),
         Ask::Compare(compare) => compare.run(),

@@ -38,7 +38,7 @@ fn part(text: &str) -> Result<f64, String> {
     if (0.0..=1.0).contains(&part) { Ok(part) } else { Err("must be 0 to 1".into()) }
 }
 
-fn share(text: &str) -> Result<f64, String> {
+pub(super) fn share(text: &str) -> Result<f64, String> {
     part(text).and_then(|share| if share <= 0.9 { Ok(share) } else { Err("must be 0 to 0.9".into()) })
 }
 

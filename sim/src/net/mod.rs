@@ -114,6 +114,8 @@ pub struct Net {
     pub lost: u64,
     /// What the last of them was lost to.
     lost_to: LostTo,
+    /// Blocked links refuse new connections instead of dropping them.
+    pub(crate) rejects: bool,
 }
 
 impl Net {
@@ -134,6 +136,7 @@ impl Net {
             datagram_bytes: 0,
             lost: 0,
             lost_to: LostTo::Loss,
+            rejects: false,
         }
     }
 

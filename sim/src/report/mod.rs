@@ -28,7 +28,7 @@
 //! cluster.run(Duration::from_secs(5)).crash(2).run(Duration::from_secs(30));
 //! let report = recorder.report("one host crashes", &cluster);
 //! let first = report.recording.crashes[0].first;
-//! assert!(first.is_some_and(|time| time > Duration::from_secs(4)));
+//! assert!(first.is_some_and(|time| time < Duration::from_secs(3)));
 //! ```
 
 mod alarm;

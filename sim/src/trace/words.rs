@@ -5,13 +5,17 @@ use tidings_core::{Cause, Decision, ProbeResult};
 use crate::rider::Rider;
 use crate::world::World;
 
-pub(super) const DECISIONS: [&str; 14] = [
+pub(super) const DECISIONS: [&str; 18] = [
     "probe-started",
     "probe-late",
+    "extra-probe",
+    "probe-refused",
     "probe-ended",
     "state",
     "status",
     "suspicion",
+    "port-closed",
+    "suspicion-extended",
     "suspicion-over",
     "refuted",
     "awareness",
@@ -32,6 +36,12 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
         Decision::ProbeLate { target, seq } => {
             ("probe-late", about(target), format!("{target} is late ({seq}), helpers are asked"))
         }
+        Decision::ExtraProbe { target } => {
+            ("extra-probe", about(target), format!("{target} is next, outside the round robin"))
+        }
+        Decision::ProbeRefused { target, seq } => {
+            ("probe-refused", about(target), format!("the TCP port of {target} is closed ({seq})"))
+        }
         Decision::ProbeEnded { target, seq, result } => {
             ("probe-ended", about(target), format!("{target} ({seq}) {}", probe_result(*result)))
         }
@@ -47,6 +57,12 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
         Decision::Suspicion { member, from, confirmations, remaining } => {
             let text = format!("{from} suspects {member}, {confirmations} confirmations, {remaining:?} left");
             ("suspicion", about(member), text)
+        }
+        Decision::PortClosed { member, from } => {
+            ("port-closed", about(member), format!("{from} found the TCP port of {member} closed"))
+        }
+        Decision::SuspicionExtended { member, remaining } => {
+            ("suspicion-extended", about(member), format!("of {member}, {remaining:?} left"))
         }
         Decision::SuspicionOver { member, confirmations } => {
             ("suspicion-over", about(member), format!("of {member}, {confirmations} confirmations"))

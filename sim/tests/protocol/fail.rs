@@ -10,7 +10,7 @@ use tidings_sim::{Cluster, HostId, Latency, LinkPick, Pick, Trouble, each_seed};
 use crate::{assert_heard_once, assert_nobody_heard, cut_datagrams, heard_of, ms, node, secs};
 
 /// What nodes decide from now on: when, who, and what.
-fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, Decision)>>> {
+pub(crate) fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, Decision)>>> {
     cluster.collect(|at, host, output| match output {
         Output::Trace(trace) => Some((at, host, trace.decision.clone())),
         _ => None,
@@ -18,9 +18,9 @@ fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, Decision)>>
 }
 
 #[test]
-fn a_crash_is_seen_by_everybody() {
+fn a_crash_is_seen_by_everybody_without_fast_detection() {
     for n in [3, 5, 12] {
-        let mut cluster = Cluster::lan(n).start();
+        let mut cluster = Cluster::lan(n).configure(|_, config| config.suspicion.fast = false).start();
         let victim = n - 1;
         let rest: Vec<usize> = (0..victim).collect();
         cluster.crash(victim);
@@ -78,7 +78,8 @@ fn two_nodes_need_no_confirmations() {
 
 #[test]
 fn suspicion_shrinks_with_each_confirmation() {
-    let mut cluster = Cluster::lan(5).traced().start();
+    let mut cluster =
+        Cluster::lan(5).configure(|_, config| config.suspicion.closed_port = None).traced().start();
     let decisions = decisions(&mut cluster);
     cluster.crash(4);
     cluster.eventually(secs(45), |c| c.all_hold(4, Some(Status::Failed)));
@@ -222,8 +223,9 @@ fn every_member_is_probed_in_every_pass() {
             count += 1;
         }
         assert_eq!(last.len(), 7, "n{host} probed {last:?}");
-        assert!(gap < 2 * 8, "n{host} left a member alone for {gap} probes");
-        assert!(count >= 65, "n{host} probed {count} times in 70 s");
+        // Every other probe is for the ring neighbour.
+        assert!(gap < 2 * 2 * 8, "n{host} left a member alone for {gap} probes");
+        assert!(count >= 130, "n{host} probed {count} times in 70 s");
     }
 }
 

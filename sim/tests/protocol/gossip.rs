@@ -130,8 +130,8 @@ fn a_quiet_cluster_sends_little() {
     let before = cluster.net().datagrams;
     cluster.run(secs(60));
     let packets = cluster.net().datagrams - before;
-    // A ping and an ack a second and node, and nothing else.
-    assert!((1100..=1210).contains(&packets), "{packets} datagrams in a quiet minute");
+    // Two pings and two acks a second and node, and nothing else.
+    assert!((2300..=2410).contains(&packets), "{packets} datagrams in a quiet minute");
 }
 
 #[test]

@@ -6,6 +6,7 @@
 mod wire;
 
 mod catalog;
+mod detection;
 mod doctor;
 mod events;
 mod fail;

@@ -84,7 +84,7 @@ fn a_query_does_not_wait_for_the_dead() {
     cluster.crash(4);
     let (id, timeout) = ask(&mut cluster, 0, named("load"));
     let took = cluster.eventually(timeout, |c| c.answers(0, id).done.is_some());
-    assert!((secs(4)..secs(45)).contains(&took), "it took {took:?}");
+    assert!((secs(1)..secs(3)).contains(&took), "it took {took:?}");
     assert_eq!(cluster.answers(0, id).responses.len(), 4);
 }
 

@@ -76,8 +76,8 @@ fn the_figures_are_those_of_the_run() {
     assert_eq!(numbers(&detection, "back_after"), [25.0], "also when all knew before");
     let (first, full) =
         (numbers(&detection, "first_detection")[0], numbers(&detection, "full_dissemination")[0]);
-    // At least the shortest suspicion; at most a round of probes before the longest.
-    assert!(first > 4.0 && first <= full && full < 25.0, "{first} {full}");
+    // A probe that finds the port closed, and a second of suspicion.
+    assert!(first > 1.5 && first <= full && full < 3.0, "{first} {full}");
 
     let failures = table(&report, "failures.csv");
     assert_eq!(failures.len() - 1, 7, "each of the others is told once");
@@ -193,7 +193,7 @@ fn the_page_needs_nothing_else_and_tells_its_pictures_in_words() {
 fn a_violation_stands_at_the_top_with_the_command_that_shows_it_again() {
     let (report, outcome) = report(
         "members = 4\ntime = '5s'\nquiet = '1s'\nconfig.suspicion_mult = 100.0\n[[fault]]\nat = '4s'\n\
-         do.crash = { members = [2], return = 'never' }\n",
+         do.power-loss = { members = [2], return = 'never' }\n",
         4,
     );
     let violation = outcome.violation.expect("nobody finds out in time");

@@ -87,7 +87,7 @@ impl Successors {
     }
 
     /// Those who are told what is new.
-    pub(super) fn told(&self) -> impl Iterator<Item = &Arc<Identity>> {
+    pub(crate) fn told(&self) -> impl Iterator<Item = &Arc<Identity>> {
         self.found.iter().take(TOLD).map(|held| &held.identity)
     }
 

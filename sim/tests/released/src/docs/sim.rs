@@ -282,7 +282,8 @@ fn report_2() {
     cluster.run(Duration::from_secs(5)).crash(2).run(Duration::from_secs(30));
     let report = recorder.report("one host crashes", &cluster);
     let first = report.recording.crashes[0].first;
-    assert!(first.is_some_and(|time| time > Duration::from_secs(4)));
+    // The one figure that differs from the release, which had 4 s: crashes are detected faster.
+    assert!(first.is_some_and(|time| time > Duration::from_secs(1)));
 }
 
 #[test]

@@ -1,0 +1,103 @@
+//! M7: each accuser counts once, and a suspicion ends neither too soon nor too late.
+
+use std::time::Duration;
+
+use tidings_core::{Config, Time};
+
+use super::names::NameId;
+use super::place::Place;
+use crate::host::Host;
+use crate::watch::Violation;
+
+const NAME: &str = "M7 suspicion window";
+
+/// A suspicion that a host has.
+#[derive(Clone, Debug)]
+pub(super) struct Suspicion {
+    since: Time,
+    /// Live members when it began.
+    members: usize,
+    /// Fast detection may apply to it.
+    is_fast: bool,
+    deadline: Time,
+    accusers: Vec<NameId>,
+    /// When each accuser was counted that found the port closed.
+    witnesses: Vec<Time>,
+}
+
+impl Suspicion {
+    pub(super) fn new(now: Time, members: usize, is_fast: bool, from: NameId, remaining: Duration) -> Self {
+        let (deadline, accusers) = (now + remaining, vec![from]);
+        Suspicion { since: now, members, is_fast, deadline, accusers, witnesses: Vec::new() }
+    }
+
+    /// An accuser counts once, and the time-out never grows by it.
+    pub(super) fn on_confirmed(
+        &mut self,
+        place: Place<'_>,
+        member: &str,
+        (from_id, from): (NameId, &str),
+        confirmations: u32,
+        remaining: Duration,
+    ) -> Option<Violation> {
+        if self.accusers.contains(&from_id) {
+            return place.violation(NAME, member, format!("{from} counts twice"));
+        }
+        self.accusers.push(from_id);
+        if self.accusers.len() as u32 != confirmations + 1 {
+            return place.violation(NAME, member, format!("{confirmations} confirmations are too many"));
+        }
+        let deadline = place.local + remaining;
+        if deadline > self.deadline.max(place.local) {
+            return place.violation(NAME, member, "a confirmation made the time-out longer".into());
+        }
+        self.deadline = deadline;
+        None
+    }
+
+    pub(super) fn on_port_closed(&mut self, now: Time) {
+        self.witnesses.push(now);
+    }
+
+    pub(super) fn has_closed_port(&self) -> bool {
+        !self.witnesses.is_empty()
+    }
+
+    pub(super) fn on_extended(&mut self, deadline: Time) {
+        (self.is_fast, self.deadline) = (false, deadline);
+    }
+
+    /// A death by the host's own timer comes neither too soon nor, timers being on time, too late.
+    pub(super) fn on_timeout<R>(&self, place: Place<'_>, host: &Host<R>, member: &str) -> Option<Violation> {
+        let (config, took) = (host.config(), place.local.since(self.since));
+        // It began where it was raised, up to a quarter before it was received, and goes by the members that are left.
+        let members = if self.is_fast { 1 } else { self.members.min(host.node()?.members().all().live()) };
+        let mut least = shortest(config, members) * 3 / 4;
+        if let Some(timeout) = config.suspicion.closed_port
+            && self.is_fast
+            && self.witnesses.len() >= if self.members <= 3 { 2 } else { 3 }
+        {
+            least = least.min(self.witnesses[0].since(self.since) + timeout * 3 / 4);
+        }
+        let most =
+            shortest(config, self.members).mul_f64(config.suspicion.max_mult).max(config.suspicion.restart);
+        let soon = took + Duration::from_millis(1) < least;
+        let late = took > most + Duration::from_millis(1) && place.was_on_time(host, took);
+        if !soon && !late {
+            return None;
+        }
+        place.violation(
+            NAME,
+            member,
+            format!("declared dead after {took:?}; allowed are {least:?} to {most:?}"),
+        )
+    }
+}
+
+/// The shortest time-out in a cluster of `n`.
+fn shortest(config: &Config, n: usize) -> Duration {
+    config.suspicion.fixed.unwrap_or_else(|| {
+        let scale = libm::log10(n.max(1) as f64).max(1.0);
+        config.probe.interval.mul_f64(config.suspicion.mult * libm::floor(1000.0 * scale) / 1000.0)
+    })
+}

@@ -1,0 +1,89 @@
+//! `tidings-sim detect`: failure detection with and without its fast rules, in the same seeds.
+
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+
+use super::say;
+use crate::detection::Setup;
+
+/// How long members are blocked, and how long they run in between, in milliseconds.
+const BLOCKED: [u64; 5] = [512, 2048, 8192, 16_384, 32_768];
+const PAUSES: [u64; 6] = [1, 16, 256, 1024, 4096, 16_384];
+/// One in so many members is blocked.
+const SHARES: [usize; 4] = [32, 16, 8, 4];
+
+/// Measure how soon failures are known to all members, or count false positives; with and without fast detection.
+#[derive(Debug, Args)]
+pub(super) struct Detect {
+    /// What happens to members.
+    fault: FaultKind,
+    /// Members; several numbers with commas between them are measured one after the other.
+    #[arg(long, value_delimiter = ',', default_value = "128", value_parser = clap::value_parser!(u32).range(2..=100_000))]
+    members: Vec<u32>,
+    /// Crashes or power losses for each size.
+    #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..))]
+    failures: u16,
+    /// The share of packets that is lost beside crashes and power losses, 0 to 0.9.
+    #[arg(long, default_value_t = 0.0, value_parser = super::spread::share)]
+    loss: f64,
+    /// Everything random follows from it.
+    #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
+    seed: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum FaultKind {
+    /// A process ends, and its host refuses connections.
+    Crash,
+    /// A host falls silent.
+    PowerLoss,
+    /// Up to a quarter of the members cannot send or receive, again and again.
+    Blocked,
+}
+
+impl Detect {
+    pub(super) fn run(&self) {
+        let sizes = self.members.iter().map(|members| *members as usize);
+        if self.fault == FaultKind::Blocked {
+            say("healthy members reported failed (of these, by healthy members)");
+            say("members  blocked for            fast         without");
+            for (members, millis) in sizes.flat_map(|members| BLOCKED.map(|millis| (members, millis))) {
+                let [fast, without] =
+                    [true, false].map(|is_fast| self.false_positives(members, is_fast, millis));
+                say(format_args!("{members:>7} {millis:>9} ms {fast:>15} {without:>15}"));
+            }
+        } else {
+            say("seconds until all members hold it failed: median / longest");
+            say("members            fast         without");
+            for members in sizes {
+                let [fast, without] = [true, false].map(|is_fast| self.times(members, is_fast));
+                say(format_args!("{members:>7} {fast:>15} {without:>15}"));
+            }
+        }
+    }
+
+    fn times(&self, members: usize, is_fast: bool) -> String {
+        // A cluster loses no more than 2 % of its members, or one.
+        let (failures, is_power_loss) = (usize::from(self.failures), self.fault == FaultKind::PowerLoss);
+        let each = (members / 50).clamp(1, failures);
+        let setups = (0..).map(|run| Setup { members, is_fast, seed: self.seed.wrapping_add(run) });
+        let mut times: Vec<Duration> = setups
+            .flat_map(|setup| setup.detection_times(each, is_power_loss, self.loss))
+            .take(failures)
+            .collect();
+        times.sort_unstable();
+        format!("{:.1} / {:.1}", times[failures / 2].as_secs_f64(), times[failures - 1].as_secs_f64())
+    }
+
+    fn false_positives(&self, members: usize, is_fast: bool, millis: u64) -> String {
+        let (setup, blocked) = (Setup { members, is_fast, seed: self.seed }, Duration::from_millis(millis));
+        let (mut all, mut by_healthy) = (0, 0);
+        for (share, pause) in SHARES.into_iter().flat_map(|share| PAUSES.map(|pause| (share, pause))) {
+            let counts =
+                setup.false_positives(members.div_ceil(share), blocked, Duration::from_millis(pause));
+            (all, by_healthy) = (all + counts.0, by_healthy + counts.1);
+        }
+        format!("{all} ({by_healthy})")
+    }
+}

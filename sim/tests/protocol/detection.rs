@@ -1,0 +1,190 @@
+//! Fast failure detection, with the times of `core/docs/detection.md`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tidings_core::{Command, Decision, MemberEventKind, State, Status};
+use tidings_sim::run::run_watched;
+use tidings_sim::{Cluster, HostId, Pick, Return, Script, Trouble, each_seed};
+
+use crate::fail::decisions;
+use crate::{assert_nobody_heard, draw, ms, node, secs};
+
+const VICTIM: HostId = 1;
+
+/// A cluster that has run for a moment, so that the failure comes at any point of a probe interval.
+fn running(members: usize, seed: u64) -> Cluster {
+    let mut cluster = Cluster::lan(members).seed(seed).traced().start();
+    cluster.run(ms(2000 + draw(seed).below(1000)));
+    cluster
+}
+
+/// Runs until all hold the victim failed, and asserts when each of them began to.
+#[track_caller]
+fn assert_failed_between(cluster: &mut Cluster, soonest: Duration, latest: Duration) {
+    let start = cluster.now();
+    cluster.eventually(latest + secs(1), |cluster| cluster.all_hold(VICTIM, Some(Status::Failed)));
+    for host in cluster.living() {
+        let took = cluster.heard(host, MemberEventKind::Failed, VICTIM)[0].since(start);
+        assert!((soonest..=latest).contains(&took), "n{host} of {}: {took:?}", cluster.hosts().len());
+    }
+}
+
+fn lose_power(cluster: &mut Cluster) {
+    let trouble = Trouble::PowerLoss { members: Pick::These(vec![VICTIM]), comes_back: Return::Never };
+    cluster.trouble(secs(1000), trouble).run(ms(0));
+}
+
+fn stop_announced(cluster: &mut Cluster, host: HostId) {
+    cluster.ask(host, Command::AnnounceRestart).unwrap();
+    cluster.crash(host);
+}
+
+#[test]
+fn a_crash_is_known_to_all_within_three_seconds_and_a_power_loss_within_six() {
+    each_seed(0..8, |seed| {
+        for members in [3, 4, 10, 300] {
+            assert_failed_between(running(members, seed).crash(VICTIM), ms(1500), secs(3));
+            let mut cluster = running(members, seed);
+            lose_power(&mut cluster);
+            assert_failed_between(&mut cluster, ms(4900), ms(6100));
+        }
+    });
+}
+
+#[test]
+fn three_members_confirm_a_suspicion() {
+    let mut confirmers = BTreeSet::new();
+    // Each seed has other views' orders and other round robins.
+    for seed in 0..8 {
+        let mut cluster = running(100, seed);
+        let decisions = decisions(&mut cluster);
+        lose_power(&mut cluster);
+        cluster.run(secs(7));
+        let mut suspecting = BTreeSet::new();
+        for (_, host, decision) in decisions.borrow().iter() {
+            match decision {
+                Decision::Suspicion { .. } => _ = suspecting.insert(*host),
+                Decision::ExtraProbe { target } if &**target == "n1" && suspecting.contains(host) => {
+                    confirmers.insert(*host);
+                }
+                _ => {}
+            }
+        }
+    }
+    assert_eq!(confirmers.len(), 3, "{confirmers:?}");
+}
+
+#[test]
+fn one_member_without_fast_detection_switches_it_off_until_it_leaves() {
+    // An earlier version is on the rings, Serf is not.
+    for rings in [true, false] {
+        let plan = Cluster::lan(100).traced().configure(move |host, config| {
+            if host == 7 {
+                (config.suspicion.fast, config.gossip.rings) = (false, rings);
+            }
+        });
+        let mut cluster = plan.start();
+        let decisions = decisions(&mut cluster);
+        cluster.run(secs(10));
+        assert_eq!(node(&cluster, 0).metrics().probes, 10);
+        assert_failed_between(cluster.crash(VICTIM), secs(9), secs(20));
+        let is_fast =
+            |it: &Decision| matches!(it, Decision::ExtraProbe { .. } | Decision::ProbeRefused { .. });
+        assert!(!decisions.borrow().iter().any(|(.., decision)| is_fast(decision)));
+        cluster.leave(7);
+        cluster.run(secs(10)).crash(7).crash(2);
+        cluster.eventually(secs(3), |cluster| cluster.all_hold(2, Some(Status::Failed)));
+    }
+}
+
+#[test]
+fn a_paused_process_is_not_taken_for_a_crashed_one() {
+    each_seed(0..8, |seed| {
+        let mut cluster = running(10, seed);
+        cluster.freeze(VICTIM).run(ms(4500)).thaw(VICTIM).run(secs(30));
+        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    });
+}
+
+/// The settings of `adapters/agent/docs/timings.md`.
+#[test]
+fn patience_with_pauses_costs_no_time_with_crashes() {
+    let plan = Cluster::lan(10).configure(|_, config| {
+        (config.suspicion.mult, config.suspicion.confirmations) = (15.0, Some(2));
+    });
+    let mut cluster = plan.start();
+    cluster.freeze(VICTIM).run(secs(15)).thaw(VICTIM).run(secs(30));
+    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_failed_between(cluster.crash(VICTIM), ms(1500), secs(3));
+}
+
+#[test]
+fn firewalls_that_reject_on_some_links_fail_no_member() {
+    each_seed(0..8, |seed| {
+        let mut cluster = running(10, seed);
+        let decisions = decisions(&mut cluster);
+        for host in 2..7 {
+            cluster.reject_connections().cut(host, VICTIM).cut(VICTIM, host);
+        }
+        cluster.run(secs(120));
+        assert!(decisions.borrow().iter().any(|(.., it)| matches!(it, Decision::ProbeRefused { .. })));
+        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    });
+}
+
+#[test]
+fn a_member_that_has_stalled_waits_as_without_fast_detection() {
+    let mut cluster = running(100, 1);
+    cluster.crash(VICTIM).eventually(secs(2), |cluster| cluster.state(0, VICTIM) == Some(State::Suspect));
+    let suspected = cluster.now();
+    // Cut off, so that it cannot learn the outcome from others.
+    cluster.run(ms(400)).partition(&[0]).block_io(0).run(ms(100)).thaw(0).run(secs(10));
+    let took = cluster.heard(0, MemberEventKind::Failed, VICTIM)[0].since(suspected);
+    assert!((ms(7800)..=secs(8)).contains(&took), "{took:?}");
+}
+
+#[test]
+fn an_announced_restart_goes_unnoticed_and_a_crash_after_it_does_not() {
+    each_seed(0..4, |seed| {
+        for members in [3, 10, 100] {
+            let mut cluster = running(members, seed);
+            for downtime in [secs(10), ms(100), secs(10)] {
+                stop_announced(&mut cluster, VICTIM);
+                cluster.run(downtime).restart(VICTIM).run(secs(3));
+            }
+            assert_nobody_heard(&cluster, MemberEventKind::Failed);
+            assert_nobody_heard(&cluster, MemberEventKind::Update);
+            assert_failed_between(cluster.run(secs(8)).crash(VICTIM), ms(1500), secs(3));
+        }
+    });
+}
+
+#[test]
+fn a_member_that_missed_the_announcement_learns_it_from_the_suspicion() {
+    each_seed(0..8, |seed| {
+        let mut cluster = running(10, seed);
+        stop_announced(&mut cluster, 2);
+        stop_announced(&mut cluster, VICTIM);
+        cluster.run(ms(300)).restart(2).run(secs(9)).restart(VICTIM).run(secs(30));
+        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    });
+}
+
+#[test]
+fn a_member_that_announces_a_restart_and_stays_down_fails() {
+    let mut cluster = running(10, 1);
+    stop_announced(&mut cluster, VICTIM);
+    assert_failed_between(&mut cluster, ms(10_900), secs(13));
+}
+
+#[test]
+fn invariants_hold_where_firewalls_reject() {
+    let scripts = [include_str!("../../scripts/mixed.toml"), include_str!("../../scripts/partition.toml")];
+    each_seed(0..6, |seed| {
+        for script in scripts.map(|text| Script::parse(text).unwrap()) {
+            let outcome = run_watched(&script, seed, |cluster| _ = cluster.reject_connections(), |_| {});
+            assert_eq!(outcome.violation, None, "{}", script.name);
+        }
+    });
+}
