@@ -139,6 +139,15 @@ impl Handle {
         self.done(Command::Leave).await
     }
 
+    /// Announces that this process is about to end, and that another one will take its place. Call it before
+    /// [`shutdown`](Self::shutdown): members then wait 10 s for the next process, instead of declaring this one failed within 3 s.
+    ///
+    /// # Errors
+    /// [`Error::Stopped`].
+    pub async fn announce_restart(&self) -> Result<(), Error> {
+        self.done(Command::AnnounceRestart).await
+    }
+
     /// Turns a failed member into one that left; with `prune` it is forgotten everywhere at once.
     ///
     /// # Errors

@@ -114,6 +114,10 @@ impl Renderer {
                     format_args!("Suspect {} has failed, no acks received", Tame(target)),
                 );
             }
+            Decision::PortClosed { member, from } => self.log.info(
+                "memberlist",
+                format_args!("The gossip port of {} is closed (found by {})", Tame(member), Tame(from)),
+            ),
             Decision::SuspicionOver { member, confirmations } => self.log.info(
                 "memberlist",
                 format_args!(

@@ -23,6 +23,8 @@ use crate::log::{Console, Level, Log, Syslog};
 const LEAVE_TIME: Duration = Duration::from_secs(3);
 /// The part of it in which the word spreads, unless the configuration says otherwise.
 const LEAVE_DELAY: Duration = Duration::from_secs(1);
+/// Time for the announcement of a restart to be sent.
+const ANNOUNCE_TIME: Duration = Duration::from_secs(1);
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
@@ -292,6 +294,8 @@ impl Running<'_> {
             _ => self.live.leave_on_terminate,
         };
         if !graceful {
+            // Without it the members would take the restart for a crash, and no more than that is lost if it fails.
+            let _ = tokio::time::timeout(ANNOUNCE_TIME, agent.control().node().announce_restart()).await;
             return End { status: 1, left: false };
         }
         self.outputs.out.headline("Gracefully shutting down agent...");

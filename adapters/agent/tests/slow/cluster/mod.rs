@@ -2,6 +2,7 @@
 //! are processes.
 
 pub(crate) mod agents;
+mod detection;
 mod early;
 mod elsewhere;
 mod recorded;
