@@ -17,7 +17,7 @@ const SHARES: [usize; 4] = [32, 16, 8, 4];
 #[derive(Debug, Args)]
 pub(super) struct Detect {
     /// What happens to members.
-    fault: FaultKind,
+    fault: Scenario,
     /// Members; several numbers with commas between them are measured one after the other.
     #[arg(long, value_delimiter = ',', default_value = "128", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     members: Vec<u32>,
@@ -33,7 +33,7 @@ pub(super) struct Detect {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum FaultKind {
+enum Scenario {
     /// A process ends, and its host refuses connections.
     Crash,
     /// A host falls silent.
@@ -45,7 +45,7 @@ enum FaultKind {
 impl Detect {
     pub(super) fn run(&self) {
         let sizes = self.members.iter().map(|members| *members as usize);
-        if self.fault == FaultKind::Blocked {
+        if self.fault == Scenario::Blocked {
             say("healthy members reported failed (of these, by healthy members)");
             say("members  blocked for            fast         without");
             for (members, millis) in sizes.flat_map(|members| BLOCKED.map(|millis| (members, millis))) {
@@ -65,7 +65,7 @@ impl Detect {
 
     fn times(&self, members: usize, is_fast: bool) -> String {
         // A cluster loses no more than 2 % of its members, or one.
-        let (failures, is_power_loss) = (usize::from(self.failures), self.fault == FaultKind::PowerLoss);
+        let (failures, is_power_loss) = (usize::from(self.failures), self.fault == Scenario::PowerLoss);
         let each = (members / 50).clamp(1, failures);
         let setups = (0..).map(|run| Setup { members, is_fast, seed: self.seed.wrapping_add(run) });
         let mut times: Vec<Duration> = setups
