@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use tidings_benches::node::{Bench, alive};
-use tidings_core::serf::dedup::{EVENTS_PER_TIME_MAX, EventBody, EventBuffer, Heard, QueryBuffer};
+use tidings_core::serf::dedup::{DedupResult, EVENTS_PER_TIME_MAX, EventBody, EventBuffer, QueryBuffer};
 use tidings_core::{Config, Input, LamportTime, Output};
 
 /// One round of gossip to three members, with this many updates waiting.
@@ -53,7 +53,7 @@ fn dedup(c: &mut Criterion) {
     let mut buffer = EventBuffer::new(512, 4 << 20);
     let mut clock = 0;
     for _ in 0..512 {
-        assert!(matches!(hear_fresh(&mut buffer, &mut clock), Heard::Fresh(_)));
+        assert!(matches!(hear_fresh(&mut buffer, &mut clock), DedupResult::Fresh(_)));
     }
     group.bench_function("fresh", |b| b.iter(|| hear_fresh(&mut buffer, &mut clock)));
     let mut back = 0;
@@ -62,21 +62,21 @@ fn dedup(c: &mut Criterion) {
             back = (back + 97) % 500;
             let heard =
                 buffer.offer(LamportTime(clock), LamportTime(clock - 1 - back), black_box(NAME), PAYLOAD);
-            assert_eq!(heard, Heard::Duplicate);
+            assert_eq!(heard, DedupResult::Duplicate);
         });
     });
     // Half a cluster sends at the same moment, and each event comes a dozen times.
     let (now, moment) = (LamportTime(clock + 1), LamportTime(clock));
     let names: Vec<_> = (0..EVENTS_PER_TIME_MAX).map(|i| format!("restarted-{i:03}")).collect();
     for name in &names {
-        assert!(matches!(buffer.offer(now, moment, name, PAYLOAD), Heard::Fresh(_)));
+        assert!(matches!(buffer.offer(now, moment, name, PAYLOAD), DedupResult::Fresh(_)));
     }
     let mut next = 0;
     group.bench_function(BenchmarkId::new("heard before, of one moment", names.len()), |b| {
         b.iter(|| {
             next = (next + 97) % names.len();
             let heard = buffer.offer(now, moment, black_box(&names[next]), PAYLOAD);
-            assert_eq!(heard, Heard::Duplicate);
+            assert_eq!(heard, DedupResult::Duplicate);
         });
     });
     group.finish();
@@ -91,7 +91,7 @@ fn query_dedup(c: &mut Criterion) {
     let mut hear_fresh = |buffer: &mut QueryBuffer| {
         clock += 1;
         let heard = buffer.offer(LamportTime(clock), LamportTime(clock - 1), black_box(clock as u32));
-        assert_eq!(heard, Heard::Fresh(()));
+        assert_eq!(heard, DedupResult::Fresh(()));
         LamportTime(clock)
     };
     for _ in 0..limits.buffer {
@@ -104,18 +104,21 @@ fn query_dedup(c: &mut Criterion) {
         b.iter(|| {
             back = (back + 97) % 500;
             let id = (now.0 - back) as u32;
-            assert_eq!(buffer.offer(now, LamportTime(now.0 - 1 - back), black_box(id)), Heard::Duplicate);
+            assert_eq!(
+                buffer.offer(now, LamportTime(now.0 - 1 - back), black_box(id)),
+                DedupResult::Duplicate
+            );
         });
     });
     let crowd = limits.per_time_max as u32;
     for id in 0..crowd {
-        assert_eq!(buffer.offer(now.next(), now, id), Heard::Fresh(()));
+        assert_eq!(buffer.offer(now.next(), now, id), DedupResult::Fresh(()));
     }
     let mut id = 0;
     group.bench_function(BenchmarkId::new("heard before, of one moment", crowd), |b| {
         b.iter(|| {
             id = (id + 97) % crowd;
-            assert_eq!(buffer.offer(now.next(), now, black_box(id)), Heard::Duplicate);
+            assert_eq!(buffer.offer(now.next(), now, black_box(id)), DedupResult::Duplicate);
         });
     });
     group.finish();
@@ -125,7 +128,7 @@ const NAME: &str = "deploy";
 const PAYLOAD: &[u8] = b"web 2.31.4";
 
 /// An event later than all before.
-fn hear_fresh(buffer: &mut EventBuffer, clock: &mut u64) -> Heard<EventBody> {
+fn hear_fresh(buffer: &mut EventBuffer, clock: &mut u64) -> DedupResult<EventBody> {
     *clock += 1;
     buffer.offer(LamportTime(*clock), LamportTime(*clock - 1), black_box(NAME), PAYLOAD)
 }

@@ -222,7 +222,7 @@ pub enum Reply {
     /// What the members said to a key operation.
     Keys(Box<KeyReport>),
     /// Who has the event.
-    Heard(Box<HeardReport>),
+    Heard(Box<EventReceipts>),
     /// What the members have noticed; [`diagnose`](crate::diagnosis::diagnose) judges it.
     Examined(Box<Evidence>),
     /// What the members say of the one removed.
@@ -237,7 +237,7 @@ pub enum Reply {
 /// Which of the members alive have a user event. Those that joined after it was sent are not counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct HeardReport {
+pub struct EventReceipts {
     /// The event's time.
     pub ltime: LamportTime,
     /// How many have it, the sender included.
@@ -249,6 +249,10 @@ pub struct HeardReport {
     /// Those that run another program, which cannot say.
     pub cannot_say: Vec<Arc<str>>,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `EventReceipts`")]
+pub type HeardReport = EventReceipts;
 
 /// Why one address could not be joined through.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -16,7 +16,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::serf::told::Told;
+use crate::serf::told::DeliveredEvents;
 use crate::swim::tags::Tags;
 
 pub use self::registry::Registry;
@@ -356,7 +356,7 @@ pub struct Events {
     /// each is told as it comes. In the agent 1 s.
     pub order_within: Duration,
     /// What earlier runs told, as their snapshot says; `None` (default): nothing is known but the time of the last one.
-    pub told: Option<Arc<Told>>,
+    pub told: Option<Arc<DeliveredEvents>>,
 }
 
 /// Queries (`core/docs/serf.md#queries`).

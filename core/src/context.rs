@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::input::StreamId;
 use crate::lamport::{LamportClock, LamportTime};
 use crate::metrics::Metrics;
-use crate::notes::Notes;
+use crate::notes::TroubleLog;
 use crate::output::{Output, StreamAction};
 use crate::rng::Rng;
 use crate::time::Time;
@@ -49,7 +49,7 @@ pub(crate) struct Context {
     /// What is being handled, for the trace.
     pub(crate) cause: Cause,
     /// The trouble of the last minutes.
-    pub(crate) notes: Notes,
+    pub(crate) notes: TroubleLog,
     pub(crate) timers: Timers,
     pub(crate) metrics: Metrics,
     refusals_queued: usize,
@@ -74,7 +74,7 @@ impl Context {
             cause: Cause::Timer,
             outputs: VecDeque::new(),
             refusals_queued: 0,
-            notes: Notes::default(),
+            notes: TroubleLog::default(),
         }
     }
 

@@ -45,7 +45,7 @@ impl Node {
         plain.shrink_to(crate::wire::limits::SCRATCH_KEEP);
         let scratch = self.swim.packets.scratch();
         (scratch.plain, scratch.opener) = (plain, opener);
-        self.swim.send_corrections(&mut self.cx);
+        self.swim.send_refutations(&mut self.cx);
     }
 
     /// One message of a packet, its type byte first.
@@ -116,18 +116,20 @@ impl Node {
         let Node { cx, swim, serf, registry, .. } = self;
         let heard = match kind {
             SerfType::Leave => {
-                Leave::decode(body).map(|leave| (Class::Intent, serf.hear_leave(cx, swim, &leave)))
+                Leave::decode(body).map(|leave| (Class::Intent, serf.on_leave_intent(cx, swim, &leave)))
             }
-            SerfType::Join => Join::decode(body).map(|join| (Class::Intent, serf.hear_join(cx, swim, &join))),
+            SerfType::Join => {
+                Join::decode(body).map(|join| (Class::Intent, serf.on_join_intent(cx, swim, &join)))
+            }
             // Gossip of somebody we join may overtake its answer, which tells old events from new
             // ones. Until then none is taken; those that are new are told again.
             SerfType::UserEvent => UserEvent::decode(body)
-                .map(|event| (Class::Event, !swim.awaits_first_state() && serf.hear_event(cx, &event))),
+                .map(|event| (Class::Event, !swim.awaits_first_state() && serf.on_user_event(cx, &event))),
             SerfType::Query => {
-                Query::decode(body).map(|query| (Class::Query, serf.hear_query(cx, swim, from, &query)))
+                Query::decode(body).map(|query| (Class::Query, serf.on_query(cx, swim, from, &query)))
             }
             SerfType::QueryResponse => QueryResponse::decode(body).map(|response| {
-                serf.hear_response(cx, swim, &response);
+                serf.on_response(cx, swim, &response);
                 (Class::Query, false)
             }),
             SerfType::Relay => Relay::decode(body).map(|relay| {

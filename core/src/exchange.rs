@@ -14,7 +14,7 @@ use crate::input::{StreamEvent, StreamId};
 use crate::node::Node;
 use crate::output::StreamAction;
 use crate::requests::is_request;
-use crate::sent_states::{Counts, Making, SentState};
+use crate::sent_states::{CacheKey, Counts, SentState};
 use crate::swim::member::{Member, State};
 use crate::swim::merge::foreign;
 use crate::swim::streams::Purpose;
@@ -50,7 +50,7 @@ impl Node {
                 let me = self.swim.me.clone();
                 let source = Source::new(self.swim.addr, &me);
                 Ping { seq, node, source }.encode(&mut message);
-                self.say(id, &message, Side::Dialled);
+                self.send_message(id, &message, Side::Dialled);
                 self.swim.on_stream_trial(&mut self.cx, seq, StreamTrial::Unanswered);
             }
             Purpose::Registry => {
@@ -63,21 +63,21 @@ impl Node {
             }
             Purpose::Transfer => {
                 if let Some(message) = self.serf.transferred(id) {
-                    self.say(id, &message, Side::Dialled);
+                    self.send_message(id, &message, Side::Dialled);
                 }
             }
-            Purpose::Sync => self.say_state(id, false, Side::Dialled),
+            Purpose::Sync => self.send_state(id, false, Side::Dialled),
             Purpose::Return => {
                 let gone = self.swim.come_back();
                 let message = self.own_state(false, gone.as_ref());
-                self.say(id, &message, Side::Dialled);
+                self.send_message(id, &message, Side::Dialled);
             }
-            Purpose::Join { .. } | Purpose::Reconnect => self.say_state(id, true, Side::Dialled),
+            Purpose::Join { .. } | Purpose::Reconnect => self.send_state(id, true, Side::Dialled),
         }
     }
 
     /// Says what this node knows: its full state, as a push/pull carries it.
-    fn say_state(&mut self, id: StreamId, join: bool, side: Side) {
+    fn send_state(&mut self, id: StreamId, join: bool, side: Side) {
         // An encrypted state is like no other.
         let bytes = if self.sent_states.is_some() && self.swim.packets.keyring().is_empty() {
             self.shared_state(join, side)
@@ -113,8 +113,8 @@ impl Node {
     fn shared_state(&mut self, join: bool, side: Side) -> Bytes {
         let config = self.cx.config.clone();
         let mut heard = Vec::new();
-        self.serf.encode_heard(&self.registry_digest(), &mut heard);
-        let making = Making { join, side, config: &config, heard };
+        self.serf.encode_clocks(&self.registry_digest(), &mut heard);
+        let making = CacheKey { join, side, config: &config, heard };
         let view = self.swim.members.view();
         if let Some(bytes) = self.sent_states.as_mut().and_then(|states| states.sent(view, &making)) {
             return bytes;
@@ -127,7 +127,7 @@ impl Node {
         bytes
     }
 
-    fn say(&mut self, id: StreamId, message: &[u8], side: Side) {
+    fn send_message(&mut self, id: StreamId, message: &[u8], side: Side) {
         let sealed = self.is_encrypted(id);
         let bytes = self.swim.packets.close_frame(&mut self.cx, message, side, sealed);
         self.cx.stream(id, StreamAction::Send(bytes));
@@ -182,10 +182,10 @@ impl Node {
         let first = stream.decoder.is_fresh() && !matches!(stream.purpose, Purpose::Ping { .. });
         let plain = self.swim.packets.keyring().is_empty();
         let view = self.swim.members.view();
-        if !first || !plain || !sent.suits(side, &self.cx.config, view) {
+        if !first || !plain || !sent.is_compatible(side, &self.cx.config, view) {
             return false;
         }
-        let news = sent.news(view, self.swim.suspects());
+        let news = sent.relevant_members(view, self.swim.suspects());
         if self.swim.verify_versions(news.iter().filter_map(PushNode::of)).is_err() {
             // The refusal names the first misfit of the whole state.
             return false;
@@ -226,12 +226,12 @@ impl Node {
     pub(crate) fn refuse_stream(&mut self, id: StreamId, StreamRefusal { refusal, reply }: StreamRefusal) {
         let Some(stream) = self.swim.streams.get_mut(id) else { return };
         let (peer, accepted) = (stream.peer, matches!(stream.purpose, Purpose::Accepted));
-        let text = told(&refusal);
+        let text = error_text(&refusal);
         self.cx.refuse(peer, refusal);
         if accepted && reply {
             let mut message = Vec::new();
             ErrorMessage { error: &text }.encode(&mut message);
-            self.say(id, &message, Side::Accepted);
+            self.send_message(id, &message, Side::Accepted);
         }
         self.swim.stream_failed(&mut self.cx, id, &text);
     }
@@ -286,7 +286,7 @@ impl Node {
             (
                 Purpose::Sync | Purpose::Join { .. } | Purpose::Reconnect | Purpose::Return,
                 StreamMessage::PushPull(state),
-            ) => self.on_answered(id, &state),
+            ) => self.on_push_pull_reply(id, &state),
             (Purpose::Transfer, StreamMessage::PushPull(state)) => {
                 // A state is answered with a state, though ours held an event alone.
                 if let Err(refusal) = self.merge(id, &state, false) {
@@ -313,16 +313,16 @@ impl Node {
         }
         let mut message = Vec::new();
         Ack { seq: ping.seq, payload: &[] }.encode(&mut message);
-        self.say(id, &message, Side::Accepted);
+        self.send_message(id, &message, Side::Accepted);
         self.swim.drop_stream(&mut self.cx, id);
     }
 
     /// A peer sent its state: it gets ours as it is now, then its own is merged.
     fn answer_push_pull(&mut self, id: StreamId, state: &PushPull<'_>) {
-        if let Some(refusal) = self.foreign(state) {
+        if let Some(refusal) = self.other_cluster(state) {
             return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
         }
-        self.say_state(id, state.join, Side::Accepted);
+        self.send_state(id, state.join, Side::Accepted);
         match self.merge(id, state, false) {
             Ok(_) => self.swim.drop_stream(&mut self.cx, id),
             Err(refusal) => self.refuse_stream(id, StreamRefusal { refusal, reply: false }),
@@ -330,7 +330,7 @@ impl Node {
     }
 
     /// A peer answered with its state.
-    fn on_answered(&mut self, id: StreamId, state: &PushPull<'_>) {
+    fn on_push_pull_reply(&mut self, id: StreamId, state: &PushPull<'_>) {
         let Some(stream) = self.swim.streams.current(id) else { return };
         let join = if let Purpose::Join { id } = stream.purpose { Some(id) } else { None };
         let ignore_old = join.is_some_and(|join| !self.swim.join_replays(join));
@@ -371,7 +371,7 @@ impl Node {
     }
 
     /// Why a state is that of another cluster, if it is.
-    fn foreign(&self, state: &PushPull<'_>) -> Option<Refusal> {
+    fn other_cluster(&self, state: &PushPull<'_>) -> Option<Refusal> {
         if self.cx.config.members.datacenter.is_empty() {
             return None;
         }
@@ -397,7 +397,7 @@ impl Node {
             self.cx.refuse(peer, Refusal::Other("a member record that cannot be decoded"));
         }
         let nodes = || state.nodes.clone().filter_map(Result::ok);
-        self.foreign(state).map_or(Ok(()), Err)?;
+        self.other_cluster(state).map_or(Ok(()), Err)?;
         self.swim.verify_versions(nodes())?;
         self.cx.metrics.push_pulls += 1;
         if !(ignore_old && bug!(self.cx, LearnsNothing)) {
@@ -410,7 +410,7 @@ impl Node {
         let registry = match decode_state(state.user_state) {
             Ok(state) => {
                 self.serf.merge_state(&mut self.cx, &mut self.swim, &state, ignore_old);
-                self.serf.remind(&mut self.cx, &mut self.swim, (peer, id.is_accepted()), &state);
+                self.serf.resend_prunes(&mut self.cx, &mut self.swim, (peer, id.is_accepted()), &state);
                 state.registry
             }
             Err(refusal) => {
@@ -450,7 +450,7 @@ fn decode_state(bytes: &[u8]) -> Result<serf_message::PushPull<'_>, Refusal> {
 
 /// A refusal as the other side of a stream and whoever joins read it: the original's words where it
 /// has some.
-fn told(refusal: &Refusal) -> String {
+fn error_text(refusal: &Refusal) -> String {
     match refusal {
         Refusal::Encrypted => "Remote state is encrypted and encryption is not configured".into(),
         Refusal::Plaintext => "Encryption is configured but remote state is not encrypted".into(),

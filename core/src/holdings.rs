@@ -4,7 +4,7 @@ use core::fmt;
 
 /// How much a node holds of something that peers or the application can make grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Holding {
+pub struct ResourceUsage {
     /// What it is: `members`, `event queue`.
     pub what: &'static str,
     /// How much there is of it now.
@@ -13,9 +13,13 @@ pub struct Holding {
     pub most: usize,
 }
 
-impl Holding {
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ResourceUsage`")]
+pub type Holding = ResourceUsage;
+
+impl ResourceUsage {
     pub(crate) const fn new(what: &'static str, held: usize, most: usize) -> Self {
-        Holding { what, held, most }
+        ResourceUsage { what, held, most }
     }
 
     /// Whether there is more than allowed.
@@ -25,7 +29,7 @@ impl Holding {
     }
 }
 
-impl fmt::Display for Holding {
+impl fmt::Display for ResourceUsage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {} of at most {}", self.what, self.held, self.most)
     }

@@ -204,8 +204,11 @@ pub mod trie;
 pub mod view;
 pub mod wire;
 
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::command::HeardReport;
 pub use crate::command::{
-    Command, CommandError, Encryption, HeardReport, JoinFailure, KeyCommand, KeyReport, QueryParams,
+    Command, CommandError, Encryption, EventReceipts, JoinFailure, KeyCommand, KeyReport, QueryParams,
     RemovalReport, Reply, Seeds, Token,
 };
 pub use crate::config::Config;
@@ -213,7 +216,10 @@ pub use crate::error::{ConfigError, Malformed, Misuse, Refusal, Refused};
 pub use crate::event::{
     Answer, AnswerKind, Event, MemberEvent, MemberEventKind, Query, QueryId, SeedsTried, UserEvent,
 };
+#[doc(hidden)]
+#[allow(deprecated)]
 pub use crate::holdings::Holding;
+pub use crate::holdings::ResourceUsage;
 pub use crate::input::{CheckId, Input, PersistId, ResolveId, StreamEvent, StreamId};
 pub use crate::lamport::{LamportClock, LamportTime};
 pub use crate::metrics::{Metrics, Stats};

@@ -16,12 +16,12 @@ use crate::output::Output;
 use crate::registry::Registry;
 use crate::registry::command::RegistryError;
 use crate::requests::{RequestError, Requests};
-use crate::sent_states::SentStates;
+use crate::sent_states::StateCache;
 use crate::serf::coordinate::Coordinate;
 use crate::serf::restore::Restored;
 use crate::serf::{Serf, reply};
 use crate::swim::gossip::Class;
-use crate::swim::joins::{Ended, Wish};
+use crate::swim::joins::{JoinOutcome, JoinRequest};
 use crate::swim::member::Status;
 use crate::swim::{Notice, Swim};
 use crate::time::Time;
@@ -50,7 +50,7 @@ const OUTPUTS_KEEP: usize = 2;
 pub struct Node {
     pub(crate) registry: Option<Box<Registry>>,
     /// Lent by the caller for the length of one input, so that equal states are encoded once.
-    pub(crate) sent_states: Option<Box<SentStates>>,
+    pub(crate) sent_states: Option<Box<StateCache>>,
     pub(crate) cx: Context,
     pub(crate) swim: Swim,
     pub(crate) serf: Serf,
@@ -309,11 +309,11 @@ impl Node {
             Key::Suspicion(name) => swim.on_suspicion_due(cx, &name),
             Key::Forget(name) => swim.on_forget(cx, &name),
             // That it was set is all there is to know.
-            Key::TakenOver(_) | Key::Restart(_) => {}
-            Key::Contest(name) => swim.on_contest(cx, &name),
+            Key::AddressChanged(_) | Key::Restart(_) => {}
+            Key::AddressConflict(name) => swim.on_contest(cx, &name),
             Key::Forward(seq) => swim.on_forward_over(cx, seq),
             Key::Stream(id) => swim.on_stream_over(cx, id),
-            Key::Sign(id) => requests.iter_mut().for_each(|it| it.on_sign(cx, swim, id)),
+            Key::KeepAlive(id) => requests.iter_mut().for_each(|it| it.on_keepalive(cx, swim, id)),
             Key::Resolve(id) => swim.on_resolve_over(cx, id),
             Key::Persist(id) => match WriteId::from(id) {
                 WriteId::Events(number) => serf.on_events_noted(cx, number),
@@ -323,14 +323,14 @@ impl Node {
             Key::PendingQuery(id) => serf.on_pending_over(id),
             Key::Large(hash) => serf.on_large_due(cx, swim, hash),
             Key::Transfers => serf.send_transfers(cx, swim),
-            Key::Checkup => {
+            Key::DiagnosticProbe => {
                 if let Some(checkup) = swim.on_checkup(cx) {
-                    serf.testify(cx, swim, &checkup);
+                    serf.answer_evidence_queries(cx, swim, &checkup);
                 }
             }
-            Key::Wait(waiter) => serf.on_waited(cx, swim, waiter, false),
+            Key::Wait(waiter) => serf.on_broadcast_done(cx, swim, waiter, false),
             Key::Removals => serf.on_removals(cx, swim),
-            Key::Overstay(name) => serf.on_overstay(cx, swim, &name),
+            Key::StuckLeaving(name) => serf.on_stuck_leaving(cx, swim, &name),
             Key::Check(number) => registry.iter_mut().for_each(|it| it.on_check(cx, number)),
             Key::Output(number) => registry.iter_mut().for_each(|it| it.on_output(cx, number)),
             Key::Deregister(number) => {
@@ -358,7 +358,7 @@ impl Node {
             }
             for waiter in done {
                 let Node { cx, swim, serf, .. } = self;
-                serf.on_waited(cx, swim, waiter, true);
+                serf.on_broadcast_done(cx, swim, waiter, true);
             }
         }
         if let Node { cx, swim, registry: Some(registry), .. } = self {
@@ -369,7 +369,7 @@ impl Node {
     fn on_notice(&mut self, notice: Notice) {
         let Node { cx, swim, serf, registry, requests, deferred, .. } = self;
         if let Notice::Alive { .. } | Notice::Gone(_) | Notice::Updated(_) = notice {
-            serf.on_company(cx, swim);
+            serf.on_membership_change(cx, swim);
         }
         match notice {
             Notice::Alive { name, gone_since } => {
@@ -399,7 +399,9 @@ impl Node {
                 deferred.on_name_taken(cx);
                 serf.on_own_name_claimed(cx, swim);
             }
-            Notice::Settled(name) => registry.iter_mut().for_each(|it| it.on_name_settled(cx, swim, &name)),
+            Notice::ConflictResolved(name) => {
+                registry.iter_mut().for_each(|it| it.on_name_settled(cx, swim, &name))
+            }
             Notice::JoinEnded(ended) => on_join_ended(cx, swim, serf, deferred, ended),
             Notice::SessionFailed { id, peer, reason } => {
                 registry.iter_mut().for_each(|it| it.on_stream_failed(cx, swim, id, peer, &reason));
@@ -419,17 +421,18 @@ impl Node {
                 if serf.leaving.is_leaving() {
                     Err(CommandError::JoinAfterLeave)
                 } else {
-                    let wish = Wish { token, replay, first_only: false, announce: true, seeds: false };
+                    let wish = JoinRequest { token, replay, first_only: false, announce: true, seeds: false };
                     return or_reply(cx, token, |cx| swim.join(cx, wish, &addresses));
                 }
             }
             Command::Rejoin { addresses } => {
-                let wish = Wish { token, replay: true, first_only: true, announce: false, seeds: false };
+                let wish =
+                    JoinRequest { token, replay: true, first_only: true, announce: false, seeds: false };
                 return or_reply(cx, token, |cx| swim.join(cx, wish, &addresses));
             }
             Command::Seek(_) if serf.leaving.is_leaving() => Err(CommandError::JoinAfterLeave),
             Command::Seek(seeds) => {
-                swim.seek(cx, seeds);
+                swim.set_seeds(cx, seeds);
                 Ok(Reply::Done)
             }
             Command::Leave => return serf.leave(cx, swim, token),
@@ -440,7 +443,7 @@ impl Node {
             Command::ForceLeave { node, prune } => return serf.force_leave(cx, swim, token, &node, prune),
             Command::Remove { node, prune } => return serf.remove(cx, swim, token, &node, prune),
             Command::Announce { name, payload, coalesce, within } => {
-                return serf.announce(cx, swim, token, (&name, &payload, coalesce), within);
+                return serf.send_tracked_event(cx, swim, token, (&name, &payload, coalesce), within);
             }
             Command::Examine => return serf.examine(cx, swim, token),
             Command::UserEvent { .. } | Command::Query(_) if serf.leaving.has_left() => {
@@ -498,14 +501,20 @@ fn or_reply(cx: &mut Context, token: Token, run: impl FnOnce(&mut Context) -> Re
     }
 }
 
-fn on_join_ended(cx: &mut Context, swim: &mut Swim, serf: &mut Serf, deferred: &mut Deferred, ended: Ended) {
+fn on_join_ended(
+    cx: &mut Context,
+    swim: &mut Swim,
+    serf: &mut Serf,
+    deferred: &mut Deferred,
+    ended: JoinOutcome,
+) {
     if ended.contacted > 0 && ended.announce && !serf.leaving.is_leaving() {
         serf.announce_join(cx, swim);
     }
     if ended.seeds {
         return swim.on_seeds_tried(cx, ended);
     }
-    let Ended { token, contacted, itself, failures, .. } = ended;
+    let JoinOutcome { token, contacted, itself, failures, .. } = ended;
     if contacted > 0 {
         return deferred.join(token, Reply::Joined { contacted, failures });
     }

@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::diagnosis::Misfit;
+use crate::diagnosis::Mismatch;
 use crate::error::Refusal;
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::time::Time;
 
 /// Members remembered at most. Whoever had trouble longest ago makes room.
@@ -22,12 +22,12 @@ const MISFITS_MAX: usize = 16;
 /// Bytes of a name that is remembered with a refusal.
 const ABOUT_MAX: usize = 64;
 /// How long trouble is remembered.
-pub(crate) const KEPT: Duration = Duration::from_secs(180);
+pub(crate) const RETENTION: Duration = Duration::from_secs(180);
 
 /// How a probe was answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Answered {
+pub(crate) enum ProbeOutcome {
     /// By the member itself, in time.
     InTime = 0,
     /// By the member itself, after the time-out.
@@ -47,17 +47,17 @@ pub(crate) struct History(u32);
 impl History {
     const PROBES: u32 = 8;
 
-    const fn push(&mut self, answered: Answered) {
+    const fn push(&mut self, answered: ProbeOutcome) {
         self.0 = self.0 << 4 | answered as u32;
     }
 
     /// Whether the member itself answered the last one.
     const fn is_direct(self) -> bool {
-        self.0 & 0xf <= Answered::Late as u32
+        self.0 & 0xf <= ProbeOutcome::Late as u32
     }
 
     /// How many of them were answered so.
-    pub(crate) fn count(self, answered: Answered) -> u8 {
+    pub(crate) fn count(self, answered: ProbeOutcome) -> u8 {
         let of = |nth: &u32| self.0 >> (4 * nth) & 0xf == answered as u32;
         (0..Self::PROBES).filter(of).count() as u8
     }
@@ -75,7 +75,7 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    fn probed(&mut self, answered: Answered) {
+    fn probed(&mut self, answered: ProbeOutcome) {
         self.history.push(answered);
         self.heard = if self.history.is_direct() { 0 } else { self.heard << 1 & 0b11 };
     }
@@ -91,7 +91,7 @@ impl Peer {
 pub(crate) struct Refused {
     /// Port 0: it came by a stream, whose port says nothing.
     pub(crate) source: SocketAddr,
-    pub(crate) why: Misfit,
+    pub(crate) why: Mismatch,
     /// The member that it was about; empty: none.
     pub(crate) about: Arc<str>,
     pub(crate) count: u32,
@@ -116,12 +116,12 @@ struct Book {
 
 /// The trouble of the last minutes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Notes(Option<Box<Book>>);
+pub(crate) struct TroubleLog(Option<Box<Book>>);
 
-impl Notes {
+impl TroubleLog {
     /// A probe has ended. Good answers count only where there was trouble.
-    pub(crate) fn probed(&mut self, now: Time, member: &Arc<str>, answered: Answered) {
-        if answered != Answered::InTime {
+    pub(crate) fn probed(&mut self, now: Time, member: &Arc<str>, answered: ProbeOutcome) {
+        if answered != ProbeOutcome::InTime {
             return self.trouble(now, member).probed(answered);
         }
         let Some(book) = &mut self.0 else { return };
@@ -162,15 +162,17 @@ impl Notes {
     /// Something was refused.
     pub(crate) fn refused(&mut self, now: Time, source: SocketAddr, reason: &Refusal) {
         let (why, about) = match reason {
-            Refusal::Decrypt => (Misfit::Key, ""),
-            Refusal::Plaintext => (Misfit::Plain, ""),
-            Refusal::Encrypted => (Misfit::Encrypted, ""),
-            Refusal::Label => (Misfit::Label, ""),
-            Refusal::Version { node } => (Misfit::Version, node.as_str()),
-            Refusal::Datacenter { node, .. } => (Misfit::Datacenter, node.as_str()),
-            Refusal::NotAllowed(_) => (Misfit::Network, ""),
-            Refusal::SharedAddress { node, .. } => (Misfit::Address, node.as_str()),
-            Refusal::Checksum | Refusal::Malformed { .. } | Refusal::UnknownType(_) => (Misfit::Damaged, ""),
+            Refusal::Decrypt => (Mismatch::Key, ""),
+            Refusal::Plaintext => (Mismatch::Plain, ""),
+            Refusal::Encrypted => (Mismatch::Encrypted, ""),
+            Refusal::Label => (Mismatch::Label, ""),
+            Refusal::Version { node } => (Mismatch::Version, node.as_str()),
+            Refusal::Datacenter { node, .. } => (Mismatch::Datacenter, node.as_str()),
+            Refusal::NotAllowed(_) => (Mismatch::Network, ""),
+            Refusal::SharedAddress { node, .. } => (Mismatch::Address, node.as_str()),
+            Refusal::Checksum | Refusal::Malformed { .. } | Refusal::UnknownType(_) => {
+                (Mismatch::Damaged, "")
+            }
             _ => return,
         };
         self.misfit(now, source, why, about);
@@ -178,10 +180,10 @@ impl Notes {
 
     /// Somebody at another address has a member's name.
     pub(crate) fn claimed(&mut self, now: Time, name: &str, at: SocketAddr) {
-        self.misfit(now, at, Misfit::Name, name);
+        self.misfit(now, at, Mismatch::Name, name);
     }
 
-    fn misfit(&mut self, now: Time, source: SocketAddr, why: Misfit, about: &str) {
+    fn misfit(&mut self, now: Time, source: SocketAddr, why: Mismatch, about: &str) {
         let about = if about.len() > ABOUT_MAX { "" } else { about };
         let refused = &mut self.0.get_or_insert_default().refused;
         let known = |it: &&mut Refused| it.source == source && it.why == why && *it.about == *about;
@@ -209,7 +211,7 @@ impl Notes {
     /// Forgets what is over, and gives back its memory.
     pub(crate) fn release_memory(&mut self, now: Time) {
         let Some(book) = &mut self.0 else { return };
-        let is_kept = |last: Time| now.since(last) <= KEPT;
+        let is_kept = |last: Time| now.since(last) <= RETENTION;
         book.peers.retain(|_, peer| is_kept(peer.last));
         book.refused.retain(|refused| is_kept(refused.last));
         if !is_kept(book.stalls.last) {
@@ -239,10 +241,10 @@ impl Notes {
         self.0.as_ref().map_or_else(Stalls::default, |book| book.stalls)
     }
 
-    pub(crate) fn holdings(&self) -> [Holding; 2] {
+    pub(crate) fn holdings(&self) -> [ResourceUsage; 2] {
         [
-            Holding::new("members with trouble", self.peers().count(), PEERS_MAX),
-            Holding::new("senders of refused input", self.misfits().len(), MISFITS_MAX),
+            ResourceUsage::new("members with trouble", self.peers().count(), PEERS_MAX),
+            ResourceUsage::new("senders of refused input", self.misfits().len(), MISFITS_MAX),
         ]
     }
 }
@@ -263,25 +265,26 @@ mod tests {
 
     #[test]
     fn only_trouble_takes_memory_and_good_answers_end_it() {
-        let (mut notes, b): (Notes, Arc<str>) = (Notes::default(), "b".into());
-        notes.probed(secs(1), &b, Answered::InTime);
+        let (mut notes, b): (TroubleLog, Arc<str>) = (TroubleLog::default(), "b".into());
+        notes.probed(secs(1), &b, ProbeOutcome::InTime);
         notes.heard("b");
         assert!(notes.0.is_none(), "nothing happened");
-        notes.probed(secs(2), &b, Answered::Late);
+        notes.probed(secs(2), &b, ProbeOutcome::Late);
         notes.heard("b");
         assert!(!notes.peer("b").unwrap().is_heard(), "it answers");
-        notes.probed(secs(3), &b, Answered::ByHelper);
+        notes.probed(secs(3), &b, ProbeOutcome::ByHelper);
         assert!(!notes.peer("b").unwrap().is_heard(), "it was heard while it answered");
         notes.heard("b");
         let peer = *notes.peer("b").expect("it had trouble");
-        let counts = [Answered::InTime, Answered::Late, Answered::ByHelper].map(|it| peer.history.count(it));
+        let counts = [ProbeOutcome::InTime, ProbeOutcome::Late, ProbeOutcome::ByHelper]
+            .map(|it| peer.history.count(it));
         assert_eq!((counts, peer.is_heard()), ([6, 1, 1], true));
         let heard = [(); 2].map(|()| {
-            notes.probed(secs(3), &b, Answered::ByHelper);
+            notes.probed(secs(3), &b, ProbeOutcome::ByHelper);
             notes.peer("b").unwrap().is_heard()
         });
         assert_eq!(heard, [true, false], "who has not been heard for two probes is not");
-        (0..8).for_each(|n| notes.probed(secs(4 + n), &b, Answered::InTime));
+        (0..8).for_each(|n| notes.probed(secs(4 + n), &b, ProbeOutcome::InTime));
         assert!(notes.peer("b").is_none(), "eight good answers in a row");
         notes.release_memory(secs(12));
         assert!(notes.0.is_none());
@@ -289,7 +292,7 @@ mod tests {
 
     #[test]
     fn it_is_over_after_three_minutes() {
-        let mut notes = Notes::default();
+        let mut notes = TroubleLog::default();
         notes.accused(secs(1), &"b".into());
         notes.refused(secs(2), addr(9), &Refusal::Decrypt);
         notes.stalled(secs(3), Duration::from_secs(2));
@@ -304,7 +307,7 @@ mod tests {
     /// Whoever knocks again and again is known in spite of a flood with forged senders.
     #[test]
     fn what_others_can_make_grow_is_bounded() {
-        let mut notes = Notes::default();
+        let mut notes = TroubleLog::default();
         for n in 0..10 {
             notes.refused(secs(n), addr(7), &Refusal::Decrypt);
         }
@@ -323,7 +326,7 @@ mod tests {
 
     #[test]
     fn refusals_of_a_busy_node_say_nothing_of_their_senders() {
-        let mut notes = Notes::default();
+        let mut notes = TroubleLog::default();
         notes.refused(secs(1), addr(1), &Refusal::Full("the table of streams"));
         notes.refused(secs(1), addr(1), &Refusal::StreamTimedOut);
         assert!(notes.0.is_none());

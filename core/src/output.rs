@@ -11,7 +11,7 @@ use crate::command::{CommandError, Reply, Token};
 use crate::event::Event;
 use crate::input::{CheckId, PersistId, ResolveId, StreamId};
 use crate::registry::check::CheckSpec;
-use crate::requests::{RequestId, RequestNews};
+use crate::requests::{RequestEvent, RequestId};
 use crate::trace::Trace;
 
 /// One thing the outside has to do or may want to know, in the order it was decided.
@@ -65,7 +65,7 @@ pub enum Output {
         /// The request.
         id: RequestId,
         /// What has happened.
-        news: RequestNews,
+        news: RequestEvent,
     },
     /// Tell the time of day by [`Input::Clock`](crate::Input::Clock), to be compared with that of other members. Who
     /// has no clock may pass it over.

@@ -29,16 +29,16 @@ const STATE_BYTES_MAX: usize = 128 << 20;
 
 /// States as they were sent lately.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SentStates {
+pub(crate) struct StateCache {
     /// The one used last at the end.
     states: VecDeque<Arc<SentState>>,
     /// Bytes of all their encoded forms.
     bytes: usize,
 }
 
-impl SentStates {
+impl StateCache {
     /// The encoded state that was made of this, if it is still here.
-    pub(crate) fn sent(&mut self, view: &View, making: &Making<'_>) -> Option<Bytes> {
+    pub(crate) fn sent(&mut self, view: &View, making: &CacheKey<'_>) -> Option<Bytes> {
         let place = self.states.iter().rposition(|state| state.is_made_of(view, making))?;
         Some(self.used(place)?.frame.clone())
     }
@@ -73,7 +73,7 @@ impl SentStates {
 
 /// What the bytes of a state are made of, beside the view.
 #[derive(Clone, Debug)]
-pub(crate) struct Making<'a> {
+pub(crate) struct CacheKey<'a> {
     pub(crate) join: bool,
     pub(crate) side: Side,
     pub(crate) config: &'a Config,
@@ -138,8 +138,8 @@ impl Counts {
 
 impl SentState {
     /// Remembers what `frame` (before compression `len` bytes long) was made of.
-    pub(crate) fn new(frame: Bytes, len: usize, view: &View, making: Making<'_>) -> Self {
-        let Making { join, side, config, heard } = making;
+    pub(crate) fn new(frame: Bytes, len: usize, view: &View, making: CacheKey<'_>) -> Self {
+        let CacheKey { join, side, config, heard } = making;
         let members = || view.all().iter();
         SentState {
             frame,
@@ -158,8 +158,8 @@ impl SentState {
         }
     }
 
-    fn is_made_of(&self, view: &View, making: &Making<'_>) -> bool {
-        let Making { join, side, config, heard } = making;
+    fn is_made_of(&self, view: &View, making: &CacheKey<'_>) -> bool {
+        let CacheKey { join, side, config, heard } = making;
         self.view.digest() == view.all().digest()
             && self.view.len() == view.all().len()
             && self.hash_seed == view.hash_seed()
@@ -171,7 +171,7 @@ impl SentState {
 
     /// Whether a node with this configuration and view, which does not encrypt, may take it as it
     /// is: nothing in it would be refused, as far as views can tell.
-    pub(crate) fn suits(&self, side: Side, config: &Config, view: &View) -> bool {
+    pub(crate) fn is_compatible(&self, side: Side, config: &Config, view: &View) -> bool {
         let (security, stream) = (&config.security, &config.stream);
         let labelled = if security.skip_inbound_label_check { "" } else { &security.label };
         self.side != side
@@ -186,7 +186,11 @@ impl SentState {
     /// The records that can matter to a node with this view: those it does not hold just so, those
     /// of members that left, and those of members it suspects, since they may confirm that. In the
     /// order of the state.
-    pub(crate) fn news<'a>(&self, view: &View, suspects: impl Iterator<Item = &'a str>) -> Vec<Member> {
+    pub(crate) fn relevant_members<'a>(
+        &self,
+        view: &View,
+        suspects: impl Iterator<Item = &'a str>,
+    ) -> Vec<Member> {
         let mut news = self.left.clone();
         view.all().diff(&self.view, |_, theirs| news.extend(theirs.cloned()));
         news.extend(suspects.filter_map(|name| self.view.get(view.hash_of(name), name)).cloned());

@@ -78,15 +78,15 @@ pub(crate) enum Key {
     /// SWIM forgets a dead or left member.
     Forget(Arc<str>),
     /// A name went to another address: until then older claims to it do not count.
-    TakenOver(Arc<str>),
+    AddressChanged(Arc<str>),
     /// Whoever had a name that is claimed elsewhere is asked again, or has not answered.
-    Contest(Arc<str>),
+    AddressConflict(Arc<str>),
     /// A ping sent for somebody else, by our sequence number, was not answered.
     Forward(u32),
     /// A stream must be done.
     Stream(StreamId),
     /// Who asks on a stream is told that this node is still there.
-    Sign(StreamId),
+    KeepAlive(StreamId),
     /// A name look-up must be done.
     Resolve(ResolveId),
     /// Something must be written.
@@ -100,13 +100,13 @@ pub(crate) enum Key {
     /// A message waits to be sent on a stream.
     Transfers,
     /// The next step of a checkup is due.
-    Checkup,
+    DiagnosticProbe,
     /// The wait for a broadcast is over.
     Wait(u64),
     /// The turn of a removal has come.
     Removals,
     /// A member that is leaving should be gone.
-    Overstay(Arc<str>),
+    StuckLeaving(Arc<str>),
     /// A check's time has come.
     Check(u64),
     /// A check's output is told.

@@ -6,7 +6,7 @@ use core::cmp::Ordering;
 use core::iter::FusedIterator;
 
 use crate::hash::{self, name_hash};
-use crate::swim::census::Census;
+use crate::swim::census::VersionCounts;
 use crate::swim::member::{Member, Status};
 use crate::swim::rings::on_rings;
 use crate::trie::{self, Pool, Trie};
@@ -25,7 +25,7 @@ pub struct View {
     /// How many of those take part in fast failure detection.
     with_fast_detection: u32,
     /// The versions spoken.
-    census: Census,
+    census: VersionCounts,
     hash_seed: u64,
     local: Arc<str>,
 }
@@ -38,7 +38,7 @@ impl View {
             known: 0,
             on_rings: 0,
             with_fast_detection: 0,
-            census: Census::default(),
+            census: VersionCounts::default(),
             hash_seed,
             local,
         }
@@ -130,7 +130,7 @@ impl View {
     }
 
     /// The versions spoken by the members SWIM knows.
-    pub(crate) const fn census(&self) -> &Census {
+    pub(crate) const fn census(&self) -> &VersionCounts {
         &self.census
     }
 

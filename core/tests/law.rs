@@ -12,7 +12,7 @@ use tidings_core::{
     Command, Config, Input, Misuse, Node, Output, QueryParams, StreamAction, StreamEvent, StreamId, Time,
     Token,
 };
-use tidings_sim::{Cluster, HostId, LinkPick, Observation, Trouble, World, address};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Observation, World, address};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -96,7 +96,7 @@ fn busy(
     let mut cluster = plan.alone().start();
     let double = double(&mut cluster, 2, before, after);
     let links = LinkPick::default();
-    cluster.loss(0.05).trouble(secs(100), Trouble::Reorder { rate: 1.0, later: secs(3) / 1000, links });
+    cluster.loss(0.05).trouble(secs(100), FaultKind::Reorder { rate: 1.0, later: secs(3) / 1000, links });
     for host in 1..5 {
         cluster.join(host, &[host - 1]);
         cluster.run(secs(1) / 7);

@@ -6,7 +6,7 @@ use std::collections::BinaryHeap;
 use std::hint::black_box;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use tidings_sim::{Draw, Purpose, Queue};
+use tidings_sim::{Purpose, Queue, SeededRng};
 
 const PENDING: u64 = 1_000_000;
 const STEPS: u64 = 100_000;
@@ -15,7 +15,7 @@ const STEPS: u64 = 100_000;
 type Payload = [u64; 6];
 
 /// Delays as nodes cause them: packets within milliseconds, probes within a second, a few long.
-fn delay(draw: &mut Draw) -> u64 {
+fn delay(draw: &mut SeededRng) -> u64 {
     match draw.below(10) {
         0..5 => draw.below(2_000_000),
         5..9 => draw.below(1_000_000_000),
@@ -27,7 +27,7 @@ fn queues(c: &mut Criterion) {
     let mut group = c.benchmark_group("a million pending");
     group.throughput(Throughput::Elements(STEPS)).sample_size(10);
 
-    let mut draw = Draw::of(1, Purpose::Work, 0);
+    let mut draw = SeededRng::of(1, Purpose::Work, 0);
     let mut wheel = Queue::new();
     for _ in 0..PENDING {
         wheel.push(delay(&mut draw), Payload::default());
@@ -45,7 +45,7 @@ fn queues(c: &mut Criterion) {
         );
     });
 
-    let mut draw = Draw::of(1, Purpose::Work, 0);
+    let mut draw = SeededRng::of(1, Purpose::Work, 0);
     let mut heap = BinaryHeap::new();
     let mut order = 0u64;
     for _ in 0..PENDING {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 
 /// A clock that never goes back but may be ahead, run at its own rate, or stand still.
 ///
@@ -24,7 +24,7 @@ pub struct Clock {
     /// Timers fire only at whole multiples of this (by the world's time); zero: exactly.
     grain: Duration,
     /// Timers are late by up to this; the draw says by how much.
-    late: Option<(Draw, Duration)>,
+    late: Option<(SeededRng, Duration)>,
     stopped: bool,
     /// What it still has to make up for since it was set back, in its own time.
     behind: Duration,
@@ -158,7 +158,7 @@ impl Clock {
     }
 
     /// Timers are late from now on, each by a draw of its own up to `most`; or no longer.
-    pub fn delay_timers(&mut self, late: Option<(Draw, Duration)>) {
+    pub fn delay_timers(&mut self, late: Option<(SeededRng, Duration)>) {
         self.touched = true;
         self.late = late;
     }
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn late_timers_fire_at_times_of_their_own() {
         let mut clock = Clock::default();
-        clock.delay_timers(Some((Draw::of(1, Purpose::Fault, 0), Duration::from_nanos(1000))));
+        clock.delay_timers(Some((SeededRng::of(1, Purpose::Fault, 0), Duration::from_nanos(1000))));
         let late = |clock: &Clock, due| clock.world(at(due)).unwrap().since(at(due)).as_nanos();
         let delays: Vec<u128> = (0..1000).map(|due| late(&clock, due)).collect();
         assert!(delays.iter().all(|delay| *delay <= 1000));

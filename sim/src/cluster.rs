@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{Command, Config, QueryParams, Time, Token};
 
-use crate::faults::{Fault, LinkPick, Pick, Return, Shape, Trouble};
+use crate::faults::{Fault, FaultKind, LinkPick, Pick, RestartMode, Shape};
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::story::Story;
+use crate::story::ActionLog;
 use crate::watch::Violation;
 use crate::workload::{Task, Work};
 use crate::world::{Start, World};
@@ -44,7 +44,7 @@ pub struct Cluster<R: Rider = ()> {
     /// The story's own pauses, by host.
     holds: BTreeMap<HostId, Vec<usize>>,
     /// What it has done, for a script.
-    pub(crate) story: Story,
+    pub(crate) story: ActionLog,
     /// Runs stop at this moment, whatever was asked for.
     pub(crate) end: Option<Time>,
 }
@@ -87,7 +87,7 @@ impl<R: Rider> Cluster<R> {
             invariants: Vec::new(),
             cuts: Vec::new(),
             holds: BTreeMap::new(),
-            story: Story::default(),
+            story: ActionLog::default(),
             end: None,
         }
     }
@@ -205,12 +205,12 @@ impl<R: Rider> Cluster<R> {
 
     /// Stops a host's process; it finds everything when it goes on.
     pub fn freeze(&mut self, host: HostId) -> &mut Self {
-        self.hold(host, Trouble::Freeze { members: Pick::These(vec![host]) })
+        self.hold(host, FaultKind::Freeze { members: Pick::These(vec![host]) })
     }
 
     /// Blocks a host's network I/O while its timers run.
     pub fn block_io(&mut self, host: HostId) -> &mut Self {
-        self.hold(host, Trouble::BlockIo { members: Pick::These(vec![host]) })
+        self.hold(host, FaultKind::BlockIo { members: Pick::These(vec![host]) })
     }
 
     /// Ends what [`freeze`](Self::freeze) and [`block_io`](Self::block_io) did to a host.
@@ -221,7 +221,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    fn hold(&mut self, host: HostId, what: Trouble) -> &mut Self {
+    fn hold(&mut self, host: HostId, what: FaultKind) -> &mut Self {
         let fault = self.world.begin(what);
         self.holds.entry(host).or_default().push(fault);
         self
@@ -240,7 +240,7 @@ impl<R: Rider> Cluster<R> {
     }
 
     /// A trouble begins now and lasts for a while.
-    pub fn trouble(&mut self, lasts: Duration, what: Trouble) -> &mut Self {
+    pub fn trouble(&mut self, lasts: Duration, what: FaultKind) -> &mut Self {
         let at = self.now().since(Time::ZERO);
         self.fault(Fault::new(at, lasts, what))
     }
@@ -249,7 +249,7 @@ impl<R: Rider> Cluster<R> {
 
     /// Splits the network: these hosts against the rest.
     pub fn partition(&mut self, side: &[HostId]) -> &mut Self {
-        let cut = self.world.begin(Trouble::Partition { shape: Shape::Apart(Pick::These(side.to_vec())) });
+        let cut = self.world.begin(FaultKind::Partition { shape: Shape::Apart(Pick::These(side.to_vec())) });
         self.cuts.push(cut);
         self
     }
@@ -257,7 +257,7 @@ impl<R: Rider> Cluster<R> {
     /// Nothing gets from one host to another any more; the way back stays.
     pub fn cut(&mut self, from: HostId, to: HostId) -> &mut Self {
         let links = LinkPick { from: Pick::These(vec![from]), to: Pick::These(vec![to]), both: false };
-        let cut = self.world.begin(Trouble::Block { datagrams: true, streams: true, links });
+        let cut = self.world.begin(FaultKind::Block { datagrams: true, streams: true, links });
         self.cuts.push(cut);
         self
     }
@@ -270,7 +270,7 @@ impl<R: Rider> Cluster<R> {
 
     /// This share of the packets is lost from now on.
     pub fn loss(&mut self, rate: f64) -> &mut Self {
-        let cut = self.world.begin(Trouble::Loss { rate, links: LinkPick::default() });
+        let cut = self.world.begin(FaultKind::Loss { rate, links: LinkPick::default() });
         self.cuts.push(cut);
         self
     }
@@ -328,9 +328,9 @@ impl<R: Rider> Cluster<R> {
     }
 
     /// Plans that a host comes back in a way of its own.
-    pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: Return) -> &mut Self {
+    pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: RestartMode) -> &mut Self {
         let members = Pick::These(vec![host]);
-        self.trouble(time, Trouble::Crash { members, comes_back, rolling: false })
+        self.trouble(time, FaultKind::Crash { members, comes_back, rolling: false })
     }
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tidings_core::{Event, MemberEventKind, Output, Time};
 
 use crate::cluster::Cluster;
-use crate::draw::{Draw, Purpose};
-use crate::faults::{Pick, Return, Trouble};
+use crate::draw::{Purpose, SeededRng};
+use crate::faults::{FaultKind, Pick, RestartMode};
 use crate::host::Machine;
 use crate::net::{HostId, Latency};
 
@@ -41,7 +41,7 @@ impl Setup {
             })
             .start();
         cluster.loss(loss);
-        let mut draw = Draw::of(self.seed, Purpose::Work, 0);
+        let mut draw = SeededRng::of(self.seed, Purpose::Work, 0);
         let victims = draw.choose(self.members, count);
         let doomed = victims.clone();
         let reports = cluster.collect(move |at, host, output| {
@@ -50,10 +50,10 @@ impl Setup {
         let mut failures = Vec::new();
         for victim in victims {
             cluster.run(Duration::from_millis(1500 + draw.below(1000)));
-            let (members, comes_back) = (Pick::These(vec![victim]), Return::Never);
+            let (members, comes_back) = (Pick::These(vec![victim]), RestartMode::Never);
             let trouble = match is_power_loss {
-                true => Trouble::PowerLoss { members, comes_back },
-                false => Trouble::Crash { members, comes_back, rolling: false },
+                true => FaultKind::PowerLoss { members, comes_back },
+                false => FaultKind::Crash { members, comes_back, rolling: false },
             };
             cluster.trouble(WAIT_MAX, trouble);
             failures.push((cluster.host(victim).name().to_owned(), cluster.now()));
@@ -86,12 +86,12 @@ impl Setup {
                 config.packet.compression = false;
             })
             .start();
-        let slow = Draw::of(self.seed, Purpose::Work, 0).choose(self.members, count);
+        let slow = SeededRng::of(self.seed, Purpose::Work, 0).choose(self.members, count);
         let reports = cluster.collect(|_, host, output| failed_members(output).map(|names| (host, names)));
         cluster.run(Duration::from_secs(15));
         while cluster.now().since(Time::ZERO) < BLOCKING_TIME {
             cluster
-                .trouble(blocked, Trouble::BlockIo { members: Pick::These(slow.clone()) })
+                .trouble(blocked, FaultKind::BlockIo { members: Pick::These(slow.clone()) })
                 .run(blocked + pause);
         }
         cluster.run(Duration::from_secs(20));

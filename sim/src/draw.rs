@@ -28,7 +28,7 @@ pub enum Purpose {
 
 /// A stream of numbers made from a seed, a purpose and an index (splitmix64).
 ///
-/// The n-th number is a function of these and n alone: [`Draw::nth`] gives it without drawing the
+/// The n-th number is a function of these and n alone: [`SeededRng::nth`] gives it without drawing the
 /// others. So a fault decides about the n-th packet of a sender in the same way whatever other
 /// faults there are.
 ///
@@ -40,10 +40,14 @@ pub enum Purpose {
 /// assert_eq!((stream.u64(), stream.u64()), (same.nth(0), same.nth(1)));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Draw {
+pub struct SeededRng {
     key: u64,
     drawn: u64,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `SeededRng`")]
+pub type Draw = SeededRng;
 
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -53,19 +57,22 @@ const fn scramble(z: u64) -> u64 {
     z ^ z >> 31
 }
 
-impl Draw {
+impl SeededRng {
     /// The stream of this seed for the `index`-th thing of this purpose.
     #[must_use]
     pub const fn of(seed: u64, purpose: Purpose, index: u64) -> Self {
         let key = scramble(seed.wrapping_add(GOLDEN));
         let key = scramble(key ^ (purpose as u64).wrapping_mul(GOLDEN));
-        Draw { key: scramble(key ^ index.wrapping_mul(0xd6e8_feb8_6659_fd93)), drawn: 0 }
+        SeededRng { key: scramble(key ^ index.wrapping_mul(0xd6e8_feb8_6659_fd93)), drawn: 0 }
     }
 
     /// A stream of its own for one part of what this stream is for.
     #[must_use]
     pub const fn part(&self, index: u64) -> Self {
-        Draw { key: scramble(self.key ^ index.wrapping_add(1).wrapping_mul(0xd6e8_feb8_6659_fd93)), drawn: 0 }
+        SeededRng {
+            key: scramble(self.key ^ index.wrapping_add(1).wrapping_mul(0xd6e8_feb8_6659_fd93)),
+            drawn: 0,
+        }
     }
 
     /// The `n`-th number of the stream, drawn or not.
@@ -147,7 +154,7 @@ mod tests {
         let mut firsts: Vec<u64> = (0..100)
             .flat_map(|index| {
                 [Purpose::Node, Purpose::Latency, Purpose::Fault]
-                    .map(|purpose| Draw::of(1, purpose, index).u64())
+                    .map(|purpose| SeededRng::of(1, purpose, index).u64())
             })
             .collect();
         firsts.sort_unstable();
@@ -157,7 +164,7 @@ mod tests {
 
     #[test]
     fn numbers_are_uniform() {
-        let mut draw = Draw::of(3, Purpose::Work, 0);
+        let mut draw = SeededRng::of(3, Purpose::Work, 0);
         let mut counts = [0u32; 10];
         for _ in 0..100_000 {
             counts[draw.index(10)] += 1;
@@ -171,11 +178,11 @@ mod tests {
 
     #[test]
     fn a_choice_has_no_one_twice() {
-        let mut chosen = Draw::of(1, Purpose::Fault, 9).choose(20, 12);
+        let mut chosen = SeededRng::of(1, Purpose::Fault, 9).choose(20, 12);
         assert_eq!(chosen.len(), 12);
         chosen.sort_unstable();
         chosen.dedup();
         assert_eq!(chosen.len(), 12);
-        assert_eq!(Draw::of(1, Purpose::Fault, 9).choose(3, 12).len(), 3);
+        assert_eq!(SeededRng::of(1, Purpose::Fault, 9).choose(3, 12).len(), 3);
     }
 }

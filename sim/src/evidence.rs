@@ -229,7 +229,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::{Cluster, LinkPick, Pick, Return, Start, Trouble};
+    use crate::{Cluster, FaultKind, LinkPick, Pick, RestartMode, Start};
 
     const fn secs(n: u64) -> Duration {
         Duration::from_secs(n)
@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn what_is_lost_or_comes_twice_or_damaged_can_be_told_apart() {
-        let lines = |trouble: Trouble| {
+        let lines = |trouble: FaultKind| {
             let mut cluster = Cluster::lan(3).seed(3).start();
             cluster.trouble(secs(100), trouble);
             let log = Log::of(&members(&["n0", "n1"]), &mut cluster);
@@ -290,12 +290,12 @@ mod tests {
             log.lines()
         };
         let links = LinkPick { from: Pick::These(vec![0]), to: Pick::These(vec![1]), both: false };
-        let lost = lines(Trouble::Loss { links: links.clone(), rate: 1.0 });
+        let lost = lines(FaultKind::Loss { links: links.clone(), rate: 1.0 });
         assert!(lost.iter().any(|line| line.contains("n0 > n1 (not arrived): ping")), "{lost:#?}");
-        let twice = lines(Trouble::Duplicate { links: links.clone(), rate: 1.0, later: Duration::ZERO });
+        let twice = lines(FaultKind::Duplicate { links: links.clone(), rate: 1.0, later: Duration::ZERO });
         let two = |line: &&String| line.contains("n0 > n1 (arrived ") && line.contains("s, ");
         assert!(twice.iter().any(|line| two(&line)), "{twice:#?}");
-        let damaged = lines(Trouble::Corrupt { links, rate: 1.0 });
+        let damaged = lines(FaultKind::Corrupt { links, rate: 1.0 });
         assert!(damaged.iter().any(|line| line.contains("n0 > n1 (on arrival): ")), "{damaged:#?}");
     }
 
@@ -304,8 +304,11 @@ mod tests {
         for names in [&["n2"][..], &["n2", "n3"], &["n0", "n2", "n3"]] {
             let mut cluster = Cluster::lan(8).seed(3).start();
             let log = Log::of(&members(names), &mut cluster);
-            let crash =
-                Trouble::Crash { members: Pick::These(vec![3]), comes_back: Return::Never, rolling: false };
+            let crash = FaultKind::Crash {
+                members: Pick::These(vec![3]),
+                comes_back: RestartMode::Never,
+                rolling: false,
+            };
             cluster.trouble(secs(100), crash);
             cluster.run(secs(60));
             let lines = log.lines();

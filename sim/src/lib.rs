@@ -180,7 +180,7 @@
 //! * [`Fault`] and [`Work`] are what a script plans.
 //! * [`Watch`] sees everything that happens; [`report::Recorder`] makes pictures of it, and
 //!   [`statistics`] sums many runs up.
-//! * [`Queue`] orders what is to happen, [`Draw`] makes all random choices.
+//! * [`Queue`] orders what is to happen, [`SeededRng`] makes all random choices.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
@@ -243,9 +243,22 @@ pub use crate::clock::Clock;
 pub use crate::cluster::Cluster;
 pub use crate::digest::Digest;
 pub use crate::disk::Disk;
-pub use crate::draw::{Draw, Purpose};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::draw::Draw;
+pub use crate::draw::{Purpose, SeededRng};
 pub use crate::failure::each_seed;
-pub use crate::faults::{Core, Fate, Fault, Group, Lie, LinkPick, Moment, Pick, Return, Shape, Trouble};
+#[doc(hidden)]
+pub use crate::faults::Lie;
+#[doc(hidden)]
+pub use crate::faults::Moment;
+#[doc(hidden)]
+pub use crate::faults::Return;
+#[doc(hidden)]
+pub use crate::faults::Trouble;
+pub use crate::faults::{
+    Core, CrashPoint, Fate, Fault, FaultKind, ForgedMessage, Group, LinkPick, Pick, RestartMode, Shape,
+};
 pub use crate::host::{Host, Machine};
 pub use crate::net::{HostId, Latency, Net, address};
 pub use crate::plan::Plan;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Config, View};
 
 use crate::cluster::Cluster;
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::host::Machine;
 use crate::net::{HostId, Latency, address};
 use crate::registry::RegistrySettings;
@@ -193,7 +193,7 @@ impl<R: Rider> Plan<R> {
         if self.shuffle_ties {
             world.shuffle_ties();
         }
-        let hash_seed = Draw::of(seed, Purpose::Views, 0).u64();
+        let hash_seed = SeededRng::of(seed, Purpose::Views, 0).u64();
         for mut config in configs {
             config.hash_seed = Some(hash_seed);
             world.add_machine(config.into(), self.machine.clone());
@@ -203,7 +203,7 @@ impl<R: Rider> Plan<R> {
         let n = world.hosts().len();
         for host in 0..n {
             let some = self.known.filter(|_| !alone).map(|share| {
-                let mut draw = Draw::of(seed, Purpose::Settings, KNOWN_STREAM).part(host as u64);
+                let mut draw = SeededRng::of(seed, Purpose::Settings, KNOWN_STREAM).part(host as u64);
                 let knows = |other: &HostId| {
                     let drawn = draw.chance(share);
                     drawn || *other == host || *other == (host + 1) % n

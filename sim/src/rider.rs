@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use tidings_core::requests::{RequestId, RequestNews};
+use tidings_core::requests::{RequestEvent, RequestId};
 use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, StreamEvent, Time, Token};
 
 /// Something that happened to a rider.
@@ -32,7 +32,7 @@ pub enum RiderInput<'a> {
         /// The request.
         id: RequestId,
         /// What has happened.
-        news: &'a RequestNews,
+        news: &'a RequestEvent,
     },
     /// A write has reached the disk, and outlives a loss of power; or it failed.
     Persisted {

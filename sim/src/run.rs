@@ -13,7 +13,7 @@ use crate::check::quiet::{self, LOOK, SETTLE};
 use crate::cluster::Cluster;
 use crate::digest::Digest;
 use crate::evidence::Log;
-use crate::faults::{Fate, Fault, Trouble};
+use crate::faults::{Fate, Fault, FaultKind};
 use crate::net::HostId;
 use crate::script::Script;
 use crate::speed::{Speed, growth, resident_bytes};
@@ -249,7 +249,7 @@ fn last_fault_over(script: &Script) -> Option<Duration> {
 /// Packets that are to come again, do so after their fault is over.
 fn aftermath(script: &Script) -> Duration {
     let longest = script.fault.iter().map(|fault| match &fault.what {
-        Trouble::Replay { until, .. } => *until,
+        FaultKind::Replay { until, .. } => *until,
         _ => Duration::ZERO,
     });
     longest.max().unwrap_or_default()

@@ -2,7 +2,7 @@
 
 use tidings_core::{Command, Time};
 
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 use crate::faults::Pick;
 use crate::host::Host;
 use crate::net::{HostId, Net};
@@ -15,12 +15,12 @@ pub(crate) struct Selector<'a, R> {
 }
 
 impl<R> Selector<'_, R> {
-    pub(crate) fn picked(&self, pick: &Pick, draw: &mut Draw) -> Vec<HostId> {
+    pub(crate) fn picked(&self, pick: &Pick, draw: &mut SeededRng) -> Vec<HostId> {
         pick.of(self.hosts.len(), self.net, draw)
     }
 
     /// Those picked whose processes run.
-    pub(crate) fn running(&self, pick: &Pick, draw: &mut Draw) -> Vec<HostId> {
+    pub(crate) fn running(&self, pick: &Pick, draw: &mut SeededRng) -> Vec<HostId> {
         let mut hosts = self.picked(pick, draw);
         hosts.retain(|host| self.hosts[*host].node.is_some());
         hosts

@@ -149,7 +149,7 @@ impl Spread {
 
     fn crash(&self, cluster: &mut Cluster, quiet: [f64; 2], measured: &mut Spreading) {
         let crashed = ((self.crash * self.members as f64) as usize).max(1);
-        let known: Rc<RefCell<BTreeMap<String, Known>>> = Rc::default();
+        let known: Rc<RefCell<BTreeMap<String, DetectionTimes>>> = Rc::default();
         let noted = Rc::clone(&known);
         cluster.watch(move |world: &World<()>, _: HostId, sight: &Observation<'_>| {
             if let Observation::Output(Output::Event(Event::Members(event))) = sight
@@ -159,7 +159,7 @@ impl Spread {
                     let now = world.now();
                     let mut noted = noted.borrow_mut();
                     let entry = noted.entry(member.name().to_owned());
-                    let known = entry.or_insert(Known { first: now, last: now, by: 0 });
+                    let known = entry.or_insert(DetectionTimes { first: now, last: now, by: 0 });
                     (known.last, known.by) = (now, known.by + 1);
                 }
             }
@@ -191,7 +191,7 @@ impl Spread {
 
 /// Who knows of a crash.
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct DetectionTimes {
     /// When the first member declared it.
     first: Time,
     /// When the last one did so far.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::Cluster;
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::rider::Rider;
 use crate::world::World;
 
@@ -23,7 +23,7 @@ impl<R: Rider> Cluster<R> {
     /// cluster.join_storm(secs(1)).eventually(secs(60), |c| c.missing() == 0);
     /// ```
     pub fn join_storm(&mut self, time: Duration) -> &mut Self {
-        let mut draw = Draw::of(self.world.seed(), Purpose::Work, MOMENTS);
+        let mut draw = SeededRng::of(self.world.seed(), Purpose::Work, MOMENTS);
         let mut moments: Vec<Duration> =
             (1..self.hosts().len()).map(|_| draw.between(Duration::ZERO, time)).collect();
         moments.sort_unstable();

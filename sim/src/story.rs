@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use tidings_core::Time;
 
-use crate::faults::{Fault, Pick, Return, Trouble};
+use crate::faults::{Fault, FaultKind, Pick, RestartMode};
 use crate::net::HostId;
 use crate::workload::{Task, Work};
 
 /// What a story is, and what it has done by hand.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Story {
+pub(crate) struct ActionLog {
     /// The hosts started alone, and whether they joined through the first at once.
     pub(crate) alone: bool,
     pub(crate) joined: bool,
@@ -21,10 +21,10 @@ pub(crate) struct Story {
     pub(crate) beyond: BTreeSet<&'static str>,
 }
 
-impl Story {
+impl ActionLog {
     pub(crate) fn crashes(&mut self, now: Time, host: HostId) {
         let members = Pick::These(vec![host]);
-        let what = Trouble::Crash { members, comes_back: Return::Never, rolling: false };
+        let what = FaultKind::Crash { members, comes_back: RestartMode::Never, rolling: false };
         let at = now.since(Time::ZERO);
         self.crashes.push((host, Fault { at, lasts: None, stream: None, what }));
     }
@@ -33,8 +33,8 @@ impl Story {
         let open = self.crashes.iter_mut().rev().find(|(of, fault)| *of == host && fault.lasts.is_none());
         let Some((_, fault)) = open else { return };
         fault.lasts = Some(now.since(Time::ZERO + fault.at));
-        if let Trouble::Crash { comes_back, .. } = &mut fault.what {
-            *comes_back = Return::WithState;
+        if let FaultKind::Crash { comes_back, .. } = &mut fault.what {
+            *comes_back = RestartMode::WithState;
         }
     }
 

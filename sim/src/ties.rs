@@ -1,6 +1,6 @@
 //! In which order events of the same time come, where that is left to chance.
 
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 use crate::hash::FastMap;
 
 /// What makes an event happen.
@@ -18,12 +18,12 @@ pub(crate) enum Cause {
 /// fault is taken away that did nothing.
 #[derive(Clone, Debug)]
 pub(crate) struct Ties {
-    draw: Draw,
+    draw: SeededRng,
     caused: FastMap<Cause, u64>,
 }
 
 impl Ties {
-    pub(crate) fn new(draw: Draw) -> Self {
+    pub(crate) fn new(draw: SeededRng) -> Self {
         Ties { draw, caused: FastMap::default() }
     }
 
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn places_follow_from_the_cause_alone() {
-        let mut alone = Ties::new(Draw::of(1, Purpose::Ties, 0));
+        let mut alone = Ties::new(SeededRng::of(1, Purpose::Ties, 0));
         let mut beside = alone.clone();
         let (host, fault) = (Cause::Host(3), Cause::Fault(3));
         for _ in 0..100 {

@@ -9,7 +9,7 @@ use tidings_core::{StreamAction, StreamId, Time};
 
 use crate::host::{Host, HostInput, StreamInput};
 use crate::net::stream::{Connection, Connections, Part, RETRY_FIRST, RETRY_LONGEST, StreamName};
-use crate::net::{Carriage, ConditionId, Contents, Copy, Damage, HostId, LostTo, Net, Parcel};
+use crate::net::{Arrival, ConditionId, Contents, Damage, HostId, LostTo, Net, Parcel, Transport};
 use crate::rider::RiderStream;
 use crate::schedule::{Schedule, SimEvent};
 use crate::ties::Cause;
@@ -25,12 +25,12 @@ pub(crate) struct Traffic {
     pub(crate) net: Net,
     connections: Connections,
     /// By the condition that holds them.
-    held: BTreeMap<ConditionId, Vec<Held>>,
+    held: BTreeMap<ConditionId, Vec<DelayedDatagram>>,
 }
 
 /// A datagram that waits for its link to be released.
 #[derive(Clone, Debug)]
-struct Held {
+struct DelayedDatagram {
     from: HostId,
     to: HostId,
     for_rider: bool,
@@ -103,7 +103,7 @@ impl<R> Carrier<'_, R> {
             self.schedule.push(at, Cause::Host(from as u32), event);
             return None;
         }
-        let datagram = Held { from, to, for_rider, payload };
+        let datagram = DelayedDatagram { from, to, for_rider, payload };
         if let Some(condition) = net.held_by(from, to) {
             self.traffic.held.entry(condition).or_default().push(datagram);
             return None;
@@ -115,9 +115,10 @@ impl<R> Carrier<'_, R> {
     /// send each other. Returns what is lost.
     pub(crate) fn release(&mut self, condition: ConditionId, core: Option<&BTreeSet<HostId>>) -> Vec<Loss> {
         let held = self.traffic.held.remove(&condition).unwrap_or_default();
-        let within =
-            |held: &Held| core.is_none_or(|core| core.contains(&held.from) && core.contains(&held.to));
-        let (free, kept): (Vec<Held>, Vec<Held>) = held.into_iter().partition(within);
+        let within = |held: &DelayedDatagram| {
+            core.is_none_or(|core| core.contains(&held.from) && core.contains(&held.to))
+        };
+        let (free, kept): (Vec<DelayedDatagram>, Vec<DelayedDatagram>) = held.into_iter().partition(within);
         if !kept.is_empty() {
             self.traffic.held.insert(condition, kept);
         }
@@ -134,14 +135,14 @@ impl<R> Carrier<'_, R> {
 
     /// Sends a datagram into the network, to arrive at some moment or later. Returns when it does, or that
     /// moment and the datagram if it is lost.
-    fn carry(&mut self, datagram: Held, not_before: Time) -> (Time, Option<Loss>) {
-        let Held { from, to, for_rider, payload } = datagram;
+    fn carry(&mut self, datagram: DelayedDatagram, not_before: Time) -> (Time, Option<Loss>) {
+        let DelayedDatagram { from, to, for_rider, payload } = datagram;
         let (number, now) = (self.number(from), self.schedule.now());
         let net = &mut self.traffic.net;
         let contents = net.contents(&payload, self.hosts[from].config());
-        let parcel = Parcel { from, to, carriage: Carriage::Datagram, number, payload: &payload, contents };
+        let parcel = Parcel { from, to, carriage: Transport::Datagram, number, payload: &payload, contents };
         let copies = net.carry(now, &parcel);
-        let arrival = |copy: &Copy| (now + copy.delay).max(not_before);
+        let arrival = |copy: &Arrival| (now + copy.delay).max(not_before);
         let Some(first) = copies.first().map(arrival) else {
             let why = net.lost_to();
             return (not_before, (!for_rider).then_some(Loss { from, to: Some(to), payload, why }));
@@ -223,7 +224,7 @@ impl<R> Carrier<'_, R> {
         let Some(found) = self.traffic.connections.get_mut(connection) else { return };
         let (from, to) = (found.ends[side].host, found.ends[1 - side].host);
         let net = &self.traffic.net;
-        let is_open = net.passes(from, to, Carriage::Stream);
+        let is_open = net.passes(from, to, Transport::Stream);
         let rejects = net.rejects && !is_open && self.hosts[from].blocked == 0;
         let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
         let Some(found) = self.traffic.connections.get_mut(connection) else { return };
@@ -262,10 +263,10 @@ impl<R> Carrier<'_, R> {
         not_before: Time,
     ) -> Time {
         let (number, now) = (self.number(from), self.schedule.now());
-        let (carriage, contents) = (Carriage::Stream, Contents::default());
+        let (carriage, contents) = (Transport::Stream, Contents::default());
         let parcel = Parcel { from, to, carriage, number, payload: part.bytes(), contents };
         let copies = self.traffic.net.carry(now, &parcel);
-        let Some(Copy { delay, .. }) = copies.first() else {
+        let Some(Arrival { delay, .. }) = copies.first() else {
             let dialler = self.traffic.connections.host(connection, 0);
             self.schedule.push(now, Cause::Host(dialler), SimEvent::Cut { connection });
             return not_before;

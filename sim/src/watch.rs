@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_core::{Input, Output, Time};
 
-use crate::faults::Trouble;
+use crate::faults::FaultKind;
 use crate::net::{HostId, LostTo};
 
 /// Something to see at a host.
@@ -34,7 +34,7 @@ pub enum Observation<'a> {
         /// The fault begins; otherwise it ends.
         begins: bool,
         /// What goes wrong, with those named whom it has picked.
-        what: &'a Trouble,
+        what: &'a FaultKind,
         /// How long it is to last, if it begins and that is known.
         lasts: Option<Duration>,
     },

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{Command, QueryParams};
 
 use crate::defaults::is_default;
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::faults::Pick;
 use crate::net::HostId;
 use crate::registry::RegistryTask;
@@ -146,7 +146,12 @@ impl Task {
     }
 
     /// What is done for it, in this order; `turn` tells its repetitions apart.
-    pub(crate) fn actions<R>(&self, turn: u32, selector: &Selector<'_, R>, mut draw: Draw) -> Vec<Action> {
+    pub(crate) fn actions<R>(
+        &self,
+        turn: u32,
+        selector: &Selector<'_, R>,
+        mut draw: SeededRng,
+    ) -> Vec<Action> {
         fn each(hosts: Vec<HostId>, action: impl Fn(HostId) -> Action) -> Vec<Action> {
             hosts.into_iter().map(action).collect()
         }
@@ -218,10 +223,10 @@ struct Job {
 pub(crate) struct Jobs(Vec<Job>);
 
 /// One time that a piece of work is done.
-pub(crate) struct Turn {
+pub(crate) struct Occurrence {
     pub(crate) what: Task,
     pub(crate) turn: u32,
-    pub(crate) draw: Draw,
+    pub(crate) draw: SeededRng,
     /// After how long it is done again.
     pub(crate) again: Option<Duration>,
 }
@@ -254,14 +259,14 @@ impl Jobs {
     }
 
     /// A job is done once more, if it is not over.
-    pub(crate) fn next(&mut self, number: usize, seed: u64) -> Option<Turn> {
+    pub(crate) fn next(&mut self, number: usize, seed: u64) -> Option<Occurrence> {
         let Job { work, stream, done } = &mut self.0[number];
         if *done >= work.times {
             return None;
         }
         *done += 1;
-        let draw = Draw::of(seed, Purpose::Work, *stream).part(u64::from(*done));
+        let draw = SeededRng::of(seed, Purpose::Work, *stream).part(u64::from(*done));
         let again = work.every.filter(|_| *done < work.times);
-        Some(Turn { what: work.what.clone(), turn: *done, draw, again })
+        Some(Occurrence { what: work.what.clone(), turn: *done, draw, again })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidings_sim::{Cluster, Digest, LinkPick, Pick, Return, Task, Trouble, Work};
+use tidings_sim::{Cluster, Digest, FaultKind, LinkPick, Pick, RestartMode, Task, Work};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -14,10 +14,11 @@ fn story(seed: u64, shuffled: bool) -> Digest {
     let mut cluster = plan.start();
     let what = Task::Event { members: Pick::Random(2), name: "e".into(), bytes: 40 };
     cluster.work(Work { at: secs(1), every: Some(secs(2)), times: 20, stream: None, what });
-    cluster.trouble(secs(40), Trouble::Loss { rate: 0.1, links: LinkPick::default() });
+    cluster.trouble(secs(40), FaultKind::Loss { rate: 0.1, links: LinkPick::default() });
     let members = Pick::Random(3);
-    cluster.trouble(secs(20), Trouble::Crash { members, comes_back: Return::WithState, rolling: false });
-    cluster.trouble(secs(10), Trouble::Freeze { members: Pick::Random(2) });
+    cluster
+        .trouble(secs(20), FaultKind::Crash { members, comes_back: RestartMode::WithState, rolling: false });
+    cluster.trouble(secs(10), FaultKind::Freeze { members: Pick::Random(2) });
     cluster.run(secs(60));
     cluster.digest()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_core::{State, Status, Time};
 use tidings_sim::run::{run, stop_at};
-use tidings_sim::{Cluster, Fault, Pick, Return, Script, Shape, Trouble, each_seed};
+use tidings_sim::{Cluster, Fault, FaultKind, Pick, RestartMode, Script, Shape, each_seed};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -112,10 +112,10 @@ fn a_script_says_what_it_leaves_out() {
 fn picking() -> Script {
     let mut script = Script::parse("members = 12\ntime = '60s'").unwrap();
     for what in [
-        Trouble::Partition { shape: Shape::IsolateOne },
-        Trouble::Freeze { members: Pick::Random(3) },
-        Trouble::BlockIo { members: Pick::Random(2) },
-        Trouble::Crash { members: Pick::Random(2), comes_back: Return::Never, rolling: false },
+        FaultKind::Partition { shape: Shape::IsolateOne },
+        FaultKind::Freeze { members: Pick::Random(3) },
+        FaultKind::BlockIo { members: Pick::Random(2) },
+        FaultKind::Crash { members: Pick::Random(2), comes_back: RestartMode::Never, rolling: false },
     ] {
         script.fault.push(Fault::new(secs(2), secs(50), what));
     }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use tidings_core::registry::check::Health;
 use tidings_core::{Input, Output, Status, StreamAction, Time};
-use tidings_sim::net::Carriage;
+use tidings_sim::net::Transport;
 use tidings_sim::{
-    Cluster, HostId, LinkPick, Moment, Observation, Pick, Registration, Return, Script, Shape, Trouble, World,
+    Cluster, CrashPoint, FaultKind, HostId, LinkPick, Observation, Pick, Registration, RestartMode, Script,
+    Shape, World,
 };
 
 const fn secs(n: u64) -> Duration {
@@ -25,7 +26,7 @@ fn started(text: &str) -> Cluster {
 #[test]
 fn naps_are_long_and_short_and_everybody_has_its_own() {
     let mut cluster = Cluster::lan(10).seed(3).start();
-    cluster.trouble(secs(120), Trouble::Naps { members: Pick::All, on: secs(2), off: secs(6) });
+    cluster.trouble(secs(120), FaultKind::Naps { members: Pick::All, on: secs(2), off: secs(6) });
     let mut asleep = Vec::new();
     for _ in 0..1190 {
         cluster.run(ms(100));
@@ -41,8 +42,8 @@ fn naps_are_long_and_short_and_everybody_has_its_own() {
 #[test]
 fn a_process_can_end_between_the_two_words_of_its_leave() {
     let mut cluster = Cluster::lan(6).seed(2).traced().start();
-    let (members, comes_back) = (Pick::All, Return::Never);
-    cluster.trouble(secs(60), Trouble::CrashAt { members, moment: Moment::Leave, comes_back });
+    let (members, comes_back) = (Pick::All, RestartMode::Never);
+    cluster.trouble(secs(60), FaultKind::CrashAt { members, moment: CrashPoint::Leave, comes_back });
     cluster.run(secs(1));
     cluster.leave(3);
     cluster.run(ms(200));
@@ -54,7 +55,7 @@ fn a_process_can_end_between_the_two_words_of_its_leave() {
 #[test]
 fn a_poisoned_event_can_stall_all_who_hear_it() {
     let mut cluster = Cluster::lan(6).seed(2).start();
-    cluster.trouble(secs(30), Trouble::FreezeAt { members: Pick::All, moment: Moment::Event });
+    cluster.trouble(secs(30), FaultKind::FreezeAt { members: Pick::All, moment: CrashPoint::Event });
     cluster.run(secs(1)).assert(|c| !c.hosts().iter().any(|host| host.is_hampered()));
     cluster.event(0, "poison", b"");
     cluster.run(secs(1)).assert(|c| c.hosts().iter().all(|host| host.is_hampered()));
@@ -67,7 +68,7 @@ fn the_queue_of_a_slow_processor_can_overflow() {
     let overflowed = |queue_bytes| {
         let mut cluster = Cluster::lan(6).seed(2).start();
         let members = Pick::These(vec![2]);
-        cluster.trouble(secs(20), Trouble::SlowCpu { members, service: ms(900), queue_bytes });
+        cluster.trouble(secs(20), FaultKind::SlowCpu { members, service: ms(900), queue_bytes });
         cluster.run(secs(20));
         let during = cluster.host(2).overflowed();
         cluster.run(secs(60));
@@ -84,7 +85,7 @@ fn streams_can_be_slow_while_datagrams_are_not() {
         let mut cluster = Cluster::lan(2).alone().seed(2).start();
         if slow {
             let links = LinkPick::default();
-            cluster.trouble(secs(60), Trouble::SlowStreams { bytes_per_second: 100, links });
+            cluster.trouble(secs(60), FaultKind::SlowStreams { bytes_per_second: 100, links });
             cluster.run(ms(1));
         }
         cluster.join_all(0);
@@ -100,13 +101,13 @@ fn streams_can_be_slow_while_datagrams_are_not() {
 /// Pairs that cannot talk, one way.
 fn cut(cluster: &Cluster) -> usize {
     let pairs = (0..12).flat_map(|a| (0..12).map(move |b| (a, b)));
-    pairs.filter(|(a, b)| !cluster.net().passes(*a, *b, Carriage::Datagram)).count()
+    pairs.filter(|(a, b)| !cluster.net().passes(*a, *b, Transport::Datagram)).count()
 }
 
 #[test]
 fn a_partition_can_heal_in_stages() {
     let mut cluster = Cluster::lan(12).seed(2).start();
-    cluster.trouble(secs(40), Trouble::Mend { shape: Shape::Halves, stages: 4 });
+    cluster.trouble(secs(40), FaultKind::Mend { shape: Shape::Halves, stages: 4 });
     let stages: Vec<usize> = (0..5)
         .map(|_| {
             cluster.run(secs(5));
@@ -126,7 +127,7 @@ fn a_clock_that_is_set_back_stands_still_until_it_has_caught_up() {
     cluster.run(secs(10));
     let probes = |c: &Cluster| c.host(4).node().unwrap().metrics().probes;
     let shown = |c: &Cluster| c.host(4).clock().local(c.now());
-    cluster.trouble(secs(60), Trouble::ClockBack { members: Pick::These(vec![4]), by: secs(20) });
+    cluster.trouble(secs(60), FaultKind::ClockBack { members: Pick::These(vec![4]), by: secs(20) });
     cluster.run(ms(1));
     let before = (probes(&cluster), shown(&cluster));
     cluster.run(secs(19));
@@ -144,9 +145,9 @@ fn who_restarts_on_a_clock_that_was_set_back_is_believed_all_the_same() {
     cluster.crash(2).restart(2);
     cluster.register(2, Registration::of("web").port(80).ttl(secs(600)));
     cluster.eventually(secs(5), |c| c.all_see("web", &[2]));
-    cluster.trouble(secs(1), Trouble::ClockBack { members: Pick::These(vec![2]), by: secs(90) });
+    cluster.trouble(secs(1), FaultKind::ClockBack { members: Pick::These(vec![2]), by: secs(90) });
     // The new run has a lower number than the last one, and nothing left to know it by.
-    cluster.run(secs(5)).crash_for(2, secs(2), Return::Afresh).run(secs(5));
+    cluster.run(secs(5)).crash_for(2, secs(2), RestartMode::Afresh).run(secs(5));
     cluster.register(2, Registration::of("web").port(81).ttl(secs(600)));
     cluster.refresh(2, "web", Health::Warning);
     cluster.eventually(secs(60), |c| c.all_hold_health(2, "web", Some(Health::Warning)));
@@ -156,7 +157,7 @@ fn who_restarts_on_a_clock_that_was_set_back_is_believed_all_the_same() {
 fn periods(late: bool) -> Vec<Duration> {
     let mut cluster = Cluster::lan(6).seed(2).start();
     if late {
-        cluster.trouble(secs(60), Trouble::LateTimers { members: Pick::These(vec![1]), by: ms(400) });
+        cluster.trouble(secs(60), FaultKind::LateTimers { members: Pick::These(vec![1]), by: ms(400) });
     }
     let begins = |c: &Cluster| c.host(1).node().unwrap().metrics().probes;
     cluster.run(secs(1));
@@ -248,8 +249,8 @@ fn a_fault_outlasts_another_of_its_kind() {
     let mut cluster = Cluster::lan(3).seed(2).start();
     let members = || Pick::These(vec![1]);
     let shown = |c: &Cluster| c.host(1).clock().local(c.now());
-    cluster.trouble(secs(60), Trouble::Suspend { members: members() });
-    cluster.trouble(secs(10), Trouble::Suspend { members: members() });
+    cluster.trouble(secs(60), FaultKind::Suspend { members: members() });
+    cluster.trouble(secs(10), FaultKind::Suspend { members: members() });
     cluster.run(secs(20));
     assert_eq!(shown(&cluster), Time::ZERO, "it is still suspended");
     cluster.run(secs(41));
@@ -257,8 +258,8 @@ fn a_fault_outlasts_another_of_its_kind() {
 
     let ahead = |c: &Cluster| shown(c).since(c.now());
     let mut cluster = Cluster::lan(3).seed(2).start();
-    cluster.trouble(secs(60), Trouble::ClockDrift { members: members(), ppm: 100_000 });
-    cluster.trouble(secs(10), Trouble::ClockDrift { members: members(), ppm: 50_000 });
+    cluster.trouble(secs(60), FaultKind::ClockDrift { members: members(), ppm: 100_000 });
+    cluster.trouble(secs(10), FaultKind::ClockDrift { members: members(), ppm: 50_000 });
     cluster.run(secs(10));
     assert_eq!(ahead(&cluster), ms(500));
     cluster.run(secs(10));
@@ -285,7 +286,7 @@ fn what_waited_for_a_clogged_link_arrives_in_order() {
         }
         None
     });
-    cluster.trouble(secs(4), Trouble::Clog { links: LinkPick::default() });
+    cluster.trouble(secs(4), FaultKind::Clog { links: LinkPick::default() });
     cluster.run(ms(1));
     for _ in 0..20 {
         cluster.event(0, "news", b"");
@@ -312,7 +313,7 @@ fn what_does_not_say_how_long_it_takes_is_spread_over_the_time_there_is() {
 }
 
 /// A fault that has begun among eight members, as it is told.
-fn told(trouble: Trouble) -> (Cluster, Trouble) {
+fn told(trouble: FaultKind) -> (Cluster, FaultKind) {
     let mut cluster = Cluster::lan(8).seed(5).start();
     cluster.trouble(secs(9), trouble).run(ms(1));
     let told = cluster.faults_under_way().next().expect("a fault").clone();
@@ -321,7 +322,7 @@ fn told(trouble: Trouble) -> (Cluster, Trouble) {
 
 #[test]
 fn those_whom_chance_picks_are_named() {
-    let (cluster, told) = told(Trouble::Freeze { members: Pick::Random(3) });
+    let (cluster, told) = told(FaultKind::Freeze { members: Pick::Random(3) });
     let frozen: Vec<HostId> = (0..8).filter(|host| cluster.host(*host).is_hampered()).collect();
     assert_eq!((frozen.len(), told.members()), (3, frozen));
 }
@@ -329,7 +330,7 @@ fn those_whom_chance_picks_are_named() {
 #[test]
 fn all_are_concerned_where_one_end_is_all() {
     let some = |to| LinkPick { from: Pick::These(vec![3]), to, both: false };
-    let loss = |links| Trouble::Loss { rate: 0.5, links };
+    let loss = |links| FaultKind::Loss { rate: 0.5, links };
     assert!(loss(some(Pick::All)).members().is_empty());
     assert_eq!(loss(some(Pick::These(vec![1]))).members(), [3, 1]);
 }
@@ -337,14 +338,15 @@ fn all_are_concerned_where_one_end_is_all() {
 #[test]
 fn of_two_sides_one_is_named() {
     for shape in [Shape::Halves, Shape::OneWay(Pick::Random(4))] {
-        let (cluster, told) = told(Trouble::Partition { shape });
+        let (cluster, told) = told(FaultKind::Partition { shape });
         assert!(told.members().is_empty(), "it is about all");
-        let Trouble::Partition { shape: Shape::Apart(Pick::These(side)) | Shape::OneWay(Pick::These(side)) } =
-            told
+        let FaultKind::Partition {
+            shape: Shape::Apart(Pick::These(side)) | Shape::OneWay(Pick::These(side)),
+        } = told
         else {
             panic!("{told}");
         };
-        let heard = |from, to| cluster.net().passes(from, to, Carriage::Datagram);
+        let heard = |from, to| cluster.net().passes(from, to, Transport::Datagram);
         let deaf: Vec<HostId> = (0..8).filter(|host| (0..8).any(|from| !heard(from, *host))).collect();
         assert!(side.len() == 4 && side.iter().all(|host| deaf.contains(host)), "{side:?}, {deaf:?}");
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::{State, Status, Time};
 use tidings_sim::script::mixed;
-use tidings_sim::{Checks, Cluster, LinkPick, Pick, Return, Task, Trouble, Work, run};
+use tidings_sim::{Checks, Cluster, FaultKind, LinkPick, Pick, RestartMode, Task, Work, run};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -18,9 +18,10 @@ fn busy() -> Cluster {
     cluster.watch_from_now(Checks::new());
     let what = Task::Event { members: Pick::Random(2), name: "e".into(), bytes: 40 };
     cluster.work(Work { at: secs(1), every: Some(secs(1)), times: 40, stream: None, what });
-    cluster.trouble(secs(30), Trouble::Loss { rate: 0.1, links: LinkPick::default() });
+    cluster.trouble(secs(30), FaultKind::Loss { rate: 0.1, links: LinkPick::default() });
     let members = Pick::Random(3);
-    cluster.trouble(secs(15), Trouble::Crash { members, comes_back: Return::WithState, rolling: true });
+    cluster
+        .trouble(secs(15), FaultKind::Crash { members, comes_back: RestartMode::WithState, rolling: true });
     cluster.freeze(7);
     cluster.run(Duration::from_millis(12_345));
     cluster

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Event;
-use tidings_sim::{Cluster, Lie, LinkPick, Pick, Script, Trouble, run};
+use tidings_sim::{Cluster, FaultKind, ForgedMessage, LinkPick, Pick, Script, run};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -29,7 +29,7 @@ fn script(lies: &str) -> Script {
 
 #[test]
 fn a_cluster_survives_every_kind_of_lie() {
-    for lie in Lie::ALL {
+    for lie in ForgedMessage::ALL {
         let script = script(&format!(", lies = ['{}']", format!("{lie:?}").to_lowercase()));
         for seed in 0..3 {
             assert_eq!(run::run(&script, seed).violation, None, "{lie:?}, seed {seed}");
@@ -39,15 +39,15 @@ fn a_cluster_survives_every_kind_of_lie() {
 }
 
 /// What the members of a small cluster on a bad network hear of each other.
-fn heard(lies: Option<Vec<Lie>>) -> (String, u64) {
+fn heard(lies: Option<Vec<ForgedMessage>>) -> (String, u64) {
     let mut cluster = Cluster::lan(6).seed(5).start();
-    let loss = Trouble::Loss { rate: 0.5, links: LinkPick::default() };
+    let loss = FaultKind::Loss { rate: 0.5, links: LinkPick::default() };
     cluster.fault(tidings_sim::Fault { at: secs(1), lasts: None, stream: Some(7), what: loss });
     // No stream stands in for the lost packets of a probe.
-    let block = Trouble::Block { datagrams: false, streams: true, links: LinkPick::default() };
+    let block = FaultKind::Block { datagrams: false, streams: true, links: LinkPick::default() };
     cluster.fault(tidings_sim::Fault { at: secs(1), lasts: None, stream: Some(9), what: block });
     if let Some(lies) = lies {
-        let what = Trouble::Hostile { members: Pick::These(vec![2]), every: secs(1), lies };
+        let what = FaultKind::Hostile { members: Pick::These(vec![2]), every: secs(1), lies };
         cluster.fault(tidings_sim::Fault { at: secs(1), lasts: None, stream: Some(8), what });
     }
     cluster.run(secs(120));
@@ -62,7 +62,7 @@ fn heard(lies: Option<Vec<Lie>>) -> (String, u64) {
 #[test]
 fn forgeries_leave_honest_packets_their_luck() {
     let (honest, refused) = heard(None);
-    let (beside_garbage, refused_garbage) = heard(Some(vec![Lie::Garbage]));
+    let (beside_garbage, refused_garbage) = heard(Some(vec![ForgedMessage::Garbage]));
     assert!(honest.contains("Failed") && refused == 0, "the network is bad: {honest}");
     assert!(refused_garbage > 50, "{refused_garbage} refused");
     assert_eq!(honest, beside_garbage);

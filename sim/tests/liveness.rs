@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{Command, Status};
-use tidings_sim::{Cluster, Core, Fate, Pick, Return, Script, Shape, Trouble, run};
+use tidings_sim::{Cluster, Core, Fate, FaultKind, Pick, RestartMode, Script, Shape, run};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -17,7 +17,7 @@ fn core(members: &[usize], others: Fate) -> Core {
 fn a_core_agrees_while_the_others_are_cut_off_in_any_way() {
     for fate in [Fate::Dead, Fate::CutOff, Fate::Deaf, Fate::Mute, Fate::Mixed] {
         let mut cluster = Cluster::lan(9).seed(4).start();
-        cluster.trouble(secs(100), Trouble::Partition { shape: Shape::Halves });
+        cluster.trouble(secs(100), FaultKind::Partition { shape: Shape::Halves });
         cluster.run(secs(40));
         let core = cluster.heal_core(&core(&[0, 2, 4, 6, 8], fate));
         cluster.eventually(secs(180), |c| c.agreement_among(&core).is_ok());
@@ -32,14 +32,14 @@ fn a_core_agrees_while_the_others_are_cut_off_in_any_way() {
 fn what_troubles_the_core_ends_and_what_troubles_the_others_does_not() {
     let mut cluster = Cluster::lan(6).seed(4).start();
     let these = |hosts: &[usize]| Pick::These(hosts.to_vec());
-    cluster.trouble(secs(1000), Trouble::Freeze { members: these(&[0, 5]) });
-    let crash = Trouble::Crash { members: these(&[1, 4]), comes_back: Return::Afresh, rolling: false };
+    cluster.trouble(secs(1000), FaultKind::Freeze { members: these(&[0, 5]) });
+    let crash = FaultKind::Crash { members: these(&[1, 4]), comes_back: RestartMode::Afresh, rolling: false };
     cluster.trouble(secs(1000), crash);
-    cluster.trouble(secs(1000), Trouble::Clog { links: Default::default() });
+    cluster.trouble(secs(1000), FaultKind::Clog { links: Default::default() });
     cluster.fault(tidings_sim::Fault::new(
         secs(20),
         secs(10),
-        Trouble::PowerLoss { members: these(&[2]), comes_back: Return::Never },
+        FaultKind::PowerLoss { members: these(&[2]), comes_back: RestartMode::Never },
     ));
     cluster.run(secs(10));
     let core = cluster.heal_core(&core(&[0, 1, 2], Fate::CutOff));

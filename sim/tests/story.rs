@@ -7,8 +7,8 @@ use tidings_core::{
     Command, Event, MemberEventKind, Node, QueryParams, State, Status, StreamAction, StreamEvent, Time, Token,
 };
 use tidings_sim::{
-    Cluster, LinkPick, Moment, Pick, Return, Rider, RiderInput, RiderOutput, RiderStream, Shape, Task,
-    Trouble, Work,
+    Cluster, CrashPoint, FaultKind, LinkPick, Pick, RestartMode, Rider, RiderInput, RiderOutput, RiderStream,
+    Shape, Task, Work,
 };
 
 const fn secs(n: u64) -> Duration {
@@ -112,15 +112,17 @@ fn a_little_loss_kills_nobody() {
 #[test]
 fn a_clock_that_is_fast_or_jumps_does_no_harm() {
     let mut cluster = Cluster::lan(6).seed(9).start();
-    cluster.trouble(secs(60), Trouble::ClockDrift { members: Pick::These(vec![1]), ppm: 50_000 });
-    cluster.trouble(secs(60), Trouble::CoarseTimers { members: Pick::These(vec![2]), grain: ms(16) });
-    cluster.trouble(secs(60), Trouble::ClockJump { members: Pick::These(vec![3]), by: secs(3600) });
+    cluster.trouble(secs(60), FaultKind::ClockDrift { members: Pick::These(vec![1]), ppm: 50_000 });
+    cluster.trouble(secs(60), FaultKind::CoarseTimers { members: Pick::These(vec![2]), grain: ms(16) });
+    cluster.trouble(secs(60), FaultKind::ClockJump { members: Pick::These(vec![3]), by: secs(3600) });
     cluster.run(secs(90)).eventually(secs(60), |c| c.converged());
 }
 
 #[test]
 fn restarts_with_state_and_without_and_elsewhere_all_come_back() {
-    for comes_back in [Return::WithState, Return::Afresh, Return::OldState, Return::NewName] {
+    for comes_back in
+        [RestartMode::WithState, RestartMode::Afresh, RestartMode::OldState, RestartMode::NewName]
+    {
         let mut cluster = Cluster::lan(8).seed(6).configure(|_, config| config.snapshot = true).start();
         cluster.run(secs(1)).crash_for(2, secs(20), comes_back);
         cluster.run(secs(25)).eventually(secs(60), |c| c.converged());
@@ -132,7 +134,7 @@ fn restarts_with_state_and_without_and_elsewhere_all_come_back() {
 fn a_host_with_a_new_address_is_taken_once_its_name_may_be_reclaimed() {
     let reclaim = |_, config: &mut tidings_core::Config| config.members.dead_reclaim = secs(10);
     let mut cluster = Cluster::lan(8).seed(6).configure(reclaim).start();
-    cluster.crash_for(2, secs(60), Return::NewAddress);
+    cluster.crash_for(2, secs(60), RestartMode::NewAddress);
     cluster.run(secs(61)).eventually(secs(120), |c| c.converged());
 }
 
@@ -141,41 +143,41 @@ fn every_trouble_ends_in_peace() {
     let one = || Pick::Random(1);
     let all = LinkPick::default;
     let troubles = vec![
-        Trouble::Loss { rate: 0.3, links: all() },
-        Trouble::Burst { enter: 0.05, leave: 0.2, rate: 0.9, links: all() },
-        Trouble::Duplicate { rate: 0.5, later: ms(50), links: all() },
-        Trouble::Reorder { rate: 0.5, later: ms(50), links: all() },
-        Trouble::Replay { rate: 0.2, after: secs(1), until: secs(20), links: all() },
-        Trouble::Corrupt { rate: 0.1, links: all() },
-        Trouble::Truncate { rate: 0.1, links: all() },
-        Trouble::DropType { message: "ping".into(), links: all() },
-        Trouble::DropNth { nth: 3, links: all() },
-        Trouble::Delay { min: ms(50), mean: ms(100), links: all() },
-        Trouble::Rate { bytes_per_second: 2000, queue_bytes: 2000, links: all() },
-        Trouble::Mtu { bytes: 576, links: all() },
-        Trouble::Block { datagrams: true, streams: false, links: all() },
-        Trouble::Block { datagrams: false, streams: true, links: all() },
-        Trouble::Clog { links: LinkPick { from: one(), ..all() } },
-        Trouble::SwizzleClog { members: Pick::Share(0.5), over: secs(10) },
-        Trouble::ResetStreams { members: Pick::All, rate: 0.1 },
-        Trouble::Partition { shape: Shape::UniformSize },
-        Trouble::Partition { shape: Shape::Bridge },
-        Trouble::Partition { shape: Shape::Ring },
-        Trouble::Flap { shape: Shape::Halves, every: secs(3) },
-        Trouble::Mend { shape: Shape::UniformSize, stages: 3 },
-        Trouble::SlowStreams { bytes_per_second: 500, links: all() },
-        Trouble::Crash { members: Pick::Share(0.3), comes_back: Return::Afresh, rolling: false },
-        Trouble::Crash { members: Pick::All, comes_back: Return::Afresh, rolling: true },
-        Trouble::PowerLoss { members: one(), comes_back: Return::WithState },
-        Trouble::Pauses { members: one(), on: secs(2), off: ms(500) },
-        Trouble::Naps { members: Pick::All, on: secs(1), off: secs(3) },
-        Trouble::FreezeAt { members: Pick::All, moment: Moment::State },
-        Trouble::SlowCpu { members: one(), service: ms(20), queue_bytes: None },
-        Trouble::SlowCpu { members: one(), service: ms(300), queue_bytes: Some(4000) },
-        Trouble::ClockBack { members: Pick::Share(0.5), by: secs(600) },
-        Trouble::LateTimers { members: Pick::All, by: ms(300) },
-        Trouble::Suspend { members: one() },
-        Trouble::FullDisk { members: one() },
+        FaultKind::Loss { rate: 0.3, links: all() },
+        FaultKind::Burst { enter: 0.05, leave: 0.2, rate: 0.9, links: all() },
+        FaultKind::Duplicate { rate: 0.5, later: ms(50), links: all() },
+        FaultKind::Reorder { rate: 0.5, later: ms(50), links: all() },
+        FaultKind::Replay { rate: 0.2, after: secs(1), until: secs(20), links: all() },
+        FaultKind::Corrupt { rate: 0.1, links: all() },
+        FaultKind::Truncate { rate: 0.1, links: all() },
+        FaultKind::DropType { message: "ping".into(), links: all() },
+        FaultKind::DropNth { nth: 3, links: all() },
+        FaultKind::Delay { min: ms(50), mean: ms(100), links: all() },
+        FaultKind::Rate { bytes_per_second: 2000, queue_bytes: 2000, links: all() },
+        FaultKind::Mtu { bytes: 576, links: all() },
+        FaultKind::Block { datagrams: true, streams: false, links: all() },
+        FaultKind::Block { datagrams: false, streams: true, links: all() },
+        FaultKind::Clog { links: LinkPick { from: one(), ..all() } },
+        FaultKind::SwizzleClog { members: Pick::Share(0.5), over: secs(10) },
+        FaultKind::ResetStreams { members: Pick::All, rate: 0.1 },
+        FaultKind::Partition { shape: Shape::UniformSize },
+        FaultKind::Partition { shape: Shape::Bridge },
+        FaultKind::Partition { shape: Shape::Ring },
+        FaultKind::Flap { shape: Shape::Halves, every: secs(3) },
+        FaultKind::Mend { shape: Shape::UniformSize, stages: 3 },
+        FaultKind::SlowStreams { bytes_per_second: 500, links: all() },
+        FaultKind::Crash { members: Pick::Share(0.3), comes_back: RestartMode::Afresh, rolling: false },
+        FaultKind::Crash { members: Pick::All, comes_back: RestartMode::Afresh, rolling: true },
+        FaultKind::PowerLoss { members: one(), comes_back: RestartMode::WithState },
+        FaultKind::Pauses { members: one(), on: secs(2), off: ms(500) },
+        FaultKind::Naps { members: Pick::All, on: secs(1), off: secs(3) },
+        FaultKind::FreezeAt { members: Pick::All, moment: CrashPoint::State },
+        FaultKind::SlowCpu { members: one(), service: ms(20), queue_bytes: None },
+        FaultKind::SlowCpu { members: one(), service: ms(300), queue_bytes: Some(4000) },
+        FaultKind::ClockBack { members: Pick::Share(0.5), by: secs(600) },
+        FaultKind::LateTimers { members: Pick::All, by: ms(300) },
+        FaultKind::Suspend { members: one() },
+        FaultKind::FullDisk { members: one() },
     ];
     for trouble in troubles {
         println!("{trouble:?}");
@@ -336,7 +338,7 @@ fn what_a_state_machine_was_told_is_safe_outlives_a_loss_of_power() {
         cluster.run(ms(10));
         let (written, safe) = (cluster.host(1).rider().written, cluster.host(1).rider().safe);
         let members = Pick::These(vec![1]);
-        cluster.trouble(ms(5), Trouble::PowerLoss { members, comes_back: Return::WithState });
+        cluster.trouble(ms(5), FaultKind::PowerLoss { members, comes_back: RestartMode::WithState });
         cluster.run(ms(10));
         let found = cluster.host(1).rider().found.clone();
         assert_eq!(found, (1..=found.len() as u8).collect::<Vec<_>>(), "in order, without gaps");
@@ -399,7 +401,7 @@ fn state_machines_talk_over_streams() {
         .seed(4)
         .riding(move |host| Parrot { dials: dials(host), ..Parrot::default() })
         .start();
-    cluster.trouble(secs(20), Trouble::Loss { rate: 0.3, links: LinkPick::default() });
+    cluster.trouble(secs(20), FaultKind::Loss { rate: 0.3, links: LinkPick::default() });
     let counted: Vec<u8> = (0..100).collect();
     cluster.eventually(secs(60), |c| c.host(0).rider().heard == counted);
     assert_eq!(cluster.host(1).rider().heard, counted, "in order, whatever is lost on the way");

@@ -21,9 +21,9 @@ fn awaited() -> MutexGuard<'static, BTreeSet<u32>> {
 }
 
 /// A program that was started, as long as its end is awaited.
-pub(crate) struct Awaited(Option<u32>);
+pub(crate) struct ChildGuard(Option<u32>);
 
-impl Drop for Awaited {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         if let Some(id) = self.0 {
             awaited().remove(&id);
@@ -35,13 +35,13 @@ impl Drop for Awaited {
 ///
 /// # Errors
 /// The system does not start it.
-pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, Awaited)> {
+pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
     // Held meanwhile: the program may end before its ID is known.
     let mut awaited = awaited();
     let child = command.spawn()?;
     let id = child.id();
     awaited.extend(id);
-    Ok((child, Awaited(id)))
+    Ok((child, ChildGuard(id)))
 }
 
 /// Takes the exit status of all that others left behind, as long as this runs. Only process 1 has to.

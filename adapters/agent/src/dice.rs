@@ -8,21 +8,21 @@ const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A source of numbers (SplitMix64) that many may draw from at once.
 #[derive(Debug)]
-pub(crate) struct Dice(AtomicU64);
+pub(crate) struct SharedRng(AtomicU64);
 
-impl Dice {
-    pub(crate) const fn new(seed: u64) -> Dice {
-        Dice(AtomicU64::new(seed))
+impl SharedRng {
+    pub(crate) const fn new(seed: u64) -> SharedRng {
+        SharedRng(AtomicU64::new(seed))
     }
 
     /// With a seed of the system's.
     ///
     /// # Errors
     /// It has none to give.
-    pub(crate) fn seeded() -> Result<Dice, getrandom::Error> {
+    pub(crate) fn seeded() -> Result<SharedRng, getrandom::Error> {
         let mut seed = [0; 8];
         getrandom::fill(&mut seed)?;
-        Ok(Dice::new(u64::from_le_bytes(seed)))
+        Ok(SharedRng::new(u64::from_le_bytes(seed)))
     }
 
     fn draw(&self) -> u64 {
@@ -33,7 +33,7 @@ impl Dice {
     }
 
     /// A time below this one.
-    pub(crate) fn up_to(&self, time: Duration) -> Duration {
+    pub(crate) fn jitter(&self, time: Duration) -> Duration {
         Duration::from_nanos(((u128::from(self.draw()) * time.as_nanos()) >> 64) as u64)
     }
 
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn every_order_comes_up_about_as_often() {
-        let dice = Dice::new(1);
+        let dice = SharedRng::new(1);
         let mut seen = std::collections::BTreeMap::<[u8; 3], u32>::new();
         for _ in 0..6000 {
             let mut list = [0, 1, 2];

@@ -5,7 +5,7 @@ use std::num::IntErrorKind::{NegOverflow, PosOverflow};
 use thiserror::Error;
 
 /// Reads true or false; `None`: it is neither.
-pub(crate) fn truth(text: &str) -> Option<bool> {
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
@@ -23,7 +23,7 @@ pub(crate) enum NoInteger {
 }
 
 /// Reads a whole number of 64 bits: with a sign, decimal, or with the prefix `0x`, `0o`, `0` or `0b`.
-pub(crate) fn integer(text: &str) -> Result<i64, NoInteger> {
+pub(crate) fn parse_int(text: &str) -> Result<i64, NoInteger> {
     let (sign, unsigned) = match text.as_bytes().first() {
         Some(b'-') => ("-", &text[1..]),
         Some(b'+') => ("", &text[1..]),
@@ -48,7 +48,7 @@ pub(crate) fn integer(text: &str) -> Result<i64, NoInteger> {
 
 #[cfg(test)]
 mod tests {
-    use super::{NoInteger, integer, truth};
+    use super::{NoInteger, parse_bool, parse_int};
 
     #[test]
     fn numbers_are_read_as_go_reads_them() {
@@ -66,23 +66,23 @@ mod tests {
             ("9223372036854775807", i64::MAX),
             ("-9223372036854775808", i64::MIN),
         ] {
-            assert_eq!(integer(text), Ok(value), "{text}");
+            assert_eq!(parse_int(text), Ok(value), "{text}");
         }
         for text in ["", "-", "+-1", "--1", "0x", "08", "1.5", "1.0", " 1", "abc", "1_000"] {
-            assert_eq!(integer(text), Err(NoInteger::Syntax), "{text}");
+            assert_eq!(parse_int(text), Err(NoInteger::Syntax), "{text}");
         }
         for text in ["9223372036854775808", "-9223372036854775809", "99999999999999999999999"] {
-            assert_eq!(integer(text), Err(NoInteger::Range), "{text}");
+            assert_eq!(parse_int(text), Err(NoInteger::Range), "{text}");
         }
     }
 
     #[test]
     fn truths_are_read_as_go_reads_them() {
         for (text, value) in [("true", true), ("True", true), ("1", true), ("t", true), ("False", false)] {
-            assert_eq!(truth(text), Some(value), "{text}");
+            assert_eq!(parse_bool(text), Some(value), "{text}");
         }
         for text in ["", "yes", "tRUE", "2"] {
-            assert_eq!(truth(text), None, "{text}");
+            assert_eq!(parse_bool(text), None, "{text}");
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::errors::ListenError;
 /// Connections that may wait to be accepted.
 const BACKLOG: i32 = 1024;
 /// Files that clients leave to gossip, checks, scripts and what is written, where a process may have many.
-const FILES_LEFT: u64 = 128;
+const RESERVED_FDS: u64 = 128;
 /// Files that clients whose requests wait leave to those that are answered at once.
 const FILES_FOR_SHORT: u64 = 64;
 
@@ -27,20 +27,20 @@ const FILES_FOR_SHORT: u64 = 64;
 pub(crate) const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 /// Where RPC or HTTP is served.
-pub(crate) enum Door {
+pub(crate) enum RpcListener {
     Tcp(TcpListener),
     Unix(UnixListener, SocketFile),
 }
 
-impl Door {
+impl RpcListener {
     /// Its port; 0: it has none.
     ///
     /// # Errors
     /// The socket has no address any more.
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
-            Door::Tcp(listener) => listener.local_addr(),
-            Door::Unix(..) => Ok(NOWHERE),
+            RpcListener::Tcp(listener) => listener.local_addr(),
+            RpcListener::Unix(..) => Ok(NOWHERE),
         }
     }
 }
@@ -49,13 +49,13 @@ impl Door {
 ///
 /// # Errors
 /// Why it cannot be opened.
-pub(crate) fn rpc(address: &str, mode: u32) -> Result<Option<Door>, ListenError> {
+pub(crate) fn rpc(address: &str, mode: u32) -> Result<Option<RpcListener>, ListenError> {
     if is_off(address) {
         return Ok(None);
     }
     Ok(Some(match socket_path(address) {
         Some(path) => unix(path, mode)?,
-        None => Door::Tcp(tcp(address)?),
+        None => RpcListener::Tcp(tcp(address)?),
     }))
 }
 
@@ -117,8 +117,8 @@ impl SocketFile {
             return Ok(None);
         }
         match unix(&self.path, self.mode)? {
-            Door::Unix(listener, file) => Ok(Some((listener, file))),
-            Door::Tcp(_) => Ok(None),
+            RpcListener::Unix(listener, file) => Ok(Some((listener, file))),
+            RpcListener::Tcp(_) => Ok(None),
         }
     }
 }
@@ -133,7 +133,7 @@ impl Drop for SocketFile {
 ///
 /// # Errors
 /// Why it cannot be opened.
-pub(crate) fn unix(path: &Path, mode: u32) -> Result<Door, ListenError> {
+pub(crate) fn unix(path: &Path, mode: u32) -> Result<RpcListener, ListenError> {
     let failed = |source| ListenError::Unix { path: path.to_owned(), source };
     let open = || {
         if !path.is_absolute() {
@@ -148,7 +148,7 @@ pub(crate) fn unix(path: &Path, mode: u32) -> Result<Door, ListenError> {
         fs::set_permissions(path, Permissions::from_mode(mode))?;
         socket.listen(BACKLOG)?;
         socket.set_nonblocking(true)?;
-        Ok(Door::Unix(OwnedFd::from(socket).into(), file))
+        Ok(RpcListener::Unix(OwnedFd::from(socket).into(), file))
     };
     open().map_err(failed)
 }
@@ -191,7 +191,7 @@ pub(crate) enum Files {
 /// many there are.
 pub(crate) fn files_left(connection: &impl AsRawFd) -> Files {
     let most = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
-    let for_clients = most - FILES_LEFT.min(most / 4);
+    let for_clients = most - RESERVED_FDS.min(most / 4);
     match u64::try_from(connection.as_raw_fd()) {
         Ok(number) if number < for_clients - FILES_FOR_SHORT.min(most / 8) => Files::Enough,
         Ok(number) if number < for_clients => Files::Few,
@@ -200,7 +200,7 @@ pub(crate) fn files_left(connection: &impl AsRawFd) -> Files {
 }
 
 /// Whether a client's new connection leaves enough files for other purposes.
-pub(crate) fn leaves_files(connection: &impl AsRawFd) -> bool {
+pub(crate) fn has_spare_fds(connection: &impl AsRawFd) -> bool {
     files_left(connection) != Files::None
 }
 
@@ -230,7 +230,7 @@ mod tests {
         let first = open().unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(refused(), format!("{at}address already in use"), "somebody listens");
-        let Some(Door::Unix(listener, file)) = first else { panic!("no socket") };
+        let Some(RpcListener::Unix(listener, file)) = first else { panic!("no socket") };
         drop(listener);
         // As a killed process leaves it.
         let second = open().unwrap();
@@ -252,7 +252,7 @@ mod tests {
 
     #[test]
     fn a_connection_leaves_files_while_few_are_open() {
-        assert!(leaves_files(&tcp("127.0.0.1:0").unwrap()));
+        assert!(has_spare_fds(&tcp("127.0.0.1:0").unwrap()));
         struct Number(i32);
         impl AsRawFd for Number {
             fn as_raw_fd(&self) -> i32 {
@@ -261,8 +261,8 @@ mod tests {
         }
         let (most, _) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
         if let Ok(last) = i32::try_from(most - 1) {
-            assert!(!leaves_files(&Number(last)));
-            let first_reserved = last + 1 - i32::try_from(FILES_LEFT.min(most / 4)).unwrap();
+            assert!(!has_spare_fds(&Number(last)));
+            let first_reserved = last + 1 - i32::try_from(RESERVED_FDS.min(most / 4)).unwrap();
             assert_eq!(files_left(&Number(first_reserved)), Files::None);
             assert_eq!(files_left(&Number(first_reserved - 1)), Files::Few);
             assert_eq!(files_left(&Number(first_reserved / 2)), Files::Enough);

@@ -2,22 +2,22 @@
 
 /// The last part of what was written, and how much there was.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Output {
+pub(crate) struct OutputTail {
     pub(crate) bytes: Vec<u8>,
     /// Bytes that were written, kept or not.
     pub(crate) total: u64,
     keep: usize,
 }
 
-impl Output {
+impl OutputTail {
     /// Keeps so many bytes, the last ones.
-    pub(crate) const fn new(keep: usize) -> Output {
-        Output { bytes: Vec::new(), total: 0, keep }
+    pub(crate) const fn new(keep: usize) -> OutputTail {
+        OutputTail { bytes: Vec::new(), total: 0, keep }
     }
 
     /// What came as a whole.
-    pub(crate) fn whole(bytes: Vec<u8>) -> Output {
-        Output { total: bytes.len() as u64, keep: bytes.len(), bytes }
+    pub(crate) fn whole(bytes: Vec<u8>) -> OutputTail {
+        OutputTail { total: bytes.len() as u64, keep: bytes.len(), bytes }
     }
 
     pub(crate) fn push(&mut self, chunk: &[u8]) {

@@ -36,15 +36,18 @@ impl fmt::Display for Quoted<'_> {
 /// assert_eq!(Tame("1\u{202e}2").to_string(), r"1\u202e2");
 /// ```
 #[derive(Clone, Copy, Debug)]
-pub struct Tame<'a>(pub &'a str);
+pub struct EscapedText<'a>(pub &'a str);
 
-impl fmt::Display for Tame<'_> {
+#[doc(hidden)]
+pub use self::EscapedText as Tame;
+
+impl fmt::Display for EscapedText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.chars().try_for_each(|c| escape(c, f))
     }
 }
 
-/// A message for the log, escaped like [`Tame`]. Tabs stay, and lines that begin with a tab or a comma, as in and after
+/// A message for the log, escaped like [`EscapedText`]. Tabs stay, and lines that begin with a tab or a comma, as in and after
 /// Serf's lists of errors: they cannot pass for another entry.
 pub(crate) struct LogText<'a>(pub(crate) &'a str);
 

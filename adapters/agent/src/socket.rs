@@ -10,7 +10,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tidings_net::tls::Connection;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use crate::listen::{Door, NOWHERE, SocketFile, leaves_files};
+use crate::listen::{NOWHERE, RpcListener, SocketFile, has_spare_fds};
 
 /// Silence after which a client's host is asked whether it is still there.
 const KEEPALIVE: Duration = Duration::from_secs(15);
@@ -42,10 +42,10 @@ macro_rules! either {
 }
 
 impl Listener {
-    pub(crate) fn new(door: Door) -> io::Result<Listener> {
+    pub(crate) fn new(door: RpcListener) -> io::Result<Listener> {
         Ok(match door {
-            Door::Tcp(listener) => Listener::Tcp(TcpListener::from_std(listener)?),
-            Door::Unix(listener, file) => {
+            RpcListener::Tcp(listener) => Listener::Tcp(TcpListener::from_std(listener)?),
+            RpcListener::Unix(listener, file) => {
                 Listener::Unix { listener: UnixListener::from_std(listener)?, file }
             }
         })
@@ -115,7 +115,7 @@ impl Socket {
 
     /// Whether there are enough files left besides this one.
     pub(crate) fn leaves_files(&self) -> bool {
-        either!(self, it => leaves_files(it))
+        either!(self, it => has_spare_fds(it))
     }
 
     /// Writes what there is room for now.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::support::differences::{self, reason, recorded};
 use crate::support::web::{Answer, ask};
 use serde_json::{Map, Value, json};
-use tidings::catalog::{Allowed, Directory};
+use tidings::catalog::{Allowed, LiveCatalog};
 use tidings::config::{HttpConfig, RegistryConfig};
 use tidings::consul::{Server, Setup};
 use tidings::control::Control;
@@ -47,7 +47,7 @@ impl Agent {
         }));
         let node = spawn(config, Options::default()).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let directory = Directory::new(node.clone());
+        let directory = LiveCatalog::new(node.clone());
         let (addr, datacenter) = (listener.local_addr().unwrap(), "dc1".into());
         let setup = Setup {
             config: HttpConfig { addr, token: None, tls: None, pretty: false, ui: false, rules },
@@ -59,7 +59,7 @@ impl Agent {
             certificates: None,
             queries: None,
             reload: tokio::sync::mpsc::channel(1).0,
-            store: tidings::store::Handle::default(),
+            store: tidings::store::StoreHandle::default(),
         };
         let server = Server::start(listener, setup).unwrap();
         Agent { node, server }

@@ -27,8 +27,8 @@ async fn register(http: SocketAddr, service: Value) {
 /// The IDs of `web`, the oldest first, once an agent has so many.
 async fn by_age(http: SocketAddr, count: usize) -> String {
     let discovery = Discovery::open(&format!("tidings://{http}")).unwrap();
-    let view = discovery.watch("web").present(count, PATIENCE).await.unwrap();
-    view.online().iter().map(|instance| &*instance.id).collect()
+    let view = discovery.watch("web").wait_for_instances(count, PATIENCE).await.unwrap();
+    view.available().iter().map(|instance| &*instance.id).collect()
 }
 
 #[tokio::test]
@@ -66,7 +66,7 @@ async fn an_instance_that_warns_is_picked_by_its_weight_for_that() {
     }
     for (expected, leaving) in [("aaaab", "a"), ("bbbbb", "b"), ("ccccc", "c")] {
         let mut watch = Discovery::open(&format!("tidings://{http}")).unwrap().watch("web");
-        watch.present(1, PATIENCE).await.unwrap();
+        watch.wait_for_instances(1, PATIENCE).await.unwrap();
         let picker = watch.picker();
         let mut picked: Vec<String> = (0..5).map(|_| picker.pick().unwrap().0.id.clone()).collect();
         picked.sort();

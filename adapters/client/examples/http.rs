@@ -58,13 +58,13 @@ async fn serve(discovery: &Discovery) -> Result<(), Box<dyn Error>> {
 
 async fn call(discovery: &Discovery) -> Result<(), Box<dyn Error>> {
     let mut watch = discovery.watch("hello");
-    watch.present(1, Duration::from_secs(10)).await?;
+    watch.wait_for_instances(1, Duration::from_secs(10)).await?;
     let picker = watch.picker();
     loop {
         match picker.pick() {
             Some((instance, report)) => match get(&instance.addr()).await {
                 Ok(text) => {
-                    report.worked();
+                    report.succeeded();
                     println!("{text}");
                 }
                 Err(error) => {

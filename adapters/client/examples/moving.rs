@@ -50,7 +50,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 fn known(watches: &[&Watch]) -> String {
     let mut places = BTreeMap::new();
     for watch in watches {
-        places.extend(watch.view().online().iter().map(|instance| (instance.id.clone(), instance.addr())));
+        places.extend(watch.view().available().iter().map(|instance| (instance.id.clone(), instance.addr())));
     }
     format!("{places:?}")
 }

@@ -52,7 +52,7 @@ fn is_done(record: &[u8]) -> bool {
     QueryRecord::decode(record).is_ok_and(|record| record.kind == QueryRecordKind::Done)
 }
 
-enum Waiting {
+enum PendingReply {
     /// For an answer; with a body if one follows its header.
     Answer { to: oneshot::Sender<Answer>, has_body: bool },
     /// For the answer that starts a subscription.
@@ -77,7 +77,7 @@ enum State {
 
 #[derive(Default)]
 struct Open {
-    waiting: HashMap<u64, Waiting>,
+    waiting: HashMap<u64, PendingReply>,
     /// The subscriptions stopped last. Serf's agent answers a stop at once, and sends afterwards the
     /// records that were queued before it.
     stopped: VecDeque<u64>,
@@ -85,7 +85,7 @@ struct Open {
 
 impl Open {
     fn end(&mut self, seq: u64) {
-        if let Some(Waiting::Records(feed)) = self.waiting.remove(&seq) {
+        if let Some(PendingReply::Records(feed)) = self.waiting.remove(&seq) {
             feed.tally.ended.store(true, Ordering::Release);
             self.stopped.truncate(STOPPED_MAX - 1);
             self.stopped.push_front(seq);
@@ -109,17 +109,17 @@ impl Table {
 
     /// Expects an answer to `seq`. False when the connection has ended.
     pub(crate) fn expect_answer(&self, seq: u64, to: oneshot::Sender<Answer>, has_body: bool) -> bool {
-        self.insert(seq, Waiting::Answer { to, has_body })
+        self.insert(seq, PendingReply::Answer { to, has_body })
     }
 
     /// Expects a subscription to start. False when the connection has ended.
     pub(crate) fn expect_records(&self, seq: u64, to: oneshot::Sender<Answer>, feed: Feed) -> bool {
-        self.insert(seq, Waiting::Start { to, feed })
+        self.insert(seq, PendingReply::Start { to, feed })
     }
 
     /// Expects the answer to a stop that nobody waits for. False when the connection has ended.
     pub(crate) fn expect_stop(&self, seq: u64, of: u64) -> bool {
-        self.insert(seq, Waiting::Stop { of })
+        self.insert(seq, PendingReply::Stop { of })
     }
 
     /// Ends a subscription in order.
@@ -155,10 +155,10 @@ impl Table {
         let mut state = self.lock();
         let State::Open(open) = &mut *state else { return Err(Malformed::Type) };
         match open.waiting.get(&seq) {
-            Some(Waiting::Answer { has_body: true, .. }) if is_followed(&error) => {
+            Some(PendingReply::Answer { has_body: true, .. }) if is_followed(&error) => {
                 return Ok(Next::Body(seq, error));
             }
-            Some(Waiting::Records(_)) if error.is_empty() => return Ok(Next::Body(seq, error)),
+            Some(PendingReply::Records(_)) if error.is_empty() => return Ok(Next::Body(seq, error)),
             Some(_) => {}
             // An agent that wants authentication takes the body for a second request of the same
             // number and refuses that as well (`adapters/agent/docs/rpc.md#errors`).
@@ -167,15 +167,15 @@ impl Table {
             None => return Err(Malformed::Type),
         }
         match open.waiting.remove(&seq) {
-            Some(Waiting::Answer { to, .. }) => _ = to.send(Answer { error, body: None }),
-            Some(Waiting::Start { to, feed }) => {
+            Some(PendingReply::Answer { to, .. }) => _ = to.send(Answer { error, body: None }),
+            Some(PendingReply::Start { to, feed }) => {
                 if error.is_empty() {
-                    open.waiting.insert(seq, Waiting::Records(feed));
+                    open.waiting.insert(seq, PendingReply::Records(feed));
                 }
                 let _ = to.send(Answer { error, body: None });
             }
-            Some(Waiting::Stop { of }) => open.end(of),
-            Some(Waiting::Records(_)) | None => {}
+            Some(PendingReply::Stop { of }) => open.end(of),
+            Some(PendingReply::Records(_)) | None => {}
         }
         Ok(Next::Header)
     }
@@ -185,15 +185,15 @@ impl Table {
         let mut state = self.lock();
         let State::Open(Open { waiting, .. }) = &mut *state else { return };
         let is_over = match waiting.get(&seq) {
-            Some(Waiting::Records(feed)) => !feed.push(body.clone()),
+            Some(PendingReply::Records(feed)) => !feed.push(body.clone()),
             _ => true,
         };
-        if is_over && let Some(Waiting::Answer { to, .. }) = waiting.remove(&seq) {
+        if is_over && let Some(PendingReply::Answer { to, .. }) = waiting.remove(&seq) {
             let _ = to.send(Answer { error, body: Some(body) });
         }
     }
 
-    fn insert(&self, seq: u64, waiting: Waiting) -> bool {
+    fn insert(&self, seq: u64, waiting: PendingReply) -> bool {
         let mut state = self.lock();
         let State::Open(open) = &mut *state else { return false };
         open.waiting.insert(seq, waiting);

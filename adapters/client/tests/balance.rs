@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use tidings_client::discovery::store::memory::Memory;
-use tidings_client::discovery::{Discovery, Picker, Registered, Registration};
+use tidings_client::discovery::{Discovery, Picker, Registration, ServiceHandle};
 use tokio::time::sleep;
 
 fn secs(secs: f64) -> Duration {
@@ -12,7 +12,7 @@ fn secs(secs: f64) -> Duration {
 }
 
 /// A store with instances of `web`, the first one the oldest.
-async fn instances(ids: &[&str]) -> (Discovery, Vec<Registered>) {
+async fn instances(ids: &[&str]) -> (Discovery, Vec<ServiceHandle>) {
     let discovery = Discovery::with_store(Memory::new());
     let mut registered = Vec::new();
     for id in ids {
@@ -42,7 +42,7 @@ async fn instances_take_turns_and_rest_after_failures() {
     let mut watch = discovery.watch("web");
     let picker = watch.picker();
     assert!(picker.pick().is_none(), "nothing is known yet");
-    watch.present(3, secs(1.0)).await.unwrap();
+    watch.wait_for_instances(3, secs(1.0)).await.unwrap();
     assert_eq!(next(&picker, 6), "aabbcc");
     // Each time twice as long, until 30 s.
     for rest in [1.0, 2.0, 4.0, 8.0, 16.0, 30.0, 30.0] {
@@ -53,7 +53,7 @@ async fn instances_take_turns_and_rest_after_failures() {
         assert_eq!(next(&picker, 3), "abc", "after {rest} s");
     }
     let (_, report) = (0..3).filter_map(|_| picker.pick()).find(|(it, _)| it.id == "b").unwrap();
-    report.worked();
+    report.succeeded();
     report.failed();
     sleep(secs(1.01)).await;
     assert_eq!(next(&picker, 3), "abc", "what worked begins anew");
@@ -63,7 +63,7 @@ async fn instances_take_turns_and_rest_after_failures() {
 async fn half_of_all_are_used_whatever_is_reported() {
     let (discovery, _registered) = instances(&["a", "b", "c", "d"]).await;
     let mut watch = discovery.watch("web");
-    watch.present(4, secs(1.0)).await.unwrap();
+    watch.wait_for_instances(4, secs(1.0)).await.unwrap();
     let picker = watch.picker();
     let all: Vec<_> = (0..4).filter_map(|_| picker.pick()).collect();
     for (_, report) in &all {
@@ -74,7 +74,7 @@ async fn half_of_all_are_used_whatever_is_reported() {
     assert_eq!(next(&picker, 4), "aabb");
     let (discovery, _registered) = instances(&["a"]).await;
     let mut watch = discovery.watch("web");
-    watch.present(1, secs(1.0)).await.unwrap();
+    watch.wait_for_instances(1, secs(1.0)).await.unwrap();
     fail(&watch.picker(), "a");
     assert_eq!(next(&watch.picker(), 1), "a", "the only one is better than none");
 }
@@ -129,7 +129,7 @@ mod tower {
         sleep(secs(1.0)).await;
         assert_eq!(told(&mut endpoints).await.0, "+b@h2:80");
         // Whatever happens to the store, the balancer goes on with what it has.
-        for trouble in [Memory::cut, Memory::silence, |store: &Memory| store.refuse("no")] {
+        for trouble in [Memory::cut, Memory::hang, |store: &Memory| store.refuse("no")] {
             trouble(&store);
             sleep(secs(600.0)).await;
             assert_eq!(told(&mut endpoints).await.0, "");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_client::discovery::store::memory::Memory;
 use tidings_client::discovery::store::{Boxed, Lease, Store, Version};
 use tidings_client::discovery::{
-    Discovery, Error, Event, Health, Instance, Link, Query, Registration, Watch,
+    Discovery, Error, Event, Health, Instance, Query, Registration, RegistrationStatus, Watch,
 };
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -52,7 +52,7 @@ async fn a_service_is_there_for_as_long_as_it_is_kept() {
     assert_eq!(told(&mut watch).await, "");
     a.replace(web("a").attribute("version", "2")).unwrap();
     assert_eq!(told(&mut watch).await, "+a");
-    assert_eq!(watch.view().select(&[("version", "2")]).online().len(), 1);
+    assert_eq!(watch.view().select(&[("version", "2")]).available().len(), 1);
     a.leave().await.unwrap();
     assert_eq!(told(&mut watch).await, "-a");
     drop(b);
@@ -70,7 +70,7 @@ async fn who_has_gone_is_known_though_nobody_reads_events() {
     a.leave().await.unwrap();
     sleep(secs(1)).await;
     let view = watch.view();
-    assert_eq!((view.online().len(), &*view.offline()[0].attributes["version"]), (0, "2"));
+    assert_eq!((view.available().len(), &*view.offline()[0].attributes["version"]), (0, "2"));
 }
 
 /// What an agent of a cluster lists: each instance with its node, its port and whether it is well.
@@ -134,8 +134,8 @@ async fn an_instance_that_another_agent_knows_now_stays_up() {
         list.0.send_replace(now.to_vec());
         assert_eq!(told(&mut watch).await, expected, "{now:?}");
         let known = now.iter().filter(|(_, _, health)| *health == well).count();
-        assert_eq!(watch.view().online().len(), known);
-        assert_eq!(discovery.list("web").await.unwrap().online().len(), known);
+        assert_eq!(watch.view().available().len(), known);
+        assert_eq!(discovery.list("web").await.unwrap().available().len(), known);
     }
 }
 
@@ -148,25 +148,25 @@ async fn whatever_happens_to_the_store_a_service_is_back_within_five_seconds() {
     assert_eq!(told(&mut watch).await, "+a current");
     for (away, silent) in [(20, false), (150, false), (20, true), (150, true)] {
         if silent {
-            store.silence()
+            store.hang()
         } else {
             store.cut()
         }
         sleep(secs(away)).await;
-        assert!(matches!(*a.link().borrow(), Link::Gone(_)), "{:?}", a.link().borrow());
+        assert!(matches!(*a.link().borrow(), RegistrationStatus::Gone(_)), "{:?}", a.link().borrow());
         // A store that says nothing is given up after 75 s.
         let is_noticed = !silent || away > 75;
         assert_eq!(told(&mut watch).await, if is_noticed { "stale" } else { "" });
-        assert_eq!(watch.view().online().len(), 1, "the view is kept");
+        assert_eq!(watch.view().available().len(), 1, "the view is kept");
         store.forget();
         store.heal();
         let healed = Instant::now();
-        while discovery.list("web").await.unwrap().online().is_empty() {
+        while discovery.list("web").await.unwrap().available().is_empty() {
             sleep(Duration::from_millis(10)).await;
         }
         assert!(healed.elapsed() <= secs(5), "{:?} after {away} s", healed.elapsed());
         sleep(secs(100)).await;
-        assert!(matches!(*a.link().borrow(), Link::Up));
+        assert!(matches!(*a.link().borrow(), RegistrationStatus::Up));
         // For others nothing has happened.
         assert_eq!(told(&mut watch).await, if is_noticed { "current" } else { "" });
     }
@@ -191,22 +191,22 @@ async fn a_refusal_is_told_and_tried_again() {
 async fn who_waits_for_instances_gets_them_or_the_reason() {
     let discovery = Discovery::with_store(Memory::new());
     let mut watch = discovery.watch("web");
-    let error = watch.present(1, secs(10)).await.unwrap_err();
+    let error = watch.wait_for_instances(1, secs(10)).await.unwrap_err();
     assert_eq!(error.to_string(), "wait timeout exceeded: no instance of \"web\" within 10 s");
     let (before, registered) = (watch.view(), discovery.register(web("a")).unwrap());
-    assert_eq!(watch.present(1, secs(10)).await.unwrap().online().len(), 1);
-    let now = discovery.newer(&before).await.unwrap();
-    assert_eq!(now.online().len(), 1);
+    assert_eq!(watch.wait_for_instances(1, secs(10)).await.unwrap().available().len(), 1);
+    let now = discovery.wait_for_change(&before).await.unwrap();
+    assert_eq!(now.available().len(), 1);
     let later = tokio::spawn({
         let discovery = discovery.clone();
-        async move { discovery.newer(&now).await.unwrap().online().len() }
+        async move { discovery.wait_for_change(&now).await.unwrap().available().len() }
     });
     sleep(secs(100)).await;
     registered.leave().await.unwrap();
     assert_eq!(later.await.unwrap(), 0);
     let error = discovery.list("a/b").await.unwrap_err();
     assert!(matches!(error, Error::Invalid(_)), "{error}");
-    assert_eq!(discovery.list(Query::from("none")).await.unwrap().online(), []);
+    assert_eq!(discovery.list(Query::from("none")).await.unwrap().available(), []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidings_client::discovery::store::memory::Memory;
-use tidings_client::discovery::store::{Ballots, Boxed, Leader, Lease, Store, Version};
+use tidings_client::discovery::store::{Boxed, Elections, Leader, Lease, Store, Version};
 use tidings_client::discovery::{Discovery, Error, Instance, Leadership, Registration};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -82,12 +82,12 @@ impl Store for Line {
         self.by(self.store.services())
     }
 
-    fn ballots(&self) -> Option<&dyn Ballots> {
+    fn ballots(&self) -> Option<&dyn Elections> {
         Some(self)
     }
 }
 
-impl Ballots for Line {
+impl Elections for Line {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
         self.by(self.store.stand(election, proposal, ttl))
     }
@@ -133,7 +133,7 @@ async fn lead_again_and_again(discovery: Discovery, leaders: Arc<Mutex<Vec<Arc<L
             let mut leaders = leaders.lock().unwrap();
             let (now, token) = (Instant::now().into_std(), leadership.token());
             for other in leaders.iter() {
-                assert!(other.sure_until() <= now, "{other:?} is sure beside {leadership:?}");
+                assert!(other.valid_until() <= now, "{other:?} is sure beside {leadership:?}");
                 assert!(other.token() < token, "{leadership:?} comes after {other:?}");
             }
             leaders.push(leadership.clone());
@@ -171,7 +171,7 @@ async fn run(seed: u64) -> usize {
     }
     sleep(Duration::from_secs(5)).await;
     let view = Discovery::with_store(store).list("web").await.unwrap();
-    assert_eq!(view.online().len(), services.len(), "five seconds after all lines are up");
+    assert_eq!(view.available().len(), services.len(), "five seconds after all lines are up");
     for candidate in &candidates {
         // What it has found wrong has ended it.
         assert!(!candidate.is_finished());

@@ -9,15 +9,15 @@ mod greeter;
 use std::time::{Duration, Instant};
 
 use tidings_client::discovery::store::memory::Memory;
-use tidings_client::discovery::{Discovery, Registered, Registration};
+use tidings_client::discovery::{Discovery, Registration, ServiceHandle};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::{sleep, timeout};
 
-fn register(discovery: &Discovery, id: &str, port: u16) -> Registered {
+fn register(discovery: &Discovery, id: &str, port: u16) -> ServiceHandle {
     discovery.register(Registration::new("greeter", port).host("127.0.0.1").id(id)).unwrap()
 }
 
-async fn serve(discovery: &Discovery, id: &str) -> Registered {
+async fn serve(discovery: &Discovery, id: &str) -> ServiceHandle {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(greeter::serve(listener, id.to_owned()));

@@ -21,13 +21,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Incoming<S> {
     pub(crate) stream: S,
     pub(crate) from: SocketAddr,
-    pub(crate) place: OwnedSemaphorePermit,
+    pub(crate) permit: OwnedSemaphorePermit,
 }
 
 /// The listening socket. When all places are taken, peers wait in the system's queue.
 pub(crate) struct Acceptor<R: Runtime> {
     listener: R::Listener,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     pause: Duration,
     /// After a failure, such as having no more file descriptors, retrying at once would spin.
     is_paused: bool,
@@ -45,7 +45,7 @@ impl<R: Runtime> Acceptor<R> {
         listener.set_nonblocking(true)?;
         Ok(Acceptor {
             listener: runtime.listener(listener)?,
-            places: Arc::new(Semaphore::new(open_max)),
+            permits: Arc::new(Semaphore::new(open_max)),
             pause: PAUSE_MIN,
             is_paused: false,
             alarm: runtime.alarm(),
@@ -67,13 +67,13 @@ impl<R: Runtime> Acceptor<R> {
                 self.alarm.rings().await;
                 self.is_paused = false;
             }
-            let Ok(place) = self.places.clone().acquire_owned().await else {
+            let Ok(place) = self.permits.clone().acquire_owned().await else {
                 unreachable!("the semaphore is never closed")
             };
             match self.listener.accept().await {
                 Ok((stream, from)) => {
                     self.pause = PAUSE_MIN;
-                    return Incoming { stream, from: canonical(from), place };
+                    return Incoming { stream, from: canonical(from), permit: place };
                 }
                 Err(error) => self.on_failure(&error),
             }

@@ -18,13 +18,13 @@ use crate::checks::Checks;
 use crate::clock::{Clock, Timer};
 use crate::completion::Completion;
 use crate::events::{AnswerSender, Notice};
-use crate::handle::{Request, Shared, Waiting};
+use crate::handle::{CommandWaiter, Request, Shared};
 use crate::host::{Change, Host};
 use crate::persist::Records;
 use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::Runtime;
-use crate::stream::{News, Report, Streams};
+use crate::stream::{Report, StreamNotice, Streams};
 use crate::udp::Udp;
 
 /// Reports, requests and completions taken in one wake-up.
@@ -50,15 +50,15 @@ pub(crate) struct Driver<R: Runtime> {
     pub(crate) shared: Arc<Shared>,
     pub(crate) clock: Clock,
     pub(crate) timer: Timer<R::Alarm>,
-    pub(crate) pending: Pending,
+    pub(crate) pending: Waiters,
     pub(crate) host: Host,
     pub(crate) runtime: R,
 }
 
 /// Who waits for what.
 #[derive(Default)]
-pub(crate) struct Pending {
-    replies: HashMap<Token, Waiting>,
+pub(crate) struct Waiters {
+    replies: HashMap<Token, CommandWaiter>,
     queries: HashMap<QueryId, AnswerSender>,
     /// Streams that failed while outputs were obeyed.
     failed: Vec<(StreamId, String)>,
@@ -73,7 +73,7 @@ pub(crate) struct Pending {
     reports: Vec<Report>,
 }
 
-impl Pending {
+impl Waiters {
     fn token(&mut self) -> Token {
         self.next_token += 1;
         Token(self.next_token)
@@ -105,7 +105,7 @@ impl<R: Runtime> Driver<R> {
             turns += 1;
             if turns == TURNS_MAX {
                 turns = 0;
-                give_way().await;
+                yield_now().await;
             }
         }
     }
@@ -182,7 +182,7 @@ impl<R: Runtime> Driver<R> {
         let Driver { udp, node, clock, .. } = self;
         udp.flush();
         let now = clock.now();
-        udp.receive(|from, payload| hand_in(node, now, Input::Datagram { from, payload }));
+        udp.receive(|from, payload| feed(node, now, Input::Datagram { from, payload }));
     }
 
     fn on_reports(&mut self) {
@@ -192,17 +192,17 @@ impl<R: Runtime> Driver<R> {
                 continue;
             }
             match news {
-                News::Connected => self.stream(id, StreamEvent::Connected),
-                News::Data(bytes) => self.stream(id, StreamEvent::Data(&bytes)),
-                News::Closed => self.stream(id, StreamEvent::Closed),
-                News::Failed(text) => {
+                StreamNotice::Connected => self.stream(id, StreamEvent::Connected),
+                StreamNotice::Data(bytes) => self.stream(id, StreamEvent::Data(&bytes)),
+                StreamNotice::Closed => self.stream(id, StreamEvent::Closed),
+                StreamNotice::Failed(text) => {
                     self.streams.forget(id);
                     self.stream(id, StreamEvent::Failed(&text));
                 }
             }
             // What the core wants of a stream must be known before the next report about it.
             self.publish();
-            self.obey_all();
+            self.execute_outputs();
         }
         self.pending.reports = reports;
     }
@@ -218,7 +218,8 @@ impl<R: Runtime> Driver<R> {
                     self.pending.stops = true;
                     if self.pending.leave.is_none() {
                         // Those who wait hear of it by the node's end.
-                        let waiting = Waiting { reply: oneshot::channel().0, answers: None, asked: None };
+                        let waiting =
+                            CommandWaiter { reply: oneshot::channel().0, answers: None, asked: None };
                         self.on_command(Command::Leave, waiting);
                     }
                 }
@@ -229,7 +230,7 @@ impl<R: Runtime> Driver<R> {
         true
     }
 
-    fn on_command(&mut self, command: Command, waiting: Waiting) {
+    fn on_command(&mut self, command: Command, waiting: CommandWaiter) {
         let token = self.pending.token();
         self.pending.replies.insert(token, waiting);
         if matches!(command, Command::Leave) {
@@ -243,13 +244,13 @@ impl<R: Runtime> Driver<R> {
     }
 
     fn input(&mut self, input: Input<'_>) {
-        hand_in(&mut self.node, self.clock.now(), input);
+        feed(&mut self.node, self.clock.now(), input);
     }
 
     /// Publishes what is known, does what the node wants done, arms the timer.
     fn settle(&mut self) {
         self.publish();
-        self.obey_all();
+        self.execute_outputs();
         loop {
             if let Some((id, text)) = self.pending.failed.pop() {
                 self.stream(id, StreamEvent::Failed(&text));
@@ -261,7 +262,7 @@ impl<R: Runtime> Driver<R> {
                 break;
             }
             self.publish();
-            self.obey_all();
+            self.execute_outputs();
         }
         self.timer.arm(self.clock, self.node.poll_timeout());
     }
@@ -283,13 +284,13 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    fn obey_all(&mut self) {
+    fn execute_outputs(&mut self) {
         while let Some(output) = self.node.poll_output() {
-            self.obey(output);
+            self.execute(output);
         }
     }
 
-    fn obey(&mut self, output: Output) {
+    fn execute(&mut self, output: Output) {
         match output {
             Output::Datagram { to, payload } => self.udp.send(to, payload),
             Output::Stream { id, action } => self.on_action(id, action),
@@ -371,7 +372,7 @@ impl<R: Runtime> Driver<R> {
 }
 
 /// Lets the executor run what else there is.
-async fn give_way() {
+async fn yield_now() {
     let mut gave = false;
     poll_fn(|context| {
         if std::mem::replace(&mut gave, true) {
@@ -384,7 +385,7 @@ async fn give_way() {
 }
 
 /// The law of use holds by construction: time is monotonic, streams are numbered once.
-fn hand_in(node: &mut Node, now: Time, input: Input<'_>) {
+fn feed(node: &mut Node, now: Time, input: Input<'_>) {
     if let Err(misuse) = node.handle_input(now, input) {
         panic!("the driver broke the node's law of use: {misuse}");
     }

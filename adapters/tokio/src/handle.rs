@@ -29,7 +29,7 @@ use crate::requests::MemberAnswer;
 pub(crate) enum Request {
     Command {
         command: Command,
-        waiting: Waiting,
+        waiting: CommandWaiter,
     },
     Inspect(Box<dyn FnOnce(&Node) + Send>),
     /// Leave, then stop.
@@ -39,7 +39,7 @@ pub(crate) enum Request {
 
 /// Who waits for a command.
 #[derive(Debug)]
-pub(crate) struct Waiting {
+pub(crate) struct CommandWaiter {
     pub(crate) reply: oneshot::Sender<Result<Reply, CommandError>>,
     /// For a query, where its answers go.
     pub(crate) answers: Option<AnswerSender>,
@@ -505,7 +505,7 @@ impl Handle {
         asked: Option<oneshot::Sender<MemberAnswer>>,
     ) -> Result<Reply, Error> {
         let (reply, receiver) = oneshot::channel();
-        let waiting = Waiting { reply, answers, asked };
+        let waiting = CommandWaiter { reply, answers, asked };
         Ok(self.ask(Request::Command { command, waiting }, receiver).await??)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use tidings_core::CommandError;
-use tidings_core::requests::{RequestCommand, RequestId, RequestNews};
+use tidings_core::requests::{RequestCommand, RequestEvent, RequestId};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::completion::Completion;
@@ -67,7 +67,7 @@ impl Drop for MemberReply {
 #[derive(Debug)]
 pub struct MemberAnswer {
     id: RequestId,
-    news: mpsc::UnboundedReceiver<RequestNews>,
+    news: mpsc::UnboundedReceiver<RequestEvent>,
     completions: mpsc::UnboundedSender<Completion>,
     over: bool,
 }
@@ -83,11 +83,11 @@ impl MemberAnswer {
             return Ok(None);
         }
         match self.news.recv().await {
-            Some(RequestNews::Part(part)) => {
+            Some(RequestEvent::Part(part)) => {
                 let _ = self.completions.send(Completion::Request(RequestCommand::Read(self.id)));
                 Ok(Some(part))
             }
-            Some(RequestNews::Failed(error)) => {
+            Some(RequestEvent::Failed(error)) => {
                 self.over = true;
                 Err(CommandError::Request(error).into())
             }
@@ -129,7 +129,7 @@ pub(crate) struct Requests {
     answerer: Option<mpsc::Sender<MemberRequest>>,
     completions: mpsc::UnboundedSender<Completion>,
     /// Where the answers to own requests go.
-    own: HashMap<RequestId, mpsc::UnboundedSender<RequestNews>>,
+    own: HashMap<RequestId, mpsc::UnboundedSender<RequestEvent>>,
     /// Dropped when nobody wants the answer any more.
     others: HashMap<RequestId, oneshot::Sender<()>>,
 }
@@ -153,11 +153,11 @@ impl Requests {
     }
 
     /// The node has news of a request.
-    pub(crate) fn on_news(&mut self, id: RequestId, news: RequestNews) {
+    pub(crate) fn on_news(&mut self, id: RequestId, news: RequestEvent) {
         match news {
-            RequestNews::Asked { from, body } => self.hand_over(id, from, body),
-            RequestNews::Withdrawn => drop(self.others.remove(&id)),
-            RequestNews::Part(_) => {
+            RequestEvent::Asked { from, body } => self.hand_over(id, from, body),
+            RequestEvent::Withdrawn => drop(self.others.remove(&id)),
+            RequestEvent::Part(_) => {
                 if let Some(reader) = self.own.get(&id) {
                     let _ = reader.send(news);
                 }

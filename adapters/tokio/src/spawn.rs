@@ -11,7 +11,7 @@ use crate::accept::Acceptor;
 use crate::bind::{bind, complete_advertise};
 use crate::checks::Checks;
 use crate::clock::{Clock, Timer};
-use crate::driver::{Driver, Pending};
+use crate::driver::{Driver, Waiters};
 use crate::error::SpawnError;
 use crate::events::Events;
 use crate::handle::{Handle, Shared, supervise};
@@ -130,7 +130,7 @@ pub fn node<R: Runtime>(
         timer: Timer::new(runtime.alarm()),
         host,
         runtime,
-        pending: Pending::default(),
+        pending: Waiters::default(),
     };
     let task = supervise(driver.run(), ender);
     #[cfg(feature = "tracing")]

@@ -31,12 +31,12 @@ const DRAIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) id: StreamId,
-    pub(crate) news: News,
+    pub(crate) news: StreamNotice,
 }
 
 /// What it tells; the owned twin of [`StreamEvent`](tidings_core::StreamEvent).
 #[derive(Debug)]
-pub(crate) enum News {
+pub(crate) enum StreamNotice {
     Connected,
     Data(Bytes),
     Closed,
@@ -62,7 +62,7 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 pub(crate) struct Streams<R> {
     runtime: R,
-    links: HashMap<StreamId, Link>,
+    links: HashMap<StreamId, StreamHandle>,
     accepted: u64,
     reporter: mpsc::Sender<Report>,
     pub(crate) reports: mpsc::Receiver<Report>,
@@ -73,20 +73,20 @@ pub(crate) struct Streams<R> {
 
 /// The way to one stream's task. Dropped, it ends the task at once.
 #[derive(Debug)]
-struct Link {
-    orders: mpsc::UnboundedSender<Order>,
+struct StreamHandle {
+    orders: mpsc::UnboundedSender<StreamCommand>,
     room: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
-enum Order {
-    Write(Pending),
+enum StreamCommand {
+    Write(QueuedBytes),
     Close,
 }
 
 /// Bytes to write, and the room they occupy until they are dropped.
 #[derive(Debug)]
-struct Pending {
+struct QueuedBytes {
     bytes: Bytes,
     _room: [OwnedSemaphorePermit; 2],
 }
@@ -115,7 +115,7 @@ impl<R: Runtime> Streams<R> {
     pub(crate) fn accept(&mut self, incoming: Incoming<R::Stream>) -> StreamId {
         let id = StreamId::accepted(self.accepted);
         self.accepted += 1;
-        let worker = self.worker(id, incoming.place);
+        let worker = self.worker(id, incoming.permit);
         self.runtime.spawn(worker.serve(incoming.stream));
         id
     }
@@ -150,14 +150,14 @@ impl<R: Runtime> Streams<R> {
             return Err(format!("write: no room for {len} more bytes, the peer reads too slowly"));
         };
         // Without a receiver the task has failed, and its report is on the way.
-        let _ = link.orders.send(Order::Write(Pending { bytes, _room: room }));
+        let _ = link.orders.send(StreamCommand::Write(QueuedBytes { bytes, _room: room }));
         Ok(())
     }
 
     /// Writes what is pending, then closes. Nothing more is reported about this stream.
     pub(crate) fn close(&mut self, id: StreamId) {
         if let Some(link) = self.links.remove(&id) {
-            let _ = link.orders.send(Order::Close);
+            let _ = link.orders.send(StreamCommand::Close);
         }
     }
 
@@ -169,7 +169,7 @@ impl<R: Runtime> Streams<R> {
     fn worker(&mut self, id: StreamId, place: OwnedSemaphorePermit) -> Worker<R> {
         let (sender, orders) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(self.limits.backlog_each_max));
-        self.links.insert(id, Link { orders: sender, room });
+        self.links.insert(id, StreamHandle { orders: sender, room });
         Worker {
             runtime: self.runtime.clone(),
             id,
@@ -187,9 +187,9 @@ impl<R: Runtime> Streams<R> {
 struct Worker<R> {
     runtime: R,
     id: StreamId,
-    orders: mpsc::UnboundedReceiver<Order>,
+    orders: mpsc::UnboundedReceiver<StreamCommand>,
     reporter: mpsc::Sender<Report>,
-    pending: VecDeque<Pending>,
+    pending: VecDeque<QueuedBytes>,
     linger: Duration,
     _place: OwnedSemaphorePermit,
 }
@@ -210,21 +210,21 @@ impl<R: Runtime> Worker<R> {
                 tokio::select! {
                     result = &mut connecting => break result,
                     order = self.orders.recv() => match order {
-                        Some(Order::Write(pending)) => self.pending.push_back(pending),
-                        Some(Order::Close) | None => return,
+                        Some(StreamCommand::Write(pending)) => self.pending.push_back(pending),
+                        Some(StreamCommand::Close) | None => return,
                     },
                 }
             }
         };
         match stream {
             Ok(stream) => {
-                if self.report(News::Connected).await {
+                if self.report(StreamNotice::Connected).await {
                     self.serve(stream).await;
                 }
             }
             Err(error) => {
                 let text = format!("dial tcp {to}: connect: {}", os_text(&error));
-                self.report(News::Failed(text)).await;
+                self.report(StreamNotice::Failed(text)).await;
             }
         }
     }
@@ -239,27 +239,27 @@ impl<R: Runtime> Worker<R> {
         loop {
             let result = tokio::select! {
                 order = self.orders.recv() => match order {
-                    Some(Order::Write(pending)) => {
+                    Some(StreamCommand::Write(pending)) => {
                         answered = true;
                         self.pending.push_back(pending);
                         Ok(())
                     }
                     // Turned away without a word: nothing to flush or to wait for.
-                    Some(Order::Close) if !answered => return,
-                    Some(Order::Close) => return self.close(&stream).await,
+                    Some(StreamCommand::Close) if !answered => return,
+                    Some(StreamCommand::Close) => return self.close(&stream).await,
                     None => return,
                 },
                 _ = stream.readable(), if reading => match read(&stream, &mut buffer) {
                     Ok(Slice::NotReady) => Ok(()),
                     Ok(Slice::Data(bytes)) => {
-                        if !self.report(News::Data(bytes)).await {
+                        if !self.report(StreamNotice::Data(bytes)).await {
                             return;
                         }
                         Ok(())
                     }
                     Ok(Slice::End) => {
                         reading = false;
-                        if !self.report(News::Closed).await {
+                        if !self.report(StreamNotice::Closed).await {
                             return;
                         }
                         Ok(())
@@ -271,7 +271,7 @@ impl<R: Runtime> Worker<R> {
             };
             if let Err((doing, error)) = result {
                 let text = failure(&stream, doing, &error);
-                self.report(News::Failed(text)).await;
+                self.report(StreamNotice::Failed(text)).await;
                 return;
             }
         }
@@ -309,7 +309,7 @@ impl<R: Runtime> Worker<R> {
     }
 
     /// Tells the node; `false` if it is gone.
-    async fn report(&self, news: News) -> bool {
+    async fn report(&self, news: StreamNotice) -> bool {
         self.reporter.send(Report { id: self.id, news }).await.is_ok()
     }
 }
@@ -328,7 +328,7 @@ fn read(stream: &impl Stream, buffer: &mut BytesMut) -> io::Result<Slice> {
 }
 
 /// Writes as much as the socket takes.
-fn write(stream: &impl Stream, pending: &mut VecDeque<Pending>) -> io::Result<()> {
+fn write(stream: &impl Stream, pending: &mut VecDeque<QueuedBytes>) -> io::Result<()> {
     while let Some(first) = pending.front_mut() {
         if !first.bytes.is_empty() {
             match stream.try_write(&first.bytes) {

@@ -7,35 +7,35 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv4Addr};
 
-use super::case::{Case, Report};
+use super::case::{Analysis, Report};
 use super::reach::is_deaf;
-use super::{HostNetwork, StreamTrial, Trouble};
+use super::{HostNetwork, ProblemKind, StreamTrial};
 
 /// The address that Debian and Ubuntu give the host's own name in `/etc/hosts`.
 const DEBIAN_HOSTNAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
 
-pub(super) fn judge(case: &mut Case<'_>) {
+pub(super) fn judge(case: &mut Analysis<'_>) {
     lost(case);
     loopback(case);
     foreign(case);
     families(case);
 }
 
-fn ip(case: &Case<'_>, who: usize) -> IpAddr {
+fn ip(case: &Analysis<'_>, who: usize) -> IpAddr {
     case.member(who).addr.ip()
 }
 
-fn network(case: &Case<'_>, who: usize) -> HostNetwork {
+fn network(case: &Analysis<'_>, who: usize) -> HostNetwork {
     case.said.get(&who).map(|said| said.network).unwrap_or_default()
 }
 
-fn find(case: &mut Case<'_>, who: usize, by: usize, seen: String, advice: &str) {
-    case.find(Trouble::Address, &[who], &[by], seen, advice.to_owned());
+fn find(case: &mut Analysis<'_>, who: usize, by: usize, seen: String, advice: &str) {
+    case.find(ProblemKind::Address, &[who], &[by], seen, advice.to_owned());
     case.discredit(who);
 }
 
 /// Hosts that no longer have the address that their agent uses.
-fn lost(case: &mut Case<'_>) {
+fn lost(case: &mut Analysis<'_>) {
     for (who, _) in case.present() {
         let Some(lost) = network(case, who).lost else { continue };
         let seen = format!("Its host no longer has the address {lost}, which its agent uses.");
@@ -46,7 +46,7 @@ fn lost(case: &mut Case<'_>) {
 }
 
 /// Loopback addresses, unless the cluster runs on one host.
-fn loopback(case: &mut Case<'_>) {
+fn loopback(case: &mut Analysis<'_>) {
     let is_local = |who: &usize| ip(case, *who).is_loopback();
     let (mut local, remote): (Vec<usize>, Vec<usize>) =
         case.present().map(|(who, _)| who).partition(is_local);
@@ -68,7 +68,7 @@ fn loopback(case: &mut Case<'_>) {
 }
 
 /// Addresses that are not the host's own, and that nothing forwards to it.
-fn foreign(case: &mut Case<'_>) {
+fn foreign(case: &mut Analysis<'_>) {
     for (who, member) in case.present() {
         if !network(case, who).advertises_foreign || case.blamed.contains(&who) {
             continue;
@@ -87,7 +87,7 @@ fn foreign(case: &mut Case<'_>) {
 }
 
 /// IPv4 and IPv6 members that cannot reach each other. Those of the rarer family are at fault.
-fn families(case: &mut Case<'_>) {
+fn families(case: &mut Analysis<'_>) {
     let is_v6 = |who: usize| ip(case, who).is_ipv6();
     let cannot_send = |from: usize, to: usize| {
         let network = network(case, from);
@@ -126,7 +126,7 @@ fn families(case: &mut Case<'_>) {
         "Have {few} advertise {common} as well (-bind, -advertise), or give all hosts both kinds of address and \
          let their agents listen on both (-bind=[::])."
     );
-    case.find(Trouble::AddressFamily, &odd, &by, seen, advice);
+    case.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
     for who in odd {
         case.discredit(who);
     }

@@ -19,7 +19,7 @@ pub(super) struct Pair {
 /// Takes out, one after the other, whoever fails most with others, so that those are cleared whose only trouble was
 /// with it: it fails with two at least, and in a share of its trials that is not `small`. Returns the guilty, and the
 /// pairs that fail for a reason of their own.
-pub(super) fn blame(mut pairs: Vec<Pair>, small: impl Fn(u32, u32) -> bool) -> (Vec<usize>, Vec<Pair>) {
+pub(super) fn find_faulty(mut pairs: Vec<Pair>, small: impl Fn(u32, u32) -> bool) -> (Vec<usize>, Vec<Pair>) {
     let mut guilty = Vec::new();
     while guilty.len() < GUILTY_MAX {
         // With how many it fails; failures and trials in all.
@@ -76,7 +76,7 @@ mod tests {
             (7, |a, b| b == 6 || (a, b) == (1, 3), &[6], 1),
         ];
         for (n, fails, guilty, links) in cases {
-            let (mut found, left) = blame(pairs(n, fails), minority);
+            let (mut found, left) = find_faulty(pairs(n, fails), minority);
             found.sort_unstable();
             assert_eq!((&found[..], left.len()), (guilty, links), "{n} members");
         }
@@ -88,9 +88,9 @@ mod tests {
         let few = |failed: u32, tried: u32| failed < 3 || 10 * failed < tried;
         // Half of all that 2 sends or gets is lost; a single packet between others.
         let all = [pair(0, 1, 1), pair(0, 2, 6), pair(1, 2, 5), pair(0, 3, 0), pair(1, 3, 0), pair(2, 3, 7)];
-        let (guilty, links) = blame(all.into(), few);
+        let (guilty, links) = find_faulty(all.into(), few);
         assert_eq!((&guilty[..], links.len()), (&[2][..], 0));
-        let (guilty, links) = blame([pair(0, 1, 6), pair(0, 2, 0), pair(1, 2, 0)].into(), few);
+        let (guilty, links) = find_faulty([pair(0, 1, 6), pair(0, 2, 0), pair(1, 2, 0)].into(), few);
         assert_eq!((guilty.len(), links.len()), (0, 1));
     }
 }

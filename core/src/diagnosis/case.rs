@@ -9,7 +9,9 @@ use core::cmp::Reverse;
 use core::net::{IpAddr, SocketAddr};
 
 use super::blame::Pair;
-use super::{Diagnosis, Evidence, Finding, Known, Peer, Testimony, Trouble, Witness, mark};
+use super::{
+    Diagnosis, Evidence, Finding, KnownMember, MemberReport, Peer, ProblemKind, Reporter, short_hash,
+};
 use crate::swim::member::Status;
 
 /// Names in one sentence; of more their number is told.
@@ -23,13 +25,13 @@ pub(super) struct Report<'e> {
     pub(super) peer: &'e Peer,
 }
 
-pub(super) struct Case<'e> {
+pub(super) struct Analysis<'e> {
     pub(super) evidence: &'e Evidence,
     /// Who is at an address; `None`: more than one.
     places: BTreeMap<(IpAddr, u16), Option<usize>>,
     pub(super) asker: usize,
-    pub(super) heard: Vec<(usize, &'e Witness)>,
-    pub(super) said: BTreeMap<usize, &'e Testimony>,
+    pub(super) heard: Vec<(usize, &'e Reporter)>,
+    pub(super) said: BTreeMap<usize, &'e MemberReport>,
     /// Sorted by whom they are about.
     pub(super) reports: Vec<Report<'e>>,
     /// Members that a finding of the present is about: what else is seen of them follows from it.
@@ -37,13 +39,13 @@ pub(super) struct Case<'e> {
     findings: Vec<Finding>,
 }
 
-impl<'e> Case<'e> {
+impl<'e> Analysis<'e> {
     pub(super) fn new(evidence: &'e Evidence) -> Self {
         let (mut names, mut marks, mut places) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for (index, member) in evidence.members.iter().enumerate() {
             names.insert(member.name.as_str(), index);
             if member.status != Status::Left {
-                marks.insert(mark(member.name.as_bytes()), index);
+                marks.insert(short_hash(member.name.as_bytes()), index);
                 let place = (member.addr.ip(), member.addr.port());
                 places.entry(place).and_modify(|one| *one = None).or_insert(Some(index));
             }
@@ -60,15 +62,24 @@ impl<'e> Case<'e> {
         }
         reports.sort_by_key(|report: &Report<'_>| (report.about, report.from));
         let asker = names.get(evidence.asker.as_str()).copied().unwrap_or(0);
-        Case { evidence, places, asker, heard, said, reports, blamed: BTreeSet::new(), findings: Vec::new() }
+        Analysis {
+            evidence,
+            places,
+            asker,
+            heard,
+            said,
+            reports,
+            blamed: BTreeSet::new(),
+            findings: Vec::new(),
+        }
     }
 
-    pub(super) fn member(&self, index: usize) -> &'e Known {
+    pub(super) fn member(&self, index: usize) -> &'e KnownMember {
         &self.evidence.members[index]
     }
 
     /// The members that should be there.
-    pub(super) fn present(&self) -> impl Iterator<Item = (usize, &'e Known)> + use<'e> {
+    pub(super) fn present(&self) -> impl Iterator<Item = (usize, &'e KnownMember)> + use<'e> {
         self.evidence.members.iter().enumerate().filter(|(_, member)| member.status != Status::Left)
     }
 
@@ -172,7 +183,7 @@ impl<'e> Case<'e> {
     /// Notes a finding about members; what it explains is not judged again.
     pub(super) fn find(
         &mut self,
-        trouble: Trouble,
+        trouble: ProblemKind,
         members: &[usize],
         by: &[usize],
         seen: String,
@@ -185,7 +196,7 @@ impl<'e> Case<'e> {
     /// Notes a finding that explains nothing else, or one of the past.
     pub(super) fn note(
         &mut self,
-        trouble: Trouble,
+        trouble: ProblemKind,
         members: &[usize],
         by: &[usize],
         seen: String,
@@ -199,7 +210,7 @@ impl<'e> Case<'e> {
     /// As [`note`](Self::note), of somebody who need not be a member.
     pub(super) fn note_of(
         &mut self,
-        trouble: Trouble,
+        trouble: ProblemKind,
         members: Vec<String>,
         by: &[usize],
         seen: String,

@@ -8,7 +8,7 @@ use core::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// What it is.
-    pub trouble: Trouble,
+    pub trouble: ProblemKind,
     /// With whom: names of members, or the address of somebody who is none. Where two are named, it is between them.
     pub members: Vec<String>,
     /// What was seen, as a sentence.
@@ -24,7 +24,7 @@ pub struct Finding {
 /// The kinds of trouble, in the order in which to look into them; those about addresses come before all others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
-pub enum Trouble {
+pub enum ProblemKind {
     /// The member that asked reaches nobody.
     Isolated,
     /// Nobody reaches the member, in any way.
@@ -67,9 +67,12 @@ pub enum Trouble {
     AddressFamily,
 }
 
-impl Trouble {
+#[doc(hidden)]
+pub use self::ProblemKind as Trouble;
+
+impl ProblemKind {
     /// Sort key of findings. New variants are appended, since programs may rely on the numbers of the others.
-    pub(super) const fn rank(self) -> (bool, Trouble) {
+    pub(super) const fn rank(self) -> (bool, ProblemKind) {
         (!matches!(self, Self::Address | Self::AddressFamily), self)
     }
 
@@ -101,7 +104,7 @@ impl Trouble {
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for ProblemKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }

@@ -8,22 +8,22 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::net::SocketAddr;
 
-use super::Trouble;
-use super::case::Case;
+use super::ProblemKind;
+use super::case::Analysis;
 use crate::swim::member::Status;
 use crate::time::Time;
 
 /// Clocks that are apart by less are as good as those of most hosts. An answer is under way for less than that.
 const CLOCKS_APART_MIN: u64 = 1000;
 
-pub(super) fn judge(case: &mut Case<'_>) {
+pub(super) fn judge(case: &mut Analysis<'_>) {
     addresses(case);
     keys(case);
     clocks(case);
 }
 
 /// Members at one address.
-fn addresses(case: &mut Case<'_>) {
+fn addresses(case: &mut Analysis<'_>) {
     let mut places: BTreeMap<SocketAddr, Vec<usize>> = BTreeMap::new();
     for (index, member) in case.present().filter(|(index, _)| !case.blamed.contains(index)) {
         places.entry(member.addr).or_default().push(index);
@@ -41,7 +41,7 @@ fn addresses(case: &mut Case<'_>) {
             let seen = format!("{} advertise one address, {addr}.", case.listed(&there));
             let advice = "Give each host an address that leads to it alone (-advertise), and agents on one host a port \
                           each (-bind).";
-            case.find(Trouble::SharedAddress, &there, &by, seen, advice.to_owned());
+            case.find(ProblemKind::SharedAddress, &there, &by, seen, advice.to_owned());
         }
         if let [now, ..] = there[..] {
             for former in gone {
@@ -52,14 +52,14 @@ fn addresses(case: &mut Case<'_>) {
                     "If {name} still runs, give it an address of its own (-advertise). If {now} is its new name, \
                      nothing needs doing: the old one is forgotten after reconnect_timeout."
                 );
-                case.find(Trouble::FormerName, &[former], &by, seen, advice);
+                case.find(ProblemKind::FormerName, &[former], &by, seen, advice);
             }
         }
     }
 }
 
 /// Keys that some encrypt with and others lack; and rotations that were not finished.
-fn keys(case: &mut Case<'_>) {
+fn keys(case: &mut Analysis<'_>) {
     type Rings<'a> = Vec<(usize, &'a [u32])>;
     let rings = case.said.iter().map(|(who, said)| (*who, &said.keys[..]));
     let (sealed, plain): (Rings<'_>, Rings<'_>) = rings.partition(|(_, keys)| !keys.is_empty());
@@ -73,7 +73,7 @@ fn keys(case: &mut Case<'_>) {
             format!("There is a key at {}, and none at {}.", case.listed(&with), case.listed(&without));
         let advice = "Give all of them the key (-encrypt): not everybody can read what the others send.";
         let (odd, by) = if without.len() <= with.len() { (&without, &with) } else { (&with, &without) };
-        case.note(Trouble::Keys, odd, by, seen, advice.to_owned(), false);
+        case.note(ProblemKind::Keys, odd, by, seen, advice.to_owned(), false);
     }
     let used: BTreeSet<u32> = sealed.iter().map(|(_, keys)| keys[0]).collect();
     let mut is_broken = false;
@@ -91,7 +91,7 @@ fn keys(case: &mut Case<'_>) {
         let seen = format!("A key that is in use at {using} is missing at {lacking}.");
         let advice = "Install it everywhere: tidings keys -install KEY, asked of one that has it.";
         let odd = if lack.len() <= users.len() { &lack } else { &users };
-        case.note(Trouble::Keys, odd, &who(&have), seen, advice.to_owned(), false);
+        case.note(ProblemKind::Keys, odd, &who(&have), seen, advice.to_owned(), false);
     }
     let mut kinds: BTreeMap<(u32, BTreeSet<u32>), Vec<usize>> = BTreeMap::new();
     for (who, keys) in &sealed {
@@ -104,12 +104,12 @@ fn keys(case: &mut Case<'_>) {
         let seen = format!("{} and {} differ in their keys.", case.listed(&common), case.listed(&odd));
         let advice =
             "A change of keys was not finished: install, use and remove them on all members (tidings keys).";
-        case.note(Trouble::Keys, &odd, &common, seen, advice.to_owned(), false);
+        case.note(ProblemKind::Keys, &odd, &common, seen, advice.to_owned(), false);
     }
 }
 
 /// Clocks against the middle one of all.
-fn clocks(case: &mut Case<'_>) {
+fn clocks(case: &mut Analysis<'_>) {
     let mut shown: Vec<(i64, usize)> = Vec::new();
     for (who, witness) in case.heard.iter().filter(|(_, witness)| !witness.said.clock.is_zero()) {
         // When the clock of the member that asked stood at zero, so to speak.
@@ -126,13 +126,13 @@ fn clocks(case: &mut Case<'_>) {
                   sessions and logs do.";
     if let ([(_, a), (_, b)], [(clock, _)]) = (&shown[..], &odd[..]) {
         let seen = format!("The clocks of {} are {} apart.", case.listed(&[*a, *b]), span(apart(*clock)));
-        return case.note(Trouble::Clock, &[*a, *b], &[*a, *b], seen, advice.to_owned(), false);
+        return case.note(ProblemKind::Clock, &[*a, *b], &[*a, *b], seen, advice.to_owned(), false);
     }
     let even: Vec<usize> = shown.iter().filter(|it| !odd.contains(it)).map(|(_, who)| *who).collect();
     for (clock, who) in odd {
         let ahead = if apart(*clock) > 0 { "ahead of" } else { "behind" };
         let seen = format!("Its clock is {} {ahead} the others.", span(apart(*clock)));
-        case.note(Trouble::Clock, &[*who], &even, seen, advice.to_owned(), false);
+        case.note(ProblemKind::Clock, &[*who], &even, seen, advice.to_owned(), false);
     }
 }
 

@@ -30,9 +30,23 @@ use core::time::Duration;
 use crate::swim::member::Status;
 use crate::time::Time;
 
-use self::case::Case;
-pub use self::finding::{Finding, Trouble};
-pub use self::testimony::{Full, HostNetwork, Misfit, Peer, Refused, StreamTrial, Testimony, mark};
+use self::case::Analysis;
+#[doc(hidden)]
+pub use self::finding::Trouble;
+pub use self::finding::{Finding, ProblemKind};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::testimony::Full;
+#[doc(hidden)]
+pub use self::testimony::Misfit;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::testimony::Testimony;
+#[doc(hidden)]
+pub use self::testimony::mark;
+pub use self::testimony::{
+    FullResource, HostNetwork, MemberReport, Mismatch, Peer, Refused, StreamTrial, short_hash,
+};
 
 /// Findings in one diagnosis at most; those that weigh least are left out.
 const FINDINGS_MAX: usize = 64;
@@ -46,14 +60,14 @@ pub struct Evidence {
     /// How long an ack may take before it is late.
     pub patience: Duration,
     /// All members that the one that asked knows, itself included, by name.
-    pub members: Vec<Known>,
+    pub members: Vec<KnownMember>,
     /// What was answered, in the order of arrival.
-    pub witnesses: Vec<Witness>,
+    pub witnesses: Vec<Reporter>,
 }
 
 /// A member as the one that asked knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct KnownMember {
     /// Its unique name.
     pub name: String,
     /// Where its gossip port is.
@@ -64,16 +78,24 @@ pub struct Known {
     pub testifies: bool,
 }
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `KnownMember`")]
+pub type Known = KnownMember;
+
 /// A member that answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Witness {
+pub struct Reporter {
     /// Its name.
     pub name: String,
     /// When its answer arrived.
     pub at: Time,
     /// What it said.
-    pub said: Testimony,
+    pub said: MemberReport,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `Reporter`")]
+pub type Witness = Reporter;
 
 /// What the evidence comes to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,7 +120,7 @@ pub struct Diagnosis {
 /// Judges the evidence. The same evidence gives the same diagnosis.
 #[must_use]
 pub fn diagnose(evidence: &Evidence) -> Diagnosis {
-    let mut case = Case::new(evidence);
+    let mut case = Analysis::new(evidence);
     address::judge(&mut case);
     refusals::judge(&mut case);
     fit::judge(&mut case);

@@ -4,12 +4,12 @@ use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::blame::{Pair, blame, minority};
-use super::case::Case;
-use super::{Peer, StreamTrial, Trouble};
+use super::blame::{Pair, find_faulty, minority};
+use super::case::Analysis;
+use super::{Peer, ProblemKind, StreamTrial};
 use crate::swim::member::Status;
 
-pub(super) fn judge(case: &mut Case<'_>) {
+pub(super) fn judge(case: &mut Analysis<'_>) {
     unreached(case);
     // What gets through now and then is not blocked.
     losses(case);
@@ -25,7 +25,7 @@ pub(super) fn is_deaf(peer: &Peer) -> bool {
 }
 
 /// Members that say nothing, and whom nobody reaches in any way.
-fn unreached(case: &mut Case<'_>) {
+fn unreached(case: &mut Analysis<'_>) {
     let (mut down, mut hanging, mut silent) = (Vec::new(), Vec::new(), Vec::new());
     for (index, member) in case.present() {
         if case.said.contains_key(&index) || case.blamed.contains(&index) {
@@ -53,7 +53,7 @@ fn unreached(case: &mut Case<'_>) {
         let addr = case.member(index).addr;
         let seen = format!("Its host answers, and nobody listens at {addr}.");
         let advice = "Start its agent. If it runs, it listens at another address or port than it advertises.";
-        case.find(Trouble::Down, &[index], &by, seen, advice.to_owned());
+        case.find(ProblemKind::Down, &[index], &by, seen, advice.to_owned());
     }
     if isolated(case, &hanging, &silent) {
         return;
@@ -63,7 +63,7 @@ fn unreached(case: &mut Case<'_>) {
         let seen = "Connections to it are accepted, and nothing is answered, by UDP neither.".to_owned();
         let advice =
             "See whether its agent is stopped, hangs, or waits for its disk; its log tells of a wrong key.";
-        case.find(Trouble::Hangs, &[index], &by, seen, advice.to_owned());
+        case.find(ProblemKind::Hangs, &[index], &by, seen, advice.to_owned());
     }
     let mut by: Vec<usize> = silent.iter().flat_map(|index| case.witnesses(*index, is_deaf)).collect();
     by.sort_unstable();
@@ -83,12 +83,12 @@ fn unreached(case: &mut Case<'_>) {
                 case.listed(&by)
             )
         };
-        case.find(Trouble::Unreachable, &silent, &by, seen, advice);
+        case.find(ProblemKind::Unreachable, &silent, &by, seen, advice);
     }
 }
 
 /// Blames the member that asked if several others fail to answer it and none does. Returns whether it is so.
-fn isolated(case: &mut Case<'_>, hanging: &[usize], silent: &[usize]) -> bool {
+fn isolated(case: &mut Analysis<'_>, hanging: &[usize], silent: &[usize]) -> bool {
     let (asker, count) = (case.asker, hanging.len() + silent.len());
     let is_answered = |peer: &Peer| peer.small > 0 || peer.stream == StreamTrial::Answered;
     if count < 2 || !case.said.keys().eq([&asker]) || case.reports.iter().any(|it| is_answered(it.peer)) {
@@ -106,14 +106,14 @@ fn isolated(case: &mut Case<'_>, hanging: &[usize], silent: &[usize]) -> bool {
             "Look at the network of this host first: interface, routes, firewall. Then see whether the others run.",
         )
     };
-    case.find(Trouble::Isolated, &[asker], &[asker], seen, advice.to_owned());
+    case.find(ProblemKind::Isolated, &[asker], &[asker], seen, advice.to_owned());
     case.discredit(asker);
     true
 }
 
 /// Small datagrams that are never answered.
-fn datagrams(case: &mut Case<'_>) {
-    let (guilty, links) = blame(case.pairs_where(is_deaf), minority);
+fn datagrams(case: &mut Analysis<'_>) {
+    let (guilty, links) = find_faulty(case.pairs_where(is_deaf), minority);
     for who in guilty {
         let addr = case.member(who).addr;
         let port = addr.port();
@@ -145,7 +145,7 @@ fn datagrams(case: &mut Case<'_>) {
                 ),
             )
         };
-        case.find(Trouble::Udp, &[who], &by, seen, advice);
+        case.find(ProblemKind::Udp, &[who], &by, seen, advice);
         if who == case.asker && case.said.len() == 1 {
             case.discredit(who);
         }
@@ -156,7 +156,7 @@ fn datagrams(case: &mut Case<'_>) {
 }
 
 /// Two that do not get datagrams of one another, though both get on with others.
-fn link(case: &mut Case<'_>, a: usize, b: usize) {
+fn link(case: &mut Analysis<'_>, a: usize, b: usize) {
     let hears = |one: usize, other: usize| {
         case.reports.iter().any(|it| it.from == one && it.about == other && it.peer.heard)
     };
@@ -174,7 +174,7 @@ fn link(case: &mut Case<'_>, a: usize, b: usize) {
         let advice = format!(
             "Look at what stands between them, and at the firewall of {to_name}: it has to let {addr} in."
         );
-        return case.note(Trouble::OneWay, &[from, to], &by, seen, advice, false);
+        return case.note(ProblemKind::OneWay, &[from, to], &by, seen, advice, false);
     }
     let seen = format!("No datagram passes between {} and {}.", case.name(a), case.name(b));
     let advice = if case.present().count() > 2 {
@@ -182,11 +182,11 @@ fn link(case: &mut Case<'_>, a: usize, b: usize) {
     } else {
         "Let UDP pass between the two: firewalls, security groups, published ports of containers."
     };
-    case.note(Trouble::Udp, &[a, b], &by, seen, advice.to_owned(), false);
+    case.note(ProblemKind::Udp, &[a, b], &by, seen, advice.to_owned(), false);
 }
 
 /// Connections that fail while datagrams pass.
-fn streams(case: &mut Case<'_>) {
+fn streams(case: &mut Analysis<'_>) {
     let failed = |peer: &Peer| {
         let tried = peer.small > 0 && peer.stream != StreamTrial::None;
         tried.then_some(peer.stream != StreamTrial::Answered)
@@ -218,12 +218,12 @@ fn streams(case: &mut Case<'_>) {
                 format!("Let TCP port {} of {} in from there.", port(to), case.name(to)),
             ),
         };
-        case.note(Trouble::Tcp, &members, &by, seen, advice, false);
+        case.note(ProblemKind::Tcp, &members, &by, seen, advice, false);
     });
 }
 
 /// Full datagrams that are lost where small ones pass.
-fn full_datagrams(case: &mut Case<'_>) {
+fn full_datagrams(case: &mut Analysis<'_>) {
     let failed = |peer: &Peer| (peer.small > 1).then_some(peer.full == 0);
     let fails = |peer: &Peer| failed(peer) == Some(true);
     let advice = "Something on the way carries smaller packets (a tunnel, a VPN, an overlay network) and drops larger \
@@ -248,7 +248,7 @@ fn full_datagrams(case: &mut Case<'_>) {
                 ),
             ),
         };
-        case.note(Trouble::Mtu, &members, &by, seen, advice.to_owned(), false);
+        case.note(ProblemKind::Mtu, &members, &by, seen, advice.to_owned(), false);
     });
 }
 
@@ -261,8 +261,12 @@ enum Way {
 }
 
 /// Finds out where something fails that needs one way alone, and tells each place.
-fn each_way(case: &mut Case<'_>, failed: impl Fn(&Peer) -> Option<bool>, tell: impl Fn(&mut Case<'_>, Way)) {
-    let (guilty, links) = blame(case.ways(failed), minority);
+fn each_way(
+    case: &mut Analysis<'_>,
+    failed: impl Fn(&Peer) -> Option<bool>,
+    tell: impl Fn(&mut Analysis<'_>, Way),
+) {
+    let (guilty, links) = find_faulty(case.ways(failed), minority);
     let way = |end: usize| if end.is_multiple_of(2) { Way::From(end / 2) } else { Way::To(end / 2) };
     let between = |pair: Pair| Way::Between(pair.a / 2, pair.b / 2);
     for way in guilty.into_iter().map(way).chain(links.into_iter().map(between)) {
@@ -271,7 +275,7 @@ fn each_way(case: &mut Case<'_>, failed: impl Fn(&Peer) -> Option<bool>, tell: i
 }
 
 /// A share of the datagrams that is lost. Where all are lost, that has another reason.
-fn losses(case: &mut Case<'_>) {
+fn losses(case: &mut Analysis<'_>) {
     let weigh = |peer: &Peer| {
         // Where small ones pass and no full one does, that is a reason of its own.
         let (sent, answered) =
@@ -281,7 +285,7 @@ fn losses(case: &mut Case<'_>) {
     let few = |lost: u32, sent: u32| lost < 3 || 10 * lost < sent;
     // A single one is lost everywhere.
     let real = |pair: Pair| Pair { failed: if pair.failed < 2 { 0 } else { pair.failed }, ..pair };
-    let (guilty, links) = blame(case.pairs(weigh).into_iter().map(real).collect(), few);
+    let (guilty, links) = find_faulty(case.pairs(weigh).into_iter().map(real).collect(), few);
     let share = |lost: u32, sent: u32| format!("{lost} of {sent} datagrams were lost, or their answers.");
     let advice = "Look at errors and drops of its interfaces (ip -s link) and at how busy the host and its network are.";
     for who in guilty {
@@ -294,32 +298,32 @@ fn losses(case: &mut Case<'_>) {
         }
         if is_share {
             let by = case.witnesses(who, |peer| weigh(peer).0 > 0);
-            case.find(Trouble::Loss, &[who], &by, share(lost, sent), advice.to_owned());
+            case.find(ProblemKind::Loss, &[who], &by, share(lost, sent), advice.to_owned());
         }
     }
     for Pair { a, b, failed, tried } in links.into_iter().filter(|pair| pair.failed < pair.tried) {
         let seen = format!("Between {} and {} {}", case.name(a), case.name(b), share(failed, tried));
         let advice =
             "Look at the errors and drops of the interfaces on the way between the two (ip -s link).";
-        case.note(Trouble::Loss, &[a, b], &[a, b], seen, advice.to_owned(), false);
+        case.note(ProblemKind::Loss, &[a, b], &[a, b], seen, advice.to_owned(), false);
     }
 }
 
 /// Members that were missed in the last minutes, and are reached now.
-fn past(case: &mut Case<'_>) {
+fn past(case: &mut Analysis<'_>) {
     let missed = |peer: &Peer| u32::from(peer.by_helper + peer.by_stream + peer.never);
     // What is still so was told above.
     let is_well = |peer: &Peer| peer.tries > 0 && peer.small == peer.tries;
     let weigh = |peer: &Peer| if is_well(peer) { (missed(peer), 8) } else { (0, 0) };
-    let (guilty, links) = blame(case.pairs(weigh), |failed, _| failed < 3);
+    let (guilty, links) = find_faulty(case.pairs(weigh), |failed, _| failed < 3);
     let advice = "If it comes back, ask again while it lasts: more can be seen then.";
     for who in guilty {
         let by = case.witnesses(who, |peer| missed(peer) > 0);
         let seen = "In the last minutes it was missed at times. It answers now.".to_owned();
-        case.note(Trouble::Unsteady, &[who], &by, seen, advice.to_owned(), true);
+        case.note(ProblemKind::Unsteady, &[who], &by, seen, advice.to_owned(), true);
     }
     for Pair { a, b, .. } in links {
         let seen = "In the last minutes one of them missed the other at times. They get on now.".to_owned();
-        case.note(Trouble::Unsteady, &[a, b], &[a, b], seen, advice.to_owned(), true);
+        case.note(ProblemKind::Unsteady, &[a, b], &[a, b], seen, advice.to_owned(), true);
     }
 }

@@ -7,32 +7,32 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
-use super::case::Case;
-use super::{Misfit, Refused, Testimony, Trouble};
+use super::case::Analysis;
+use super::{MemberReport, Mismatch, ProblemKind, Refused};
 
 /// Damaged input of one sender that may be an accident.
 const DAMAGED_MAX: u32 = 2;
 
-pub(super) fn judge(case: &mut Case<'_>) {
+pub(super) fn judge(case: &mut Analysis<'_>) {
     let outvoted = outvoted_witnesses(case);
     senders(case, &outvoted);
 }
 
 /// The likely cause of a refusal. To a member with a key a plain datagram looks like a wrong key, and to one without, an
 /// encrypted datagram looks damaged.
-fn cause(witness: &Testimony, refusal: &Refused) -> Misfit {
+fn cause(witness: &MemberReport, refusal: &Refused) -> Mismatch {
     match refusal.why {
-        Misfit::Plain => Misfit::Key,
-        Misfit::Damaged if witness.keys.is_empty() && refusal.count > DAMAGED_MAX => Misfit::Encrypted,
+        Mismatch::Plain => Mismatch::Key,
+        Mismatch::Damaged if witness.keys.is_empty() && refusal.count > DAMAGED_MAX => Mismatch::Encrypted,
         why => why,
     }
 }
 
 /// Whether a refusal only repeats another one of the same host that names the cause.
-fn is_redundant(witness: &Testimony, refusal: &Refused) -> bool {
+fn is_redundant(witness: &MemberReport, refusal: &Refused) -> bool {
     let clearer = match refusal.why {
-        Misfit::Key => Misfit::Plain,
-        Misfit::Damaged => Misfit::Encrypted,
+        Mismatch::Key => Mismatch::Plain,
+        Mismatch::Damaged => Mismatch::Encrypted,
         _ => return false,
     };
     witness.refused.iter().any(|it| it.why == clearer && it.source.ip() == refusal.source.ip())
@@ -48,7 +48,7 @@ fn count_senders<'r>(refusals: impl Iterator<Item = &'r Refused>) -> usize {
 }
 
 /// Witnesses that refuse several senders for one reason, and have no member on their side. Returns them with the reason.
-fn outvoted_witnesses(case: &mut Case<'_>) -> BTreeSet<(usize, Misfit)> {
+fn outvoted_witnesses(case: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)> {
     let mut outvoted = BTreeSet::new();
     for (who, said) in case.said.clone() {
         for why in said.refused.iter().map(|it| cause(said, it)).collect::<BTreeSet<_>>() {
@@ -69,37 +69,37 @@ fn outvoted_witnesses(case: &mut Case<'_>) -> BTreeSet<(usize, Misfit)> {
 }
 
 /// What is wrong with a witness that refuses all others, and what to do.
-fn own_misfit(why: Misfit) -> Option<(Trouble, &'static str, &'static str)> {
+fn own_misfit(why: Mismatch) -> Option<(ProblemKind, &'static str, &'static str)> {
     Some(match why {
-        Misfit::Key => (
-            Trouble::Keys,
+        Mismatch::Key => (
+            ProblemKind::Keys,
             "they do not encrypt with its key",
             "start it with their key (-encrypt, -keyring-file); if they have none, turn encryption on there",
         ),
-        Misfit::Encrypted => (
-            Trouble::Keys,
+        Mismatch::Encrypted => (
+            ProblemKind::Keys,
             "it has no key, and they seem to encrypt",
             "start it with their key (-encrypt, -keyring-file)",
         ),
-        Misfit::Label => (Trouble::Refused, "its label is not theirs", "give it their label"),
-        Misfit::Version => {
-            (Trouble::Refused, "its protocol version is not theirs", "start it with their -protocol")
+        Mismatch::Label => (ProblemKind::Refused, "its label is not theirs", "give it their label"),
+        Mismatch::Version => {
+            (ProblemKind::Refused, "its protocol version is not theirs", "start it with their -protocol")
         }
-        Misfit::Datacenter => {
-            (Trouble::Refused, "its data centre is not theirs", "start it with their -datacenter")
+        Mismatch::Datacenter => {
+            (ProblemKind::Refused, "its data centre is not theirs", "start it with their -datacenter")
         }
-        Misfit::Network => (
-            Trouble::Refused,
+        Mismatch::Network => (
+            ProblemKind::Refused,
             "they are outside its allowed networks",
             "compare its list of networks with theirs",
         ),
-        Misfit::Plain | Misfit::Address | Misfit::Name | Misfit::Damaged => return None,
+        Mismatch::Plain | Mismatch::Address | Mismatch::Name | Mismatch::Damaged => return None,
     })
 }
 
 /// Senders whose input was refused by witnesses that are not at fault themselves.
-fn senders(case: &mut Case<'_>, outvoted: &BTreeSet<(usize, Misfit)>) {
-    let mut all: BTreeMap<(Misfit, SocketAddr, &str), (Vec<usize>, u32)> = BTreeMap::new();
+fn senders(case: &mut Analysis<'_>, outvoted: &BTreeSet<(usize, Mismatch)>) {
+    let mut all: BTreeMap<(Mismatch, SocketAddr, &str), (Vec<usize>, u32)> = BTreeMap::new();
     for (witness, said) in &case.said {
         for it in said
             .refused
@@ -107,7 +107,7 @@ fn senders(case: &mut Case<'_>, outvoted: &BTreeSet<(usize, Misfit)>) {
             .filter(|it| !is_redundant(said, it) && !outvoted.contains(&(*witness, cause(said, it))))
         {
             // The datagrams and the streams of one member make one finding.
-            let member = case.at(it.source).filter(|_| it.why != Misfit::Name);
+            let member = case.at(it.source).filter(|_| it.why != Mismatch::Name);
             let source = member.map_or(it.source, |member| case.member(member).addr);
             let (by, count) = all.entry((it.why, source, it.about.as_str())).or_default();
             if by.last() != Some(witness) {
@@ -117,7 +117,7 @@ fn senders(case: &mut Case<'_>, outvoted: &BTreeSet<(usize, Misfit)>) {
         }
     }
     for ((why, source, about), (by, count)) in all {
-        if why == Misfit::Damaged && count <= DAMAGED_MAX {
+        if why == Mismatch::Damaged && count <= DAMAGED_MAX {
             continue;
         }
         let member = case.at(source);
@@ -130,9 +130,9 @@ fn senders(case: &mut Case<'_>, outvoted: &BTreeSet<(usize, Misfit)>) {
         let past = member.is_some_and(|member| {
             case.said.contains_key(&member) || !case.witnesses(member, |peer| peer.small > 0).is_empty()
         });
-        let named = if why == Misfit::Name { about.to_owned() } else { who };
-        case.note_of(trouble, [named].into(), &by, seen, advice, past && why != Misfit::Name);
-        if let Some(member) = member.filter(|_| !past && trouble == Trouble::Keys) {
+        let named = if why == Mismatch::Name { about.to_owned() } else { who };
+        case.note_of(trouble, [named].into(), &by, seen, advice, past && why != Mismatch::Name);
+        if let Some(member) = member.filter(|_| !past && trouble == ProblemKind::Keys) {
             // That nobody gets on with it follows from this.
             case.blamed.insert(member);
         }
@@ -140,43 +140,49 @@ fn senders(case: &mut Case<'_>, outvoted: &BTreeSet<(usize, Misfit)>) {
 }
 
 /// What is wrong with `who` at `place`, and what to do.
-fn misfit(why: Misfit, who: &str, place: &str, about: &str, by: &str) -> Option<(Trouble, String, String)> {
+fn misfit(
+    why: Mismatch,
+    who: &str,
+    place: &str,
+    about: &str,
+    by: &str,
+) -> Option<(ProblemKind, String, String)> {
     let (trouble, seen, advice) = match why {
-        Misfit::Key => (
-            Trouble::Keys,
+        Mismatch::Key => (
+            ProblemKind::Keys,
             format!("{who} sends what no key of {by} opens: it encrypts with another key, or not at all."),
             format!(
                 "If {who} belongs here, start it with the key of the others (-encrypt, -keyring-file); tidings keys \
                  -list shows theirs."
             ),
         ),
-        Misfit::Plain => (
-            Trouble::Keys,
+        Mismatch::Plain => (
+            ProblemKind::Keys,
             format!("{who} sends without encryption to {by}, where it is required."),
             format!("If {who} belongs here, start it with the key of the others (-encrypt)."),
         ),
-        Misfit::Encrypted => (
-            Trouble::Keys,
+        Mismatch::Encrypted => (
+            ProblemKind::Keys,
             format!("{who} encrypts what it sends to {by}, where there is no key."),
             format!(
                 "If {who} belongs here, give its key to all members that have none (-encrypt); else take this \
                  cluster's addresses from it."
             ),
         ),
-        Misfit::Name => (
-            Trouble::SharedName,
+        Mismatch::Name => (
+            ProblemKind::SharedName,
             format!("Another host, at {place}, calls itself {about}, too."),
             "Give each host a name of its own (-node).".to_owned(),
         ),
-        Misfit::Label => (
-            Trouble::Refused,
+        Mismatch::Label => (
+            ProblemKind::Refused,
             format!("{who} sends with another label than that of {by}."),
             format!(
                 "Give {who} the same label if it belongs here; else take this cluster's addresses from it."
             ),
         ),
-        Misfit::Version => (
-            Trouble::Refused,
+        Mismatch::Version => (
+            ProblemKind::Refused,
             format!(
                 "{about}, of which {who} tells, speaks no protocol version that everybody here understands."
             ),
@@ -184,21 +190,21 @@ fn misfit(why: Misfit, who: &str, place: &str, about: &str, by: &str) -> Option<
                 "Start {about} with a -protocol that the others have; tidings members -detailed shows theirs."
             ),
         ),
-        Misfit::Datacenter => (
-            Trouble::Refused,
+        Mismatch::Datacenter => (
+            ProblemKind::Refused,
             format!("{who} tells of {about}, which is of another data centre."),
             format!(
                 "Two clusters know an address of each other: take those of this one out of what {who} joins."
             ),
         ),
-        Misfit::Network => (
-            Trouble::Refused,
+        Mismatch::Network => (
+            ProblemKind::Refused,
             format!("{who} is in a network that is not allowed at {by}."),
             "If it belongs here, give it an address in an allowed network; else keep it from joining."
                 .to_owned(),
         ),
-        Misfit::Damaged => (
-            Trouble::Refused,
+        Mismatch::Damaged => (
+            ProblemKind::Refused,
             format!("What {who} sends to {by} is no gossip, or arrives damaged."),
             format!(
                 "See what runs at {place}. If it is an agent, it encrypts with a key that is missing here, or \
@@ -206,7 +212,7 @@ fn misfit(why: Misfit, who: &str, place: &str, about: &str, by: &str) -> Option<
             ),
         ),
         // That follows from the members' addresses.
-        Misfit::Address => return None,
+        Mismatch::Address => return None,
     };
     Some((trouble, seen, advice))
 }

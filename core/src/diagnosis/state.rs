@@ -4,9 +4,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::blame::{blame, minority};
-use super::case::Case;
-use super::{Peer, Trouble};
+use super::blame::{find_faulty, minority};
+use super::case::Analysis;
+use super::{Peer, ProblemKind};
 
 /// Live members that one held for failed, from which on it is at fault.
 const ACCUSED_MIN: usize = 2;
@@ -14,16 +14,16 @@ const ACCUSED_MIN: usize = 2;
 const STALLS_MAX: u32 = 2;
 const STALL_TIMEOUTS_MAX: u32 = 4;
 
-pub(super) fn judge(case: &mut Case<'_>) {
+pub(super) fn judge(case: &mut Analysis<'_>) {
     slow(case);
     full(case);
 }
 
 /// Members that answer late, did not get to run, or miss much of what they should hear.
-fn slow(case: &mut Case<'_>) {
+fn slow(case: &mut Analysis<'_>) {
     let patience = case.evidence.patience;
     let is_slow = |peer: &Peer| peer.slowest * 2 >= patience && !patience.is_zero() || peer.late > 1;
-    let (late, _) = blame(case.pairs_where(is_slow), minority);
+    let (late, _) = find_faulty(case.pairs_where(is_slow), minority);
     let open: Vec<usize> =
         case.present().map(|(index, _)| index).filter(|index| !case.blamed.contains(index)).collect();
     for who in open {
@@ -62,18 +62,18 @@ fn slow(case: &mut Case<'_>) {
             by.push(who);
         }
         let advice = "See how busy the host is: processor, memory, disk, and limits of its container.";
-        case.note(Trouble::Slow, &[who], &by, seen.join(" "), advice.into(), past);
+        case.note(ProblemKind::Slow, &[who], &by, seen.join(" "), advice.into(), past);
     }
 }
 
 /// Queues and tables near their bounds.
-fn full(case: &mut Case<'_>) {
+fn full(case: &mut Analysis<'_>) {
     let said: Vec<_> = case.said.iter().map(|(who, said)| (*who, *said)).collect();
     for (who, said) in said.into_iter().filter(|(_, said)| !said.full.is_empty()) {
         let full = said.full.iter().map(|it| format!("{}: {} of at most {}", it.what, it.held, it.most));
         let seen = format!("Nearly full: {}.", full.collect::<Vec<_>>().join(", "));
         let advice = "What is beyond the bound is dropped. Look for who sends so much (tidings monitor), or whether the \
                       member is cut off.";
-        case.note(Trouble::Queue, &[who], &[who], seen, advice.into(), false);
+        case.note(ProblemKind::Queue, &[who], &[who], seen, advice.into(), false);
     }
 }

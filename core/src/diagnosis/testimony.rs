@@ -17,7 +17,7 @@ const LIST_MAX: usize = 64;
 /// What a member has noticed in the last three minutes, and how it reaches others now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Testimony {
+pub struct MemberReport {
     /// Its health score, 0 is best.
     pub health: u32,
     /// The worst score that it can have.
@@ -28,10 +28,10 @@ pub struct Testimony {
     pub stalls: u32,
     /// Its time of day when it said this, since 1970, in whole milliseconds; zero: its driver does not tell.
     pub clock: Duration,
-    /// [Marks](mark) of its encryption keys, the primary one first; none: it does not encrypt.
+    /// [Marks](short_hash) of its encryption keys, the primary one first; none: it does not encrypt.
     pub keys: Vec<u32>,
     /// What it holds nearly as much of as it may.
-    pub full: Vec<Full>,
+    pub full: Vec<FullResource>,
     /// Whose input it refused.
     pub refused: Vec<Refused>,
     /// How it reaches others, those with trouble first.
@@ -41,6 +41,10 @@ pub struct Testimony {
     /// What its host knows about its own addresses.
     pub network: HostNetwork,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `MemberReport`")]
+pub type Testimony = MemberReport;
 
 /// What a host knows about its own addresses. The default claims no fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,7 +62,7 @@ pub struct HostNetwork {
 
 /// A queue or table that is nearly full.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Full {
+pub struct FullResource {
     /// What it is: `event queue`.
     pub what: String,
     /// How much is in it.
@@ -67,13 +71,17 @@ pub struct Full {
     pub most: u64,
 }
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `FullResource`")]
+pub type Full = FullResource;
+
 /// Somebody whose input was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// Where it came from; with port 0 it came by a stream.
     pub source: SocketAddr,
     /// What was wrong with it.
-    pub why: Misfit,
+    pub why: Mismatch,
     /// The member that it was about; empty: none.
     pub about: String,
     /// How often.
@@ -84,7 +92,7 @@ pub struct Refused {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 #[repr(u8)]
-pub enum Misfit {
+pub enum Mismatch {
     /// It encrypts with a key that is not known.
     Key = 1,
     /// It does not encrypt.
@@ -107,18 +115,21 @@ pub enum Misfit {
     Damaged = 10,
 }
 
-impl Misfit {
-    const ALL: [Misfit; 10] = [
-        Misfit::Key,
-        Misfit::Plain,
-        Misfit::Encrypted,
-        Misfit::Label,
-        Misfit::Version,
-        Misfit::Datacenter,
-        Misfit::Network,
-        Misfit::Address,
-        Misfit::Name,
-        Misfit::Damaged,
+#[doc(hidden)]
+pub use self::Mismatch as Misfit;
+
+impl Mismatch {
+    const ALL: [Mismatch; 10] = [
+        Mismatch::Key,
+        Mismatch::Plain,
+        Mismatch::Encrypted,
+        Mismatch::Label,
+        Mismatch::Version,
+        Mismatch::Datacenter,
+        Mismatch::Network,
+        Mismatch::Address,
+        Mismatch::Name,
+        Mismatch::Damaged,
     ];
 }
 
@@ -126,7 +137,7 @@ impl Misfit {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Peer {
-    /// The [mark](mark) of the member's name.
+    /// The [mark](short_hash) of the member's name.
     pub member: u32,
     /// How many small and as many full datagrams were sent to it just now; zero: it was not tried.
     pub tries: u8,
@@ -191,11 +202,14 @@ impl Peer {
 
 /// A name or a key in 32 bits. Of 10,000 members two share theirs in one cluster of a hundred.
 #[must_use]
-pub fn mark(bytes: &[u8]) -> u32 {
+pub fn short_hash(bytes: &[u8]) -> u32 {
     hash::bytes(0, bytes) as u32
 }
 
-impl Testimony {
+#[doc(hidden)]
+pub use self::short_hash as mark;
+
+impl MemberReport {
     /// Its parts in their order. What later versions add stands behind them.
     const FIELDS: [&'static str; 11] = [
         "health",
@@ -216,7 +230,7 @@ impl Testimony {
     /// # Errors
     /// What is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let mut this = Testimony::default();
+        let mut this = MemberReport::default();
         Reader::new(bytes).fields(&Self::FIELDS, |index, r| {
             match index {
                 0 => this.health = r.u32()?,
@@ -225,7 +239,7 @@ impl Testimony {
                 3 => this.stalls = r.u32()?,
                 4 => this.clock = Duration::from_millis(r.u64()?),
                 5 => this.keys = list(r, Reader::u32)?,
-                6 => this.full = list(r, Full::read)?,
+                6 => this.full = list(r, FullResource::read)?,
                 7 => this.refused = list(r, Refused::read)?.into_iter().flatten().collect(),
                 8 => this.peers = list(r, Peer::read)?,
                 9 => this.left_out = r.u32()?,
@@ -246,7 +260,7 @@ impl Testimony {
             w.uint((*key).into());
         }
         w.array(self.full.len());
-        for Full { what, held, most } in &self.full {
+        for FullResource { what, held, most } in &self.full {
             w.array(3).str(what).uint(*held).uint(*most);
         }
         w.array(self.refused.len());
@@ -306,9 +320,9 @@ impl HostNetwork {
     }
 }
 
-impl Full {
+impl FullResource {
     fn read(r: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let mut this = Full::default();
+        let mut this = FullResource::default();
         r.fields(&["what", "held", "most"], |index, r| {
             match index {
                 0 => this.what = r.str()?.into(),
@@ -335,7 +349,7 @@ impl Refused {
             Ok(())
         })?;
         let source = source.ok_or(Malformed::Address)?;
-        let why = Misfit::ALL.into_iter().find(|known| *known as u8 == why);
+        let why = Mismatch::ALL.into_iter().find(|known| *known as u8 == why);
         Ok(why.map(|why| Refused { source, why, about: about.into(), count }))
     }
 }
@@ -440,9 +454,9 @@ mod tests {
 
     use super::*;
 
-    fn whole(peers: usize) -> Testimony {
+    fn whole(peers: usize) -> MemberReport {
         let peer = |n: usize| Peer {
-            member: mark(format!("n{n}").as_bytes()),
+            member: short_hash(format!("n{n}").as_bytes()),
             tries: 3,
             small: 3,
             full: (n % 4) as u8,
@@ -456,20 +470,20 @@ mod tests {
             accusations: 200,
         };
         let refused = |why| Refused {
-            source: if why == Misfit::Key { "[fe80::1]:7946" } else { "10.0.0.9:0" }.parse().unwrap(),
+            source: if why == Mismatch::Key { "[fe80::1]:7946" } else { "10.0.0.9:0" }.parse().unwrap(),
             why,
             about: "b".into(),
             count: 70_000,
         };
-        Testimony {
+        MemberReport {
             health: 2,
             health_max: 7,
             stalled: Duration::from_millis(2300),
             stalls: 5,
             clock: Duration::from_millis(1_798_000_000_123),
             keys: [7, 1 << 31].into(),
-            full: [Full { what: "event queue".into(), held: 4000, most: 4096 }].into(),
-            refused: Misfit::ALL.map(refused).into(),
+            full: [FullResource { what: "event queue".into(), held: 4000, most: 4096 }].into(),
+            refused: Mismatch::ALL.map(refused).into(),
             peers: (0..peers).map(peer).collect(),
             left_out: 3,
             network: HostNetwork {
@@ -485,7 +499,7 @@ mod tests {
         let testimony = whole(12);
         let mut bytes = Vec::new();
         testimony.encode(&mut bytes);
-        assert_eq!(Testimony::decode(&bytes), Ok(testimony));
+        assert_eq!(MemberReport::decode(&bytes), Ok(testimony));
     }
 
     /// The order is that in which they are to be kept.
@@ -493,7 +507,7 @@ mod tests {
     fn what_finds_no_room_is_counted() {
         let testimony = whole(60);
         let bytes = testimony.clone().encode_within(900);
-        let read = Testimony::decode(&bytes).unwrap();
+        let read = MemberReport::decode(&bytes).unwrap();
         assert!(bytes.len() <= 900 && bytes.len() > 860, "{} bytes", bytes.len());
         assert_eq!(read.peers, testimony.peers[..read.peers.len()]);
         assert_eq!(read.left_out as usize, 3 + 60 - read.peers.len());
@@ -506,7 +520,7 @@ mod tests {
         whole(9).encode(&mut damaged);
         let at = at % damaged.len();
         damaged[at] = byte;
-        [bytes, damaged].iter().all(|bytes| match Testimony::decode(bytes) {
+        [bytes, damaged].iter().all(|bytes| match MemberReport::decode(bytes) {
             Ok(read) => read.peers.len() <= LIST_MAX && read.peers.iter().all(|it| it.trouble() < 1000),
             Err(_) => true,
         })

@@ -25,7 +25,7 @@ fn addr(index: usize) -> SocketAddr {
 impl Story {
     fn of(n: usize) -> Story {
         let well = |about: usize| Peer {
-            member: mark(name(about).as_bytes()),
+            member: short_hash(name(about).as_bytes()),
             tries: 3,
             small: 3,
             full: 3,
@@ -33,13 +33,17 @@ impl Story {
             slowest: ms(1),
             ..Peer::default()
         };
-        let known =
-            |index| Known { name: name(index), addr: addr(index), status: Status::Alive, testifies: true };
+        let known = |index| KnownMember {
+            name: name(index),
+            addr: addr(index),
+            status: Status::Alive,
+            testifies: true,
+        };
         let witness = |index| {
             let peers = (0..n).filter(|about| *about != index).map(well).collect();
             let clock = ms(1_000_000_000_000 + 20 * index as u64);
-            let said = Testimony { health_max: 7, clock, peers, ..Testimony::default() };
-            Witness { name: name(index), at: Time::ZERO + ms(5000 + 20 * index as u64), said }
+            let said = MemberReport { health_max: 7, clock, peers, ..MemberReport::default() };
+            Reporter { name: name(index), at: Time::ZERO + ms(5000 + 20 * index as u64), said }
         };
         Story {
             evidence: Evidence {
@@ -53,9 +57,9 @@ impl Story {
 
     /// Changes what one says of another, for all pairs.
     fn reports(mut self, change: impl Fn(usize, usize, &mut Peer)) -> Story {
-        let index = |found: u32| (0..8).find(|index| mark(name(*index).as_bytes()) == found).unwrap();
+        let index = |found: u32| (0..8).find(|index| short_hash(name(*index).as_bytes()) == found).unwrap();
         for witness in &mut self.evidence.witnesses {
-            let from = index(mark(witness.name.as_bytes()));
+            let from = index(short_hash(witness.name.as_bytes()));
             witness.said.peers.iter_mut().for_each(|peer| change(from, index(peer.member), peer));
         }
         self
@@ -67,13 +71,13 @@ impl Story {
         self
     }
 
-    fn says(mut self, index: usize, change: impl Fn(&mut Testimony)) -> Story {
+    fn says(mut self, index: usize, change: impl Fn(&mut MemberReport)) -> Story {
         let who = self.evidence.witnesses.iter_mut().find(|witness| witness.name == name(index));
         change(&mut who.unwrap().said);
         self
     }
 
-    fn member(mut self, index: usize, change: impl Fn(&mut Known)) -> Story {
+    fn member(mut self, index: usize, change: impl Fn(&mut KnownMember)) -> Story {
         change(&mut self.evidence.members[index]);
         self
     }
@@ -263,7 +267,7 @@ fn what_is_over_is_told_as_such() {
 #[test]
 fn names_and_addresses_that_two_have() {
     Story::of(4).member(2, |member| member.addr = addr(1)).comes_to(&[("shared-address", "bc")]);
-    let failed = |member: &mut Known| (member.addr, member.status) = (addr(1), Status::Failed);
+    let failed = |member: &mut KnownMember| (member.addr, member.status) = (addr(1), Status::Failed);
     let lost = |_, b: usize, peer: &mut Peer| {
         if b == 2 {
             deaf(peer, StreamTrial::Unanswered)
@@ -276,8 +280,8 @@ fn names_and_addresses_that_two_have() {
         peer.heard = b == 2;
     };
     Story::of(4).member(2, failed).reports(heard).silent(&[2]).comes_to(&[("shared-address", "bc")]);
-    let claimed = |said: &mut Testimony| {
-        said.refused.push(Refused { source: addr(7), why: Misfit::Name, about: "b".into(), count: 1 });
+    let claimed = |said: &mut MemberReport| {
+        said.refused.push(Refused { source: addr(7), why: Mismatch::Name, about: "b".into(), count: 1 });
     };
     Story::of(4).says(3, claimed).comes_to(&[("shared-name", "b")]);
 }
@@ -293,8 +297,8 @@ fn keys_that_do_not_match() {
     all([&[7, 8], &[7, 8], &[7], &[7, 8]]).comes_to(&[("keys", "c")]);
     // One that was started with another key: it is no member, or was one.
     let refused = |source| {
-        move |said: &mut Testimony| {
-            said.refused.push(Refused { source, why: Misfit::Key, about: String::new(), count: 9 });
+        move |said: &mut MemberReport| {
+            said.refused.push(Refused { source, why: Mismatch::Key, about: String::new(), count: 9 });
         }
     };
     Story::of(4).says(1, refused(addr(6))).comes_to(&[("keys", "10.0.0.7:7946")]);
@@ -319,7 +323,7 @@ fn cut_off(who: usize, stream: StreamTrial) -> Story {
     if who == 0 { story.silent(&[1, 2, 3]) } else { story.silent(&[who]) }
 }
 
-fn at(addr: &str) -> impl Fn(&mut Known) {
+fn at(addr: &str) -> impl Fn(&mut KnownMember) {
     move |member| member.addr = addr.parse().unwrap()
 }
 
@@ -327,7 +331,7 @@ fn at(addr: &str) -> impl Fn(&mut Known) {
 fn a_host_that_lacks_its_advertised_address_is_at_fault() {
     let lost = cut_off(0, StreamTrial::Silent).says(0, |said| said.network.lost = Some(addr(0).ip()));
     lost.member(1, |member| member.status = Status::Failed).comes_to(&[("address", "a")]);
-    let foreign = |said: &mut Testimony| said.network.advertises_foreign = true;
+    let foreign = |said: &mut MemberReport| said.network.advertises_foreign = true;
     cut_off(0, StreamTrial::Answered).says(0, foreign).comes_to(&[("address", "a")]);
     // NAT that works.
     Story::of(4).says(0, foreign).comes_to(&[]);
@@ -360,7 +364,7 @@ fn the_rarer_address_family_is_at_fault() {
     story(2).comes_to(&[("unreachable", "c")]);
 }
 
-fn refuses(why: Misfit, sources: &[SocketAddr]) -> impl Fn(&mut Testimony) {
+fn refuses(why: Mismatch, sources: &[SocketAddr]) -> impl Fn(&mut MemberReport) {
     move |said| {
         said.refused.extend(sources.iter().map(|&source| Refused {
             source,
@@ -375,12 +379,12 @@ fn refuses(why: Misfit, sources: &[SocketAddr]) -> impl Fn(&mut Testimony) {
 fn one_against_several_is_at_fault_even_if_it_is_the_one_that_asks() {
     let others = [addr(1), addr(2)];
     for (why, found) in [
-        (Misfit::Key, "keys"),
-        (Misfit::Plain, "keys"),
-        (Misfit::Encrypted, "keys"),
-        (Misfit::Damaged, "keys"),
-        (Misfit::Label, "refused"),
-        (Misfit::Datacenter, "refused"),
+        (Mismatch::Key, "keys"),
+        (Mismatch::Plain, "keys"),
+        (Mismatch::Encrypted, "keys"),
+        (Mismatch::Damaged, "keys"),
+        (Mismatch::Label, "refused"),
+        (Mismatch::Datacenter, "refused"),
     ] {
         Story::of(1).says(0, refuses(why, &others)).comes_to(&[(found, "a")]);
         cut_off(0, StreamTrial::Unanswered).says(0, refuses(why, &others)).comes_to(&[(found, "a")]);
@@ -388,18 +392,18 @@ fn one_against_several_is_at_fault_even_if_it_is_the_one_that_asks() {
     cut_off(0, StreamTrial::Unanswered).comes_to(&[("isolated", "a")]);
     // Outsiders do not outvote a cluster.
     let outsiders = [("keys", "10.0.0.6:7946"), ("keys", "10.0.0.7:7946")];
-    Story::of(2).says(0, refuses(Misfit::Key, &[addr(5), addr(6)])).comes_to(&outsiders);
+    Story::of(2).says(0, refuses(Mismatch::Key, &[addr(5), addr(6)])).comes_to(&outsiders);
     // The datagrams and the streams of one member are one vote.
     let pair = Story::of(2).reports(|_, _, peer| deaf(peer, StreamTrial::Unanswered)).silent(&[1]);
-    pair.says(0, refuses(Misfit::Key, &[addr(1), SocketAddr::new(addr(1).ip(), 0)]))
+    pair.says(0, refuses(Mismatch::Key, &[addr(1), SocketAddr::new(addr(1).ip(), 0)]))
         .comes_to(&[("keys", "b")]);
 }
 
 #[test]
 fn no_advice_weakens_security_or_removes_a_member() {
-    let displaced = |member: &mut Known| (member.addr, member.status) = (addr(1), Status::Failed);
+    let displaced = |member: &mut KnownMember| (member.addr, member.status) = (addr(1), Status::Failed);
     let mut stories = Vec::from([cut_off(2, StreamTrial::Unanswered).member(2, displaced)]);
-    for why in [Misfit::Key, Misfit::Plain, Misfit::Encrypted, Misfit::Network] {
+    for why in [Mismatch::Key, Mismatch::Plain, Mismatch::Encrypted, Mismatch::Network] {
         stories.extend([1, 3].map(|n| Story::of(n).says(0, refuses(why, &[addr(5), addr(6)]))));
     }
     for story in stories {
@@ -413,7 +417,7 @@ fn no_advice_weakens_security_or_removes_a_member() {
 
 #[test]
 fn clocks_are_compared_with_the_middle_one() {
-    let fast = |said: &mut Testimony| said.clock += ms(90_000);
+    let fast = |said: &mut MemberReport| said.clock += ms(90_000);
     Story::of(5).says(3, fast).comes_to(&[("clock", "d")]);
     Story::of(5).says(3, |said| said.clock = Duration::ZERO).comes_to(&[]);
     Story::of(2).says(1, fast).comes_to(&[("clock", "ab")]);
@@ -423,7 +427,7 @@ fn clocks_are_compared_with_the_middle_one() {
 
 #[test]
 fn queues_that_are_nearly_full() {
-    let full = Full { what: "event queue".into(), held: 4000, most: 4096 };
+    let full = FullResource { what: "event queue".into(), held: 4000, most: 4096 };
     let story = Story::of(3).says(1, |said| said.full.push(full.clone()));
     story.comes_to(&[("queue", "b")]);
     assert_eq!(diagnose(&story.evidence).findings[0].seen, "Nearly full: event queue: 4000 of at most 4096.");
@@ -443,7 +447,7 @@ fn no_testimony_makes_it_panic(peers: Vec<(u8, u8, u8, u8, bool)>, clock: u64, k
         said.peers = peers
             .iter()
             .map(|&(about, small, full, missed, heard)| Peer {
-                member: mark(name(usize::from(about % 5)).as_bytes()),
+                member: short_hash(name(usize::from(about % 5)).as_bytes()),
                 tries: 8,
                 small: small % 9,
                 full: full % 9,

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use super::backoff::Backoff;
-use super::{Outcome, PATIENCE};
+use super::{Outcome, REQUEST_TIMEOUT};
 use crate::Time;
 
 /// Renewals of a seat in its TTL.
@@ -14,7 +14,7 @@ const RESIGN_TIME: Duration = Duration::from_secs(3600);
 
 /// What to ask the store for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bid {
+pub enum ElectionRequest {
     /// Take a seat behind all others. What was asked about an earlier seat is of no interest any more.
     Stand,
     /// Wait until the seat is the first one, which may take for ever: other requests are made meanwhile. Its answer goes
@@ -26,9 +26,12 @@ pub enum Bid {
     Resign,
 }
 
+#[doc(hidden)]
+pub use self::ElectionRequest as Bid;
+
 /// How a candidate stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum ElectionState {
     /// Others lead, or nobody.
     Waiting,
     /// It leads.
@@ -45,6 +48,9 @@ pub enum Standing {
     Resigned,
 }
 
+#[doc(hidden)]
+pub use self::ElectionState as Standing;
+
 /// Stands for one election until it has led and lost, or resigns.
 ///
 /// The store keeps a seat for one TTL after it *receives* a renewal. The leader counts from the moment at which it *sent*
@@ -52,7 +58,7 @@ pub enum Standing {
 ///
 /// | part of the TTL | what has happened by then |
 /// |---|---|
-/// | 2/3 | [`Standing::Lost`]: the work is asked to end |
+/// | 2/3 | [`ElectionState::Lost`]: the work is asked to end |
 /// | 4/5 | [`end_by`](Self::end_by): it has ended, by force if need be |
 /// | 1 | the store gives the seat to the next candidate |
 ///
@@ -67,16 +73,16 @@ pub struct Candidate {
     led: Option<Time>,
     /// The next request about the seat itself is due.
     due: Time,
-    pending: Option<(Bid, Time)>,
-    turn: Turn,
+    pending: Option<(ElectionRequest, Time)>,
+    turn: LeadState,
     turn_backoff: Backoff,
-    standing: Standing,
+    standing: ElectionState,
     is_resigning: bool,
 }
 
 /// Whether it is our turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Turn {
+enum LeadState {
     /// To be asked at this moment.
     Due(Time),
     /// Asked then.
@@ -99,34 +105,34 @@ impl Candidate {
             led: None,
             due: now,
             pending: None,
-            turn: Turn::Due(now),
+            turn: LeadState::Due(now),
             turn_backoff: Backoff::new(other),
-            standing: Standing::Waiting,
+            standing: ElectionState::Waiting,
             is_resigning: false,
         }
     }
 
-    /// How long an answer is to be awaited, except to [`Bid::Turn`]; after that it is [`Outcome::Failed`].
+    /// How long an answer is to be awaited, except to [`ElectionRequest::LeadState`]; after that it is [`Outcome::Failed`].
     #[must_use]
     pub fn patience(&self) -> Duration {
-        PATIENCE.min(self.ttl / RENEWALS).max(Duration::from_millis(500))
+        REQUEST_TIMEOUT.min(self.ttl / RENEWALS).max(Duration::from_millis(500))
     }
 
     /// Gives the seat up, and with it the lead. What it did as the leader has ended before this is called.
     ///
-    /// A lead that is [lost](Standing::Lost) cannot be given up: see [`work_ended`](Self::work_ended).
+    /// A lead that is [lost](ElectionState::Lost) cannot be given up: see [`work_ended`](Self::work_ended).
     pub fn resign(&mut self, now: Time) {
         self.lose_in_time(now);
-        if !self.is_resigning && self.standing != Standing::Lost {
-            (self.is_resigning, self.due, self.standing) = (true, now, Standing::Resigned);
+        if !self.is_resigning && self.standing != ElectionState::Lost {
+            (self.is_resigning, self.due, self.standing) = (true, now, ElectionState::Resigned);
         }
     }
 
-    /// What it did as the leader has ended, after the lead was [lost](Standing::Lost): the seat is given back, so that the
+    /// What it did as the leader has ended, after the lead was [lost](ElectionState::Lost): the seat is given back, so that the
     /// next candidate leads at once. Without this the seat is kept until its TTL ends.
     pub fn work_ended(&mut self, now: Time) {
-        if !self.is_resigning && self.standing(now) == Standing::Lost {
-            (self.is_resigning, self.due, self.standing) = (true, now, Standing::Lost);
+        if !self.is_resigning && self.standing(now) == ElectionState::Lost {
+            (self.is_resigning, self.due, self.standing) = (true, now, ElectionState::Lost);
         }
     }
 
@@ -138,7 +144,7 @@ impl Candidate {
     }
 
     /// What to ask the store for now. It counts as sent. Call it until it says `None`: two requests may go side by side.
-    pub fn poll_request(&mut self, now: Time) -> Option<Bid> {
+    pub fn poll_request(&mut self, now: Time) -> Option<ElectionRequest> {
         self.lose_in_time(now);
         if self.pending.is_none() && self.awaits_end() {
             // The work may still be ending. The seat is not renewed, and not given away before its time.
@@ -149,46 +155,50 @@ impl Candidate {
         }
         if self.pending.is_none() && now >= self.due && !self.is_over() {
             let bid = match (self.is_resigning, self.confirmed) {
-                (true, _) => Bid::Resign,
-                (false, None) => Bid::Stand,
-                (false, Some(_)) => Bid::Hold,
+                (true, _) => ElectionRequest::Resign,
+                (false, None) => ElectionRequest::Stand,
+                (false, Some(_)) => ElectionRequest::Hold,
             };
-            if bid != Bid::Hold {
-                self.turn = Turn::Due(Time::MAX);
+            if bid != ElectionRequest::Hold {
+                self.turn = LeadState::Due(Time::MAX);
             }
             self.pending = Some((bid, now));
             return Some(bid);
         }
         match self.turn {
-            Turn::Due(due) if now >= due && self.confirmed.is_some() && !self.is_resigning => {
-                self.turn = Turn::Asked(now);
-                Some(Bid::Turn)
+            LeadState::Due(due) if now >= due && self.confirmed.is_some() && !self.is_resigning => {
+                self.turn = LeadState::Asked(now);
+                Some(ElectionRequest::Turn)
             }
             _ => None,
         }
     }
 
-    /// What came of the last request other than [`Bid::Turn`].
+    /// What came of the last request other than [`ElectionRequest::LeadState`].
     ///
     /// [`Outcome::Refused`] changes nothing here: whether to go on is up to whoever asked, since the next attempt will be
     /// refused as well.
     pub fn handle_outcome(&mut self, now: Time, outcome: Outcome) {
         let Some((bid, sent)) = self.pending.take() else { return };
         match (bid, outcome) {
-            (Bid::Resign, Outcome::Done | Outcome::Gone | Outcome::Refused) => self.confirmed = None,
-            (Bid::Stand | Bid::Hold, Outcome::Done) => {
+            (ElectionRequest::Resign, Outcome::Done | Outcome::Gone | Outcome::Refused) => {
+                self.confirmed = None
+            }
+            (ElectionRequest::Stand | ElectionRequest::Hold, Outcome::Done) => {
                 self.confirmed = Some(sent);
                 self.due = if self.is_resigning { now } else { sent + self.ttl / RENEWALS };
                 // A store that was away may know nothing of the wait, and never answer it.
-                let is_forgotten = self.backoff.has_failed() && matches!(self.turn, Turn::Asked(_));
-                if bid == Bid::Stand || is_forgotten {
-                    self.turn = Turn::Due(now);
+                let is_forgotten = self.backoff.has_failed() && matches!(self.turn, LeadState::Asked(_));
+                if bid == ElectionRequest::Stand || is_forgotten {
+                    self.turn = LeadState::Due(now);
                 }
                 self.backoff.reset();
                 self.lead_if_sure(now);
             }
-            (Bid::Hold, Outcome::Gone) => self.lose_seat(now),
-            (Bid::Resign, _) if self.confirmed.is_none_or(|sent| now.since(sent) > RESIGN_TIME) => {
+            (ElectionRequest::Hold, Outcome::Gone) => self.lose_seat(now),
+            (ElectionRequest::Resign, _)
+                if self.confirmed.is_none_or(|sent| now.since(sent) > RESIGN_TIME) =>
+            {
                 self.confirmed = None;
             }
             _ => self.due = self.backoff.retry(sent).max(now),
@@ -196,12 +206,12 @@ impl Candidate {
         self.lose_in_time(now);
     }
 
-    /// What came of [`Bid::Turn`]: the token, once the seat is the first one.
+    /// What came of [`ElectionRequest::LeadState`]: the token, once the seat is the first one.
     pub fn handle_turn(&mut self, now: Time, turn: Result<u64, Outcome>) {
-        let Turn::Asked(sent) = self.turn else { return };
+        let LeadState::Asked(sent) = self.turn else { return };
         match turn {
             Ok(token) => {
-                self.turn = Turn::Come(token);
+                self.turn = LeadState::Come(token);
                 self.turn_backoff.reset();
                 if self.backoff.has_failed() {
                     // The store is there again: the seat need not wait for the end of a pause.
@@ -210,22 +220,22 @@ impl Candidate {
                 self.lead_if_sure(now);
             }
             Err(Outcome::Gone) => self.lose_seat(now),
-            Err(_) => self.turn = Turn::Due(self.turn_backoff.retry(sent).max(now)),
+            Err(_) => self.turn = LeadState::Due(self.turn_backoff.retry(sent).max(now)),
         }
     }
 
     /// The lead begins, or goes on for longer.
     fn lead_if_sure(&mut self, now: Time) {
-        let (Turn::Come(token), Some(sent)) = (self.turn, self.confirmed) else { return };
+        let (LeadState::Come(token), Some(sent)) = (self.turn, self.confirmed) else { return };
         let sure_until = sent + self.ttl * 2 / 3;
         let is_sure = match self.standing {
             // Who began with an older renewal could lose the lead before the next one is confirmed.
-            Standing::Waiting => now < sent + self.ttl * 2 / RENEWALS,
-            Standing::Leading { .. } => now < sure_until,
-            Standing::Lost | Standing::Resigned => return,
+            ElectionState::Waiting => now < sent + self.ttl * 2 / RENEWALS,
+            ElectionState::Leading { .. } => now < sure_until,
+            ElectionState::Lost | ElectionState::Resigned => return,
         };
         if is_sure {
-            self.standing = Standing::Leading { token, sure_until };
+            self.standing = ElectionState::Leading { token, sure_until };
             self.led = self.confirmed;
         } else if self.pending.is_none() {
             self.due = now;
@@ -237,30 +247,30 @@ impl Candidate {
         // The store is there: what failed before is no reason for a longer pause.
         self.backoff.reset();
         (self.confirmed, self.due) = (None, self.backoff.retry(now));
-        self.turn = Turn::Due(Time::MAX);
-        if let Standing::Leading { .. } = self.standing {
-            self.standing = Standing::Lost;
+        self.turn = LeadState::Due(Time::MAX);
+        if let ElectionState::Leading { .. } = self.standing {
+            self.standing = ElectionState::Lost;
         }
     }
 
     fn lose_in_time(&mut self, now: Time) {
-        if let Standing::Leading { sure_until, .. } = self.standing
+        if let ElectionState::Leading { sure_until, .. } = self.standing
             && now >= sure_until
         {
-            self.standing = Standing::Lost;
+            self.standing = ElectionState::Lost;
         }
     }
 
     /// The lead is lost, and nobody has said that the work has ended.
     fn awaits_end(&self) -> bool {
-        self.standing == Standing::Lost && !self.is_resigning
+        self.standing == ElectionState::Lost && !self.is_resigning
     }
 
     /// How the candidate stands. It has to be asked again at [`poll_timeout`](Self::poll_timeout).
     #[must_use]
-    pub fn standing(&self, now: Time) -> Standing {
+    pub fn standing(&self, now: Time) -> ElectionState {
         match self.standing {
-            Standing::Leading { sure_until, .. } if now >= sure_until => Standing::Lost,
+            ElectionState::Leading { sure_until, .. } if now >= sure_until => ElectionState::Lost,
             standing => standing,
         }
     }
@@ -268,7 +278,7 @@ impl Candidate {
     /// Whether there is nothing more to do: the lead is lost or given up, and the seat as well.
     #[must_use]
     pub fn is_over(&self) -> bool {
-        matches!(self.standing, Standing::Lost | Standing::Resigned)
+        matches!(self.standing, ElectionState::Lost | ElectionState::Resigned)
             && self.pending.is_none()
             && self.confirmed.is_none()
     }
@@ -285,11 +295,13 @@ impl Candidate {
         };
         let due = due.filter(|_| self.pending.is_none());
         let turn = match self.turn {
-            Turn::Due(due) if due < Time::MAX && self.confirmed.is_some() && !self.is_resigning => Some(due),
+            LeadState::Due(due) if due < Time::MAX && self.confirmed.is_some() && !self.is_resigning => {
+                Some(due)
+            }
             _ => None,
         };
         let sure_until = match self.standing {
-            Standing::Leading { sure_until, .. } => Some(sure_until),
+            ElectionState::Leading { sure_until, .. } => Some(sure_until),
             _ => None,
         };
         [due, turn, sure_until].into_iter().flatten().min()

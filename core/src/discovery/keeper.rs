@@ -3,15 +3,15 @@
 use core::time::Duration;
 
 use super::backoff::Backoff;
-use super::{Outcome, PATIENCE, REFUSED_PAUSE};
+use super::{Outcome, REFUSED_PAUSE, REQUEST_TIMEOUT};
 use crate::Time;
 
 /// Signs of life in the time after which a store forgets a registration.
-const SIGNS: u32 = 3;
+const RENEWALS: u32 = 3;
 
 /// What to ask the store for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Upkeep {
+pub enum RegistrationRequest {
     /// Write the record, on a new lease.
     Put,
     /// Renew the lease. If the record is not there any more, that is [`Outcome::Gone`] as well.
@@ -20,9 +20,12 @@ pub enum Upkeep {
     Remove,
 }
 
+#[doc(hidden)]
+pub use self::RegistrationRequest as Upkeep;
+
 /// How a registration stands, as far as can be said here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
+pub enum RegistrationStatus {
     /// The store has not accepted it yet.
     Starting,
     /// The store has it.
@@ -33,6 +36,9 @@ pub enum Link {
     /// possible.
     Gone,
 }
+
+#[doc(hidden)]
+pub use self::RegistrationStatus as Link;
 
 /// Keeps one registration in a store until it is withdrawn.
 ///
@@ -53,7 +59,7 @@ pub enum Link {
 /// assert_eq!(keeper.poll_timeout(), Some(start + Duration::from_secs(5)));
 /// ```
 #[derive(Clone, Debug)]
-pub struct Keeper {
+pub struct Registrar {
     ttl: Duration,
     backoff: Backoff,
     /// The store has a record of ours, as far as is known.
@@ -63,7 +69,7 @@ pub struct Keeper {
     is_leaving: bool,
     is_over: bool,
     /// The request under way, and when it was sent.
-    pending: Option<(Upkeep, Time)>,
+    pending: Option<(RegistrationRequest, Time)>,
     /// The next request is due.
     due: Time,
     /// The newest request that the store has accepted was sent then.
@@ -74,12 +80,16 @@ pub struct Keeper {
     seen: Time,
 }
 
-impl Keeper {
+#[doc(hidden)]
+#[deprecated(note = "renamed to `Registrar`")]
+pub type Keeper = Registrar;
+
+impl Registrar {
     /// A registration that the store forgets `ttl` after the last sign of life. The seed is for the pauses between
     /// attempts.
     #[must_use]
     pub fn new(ttl: Duration, seed: [u8; 32], now: Time) -> Self {
-        Keeper {
+        Registrar {
             ttl,
             backoff: Backoff::new(seed),
             is_there: false,
@@ -98,7 +108,7 @@ impl Keeper {
     #[must_use]
     pub fn patience(&self) -> Duration {
         // At least two attempts before the store forgets us.
-        PATIENCE.min(self.ttl / SIGNS).max(Duration::from_secs(1))
+        REQUEST_TIMEOUT.min(self.ttl / RENEWALS).max(Duration::from_secs(1))
     }
 
     /// The record has changed. The store gets the newest one.
@@ -119,17 +129,17 @@ impl Keeper {
     }
 
     /// What to ask the store for now. It counts as sent, and [`handle_outcome`](Self::handle_outcome) is to follow.
-    pub fn poll_request(&mut self, now: Time) -> Option<Upkeep> {
+    pub fn poll_request(&mut self, now: Time) -> Option<RegistrationRequest> {
         self.seen = now;
         if self.pending.is_some() || self.is_over || now < self.due {
             return None;
         }
         let request = match (self.is_leaving, self.is_changed || !self.is_there) {
-            (true, _) => Upkeep::Remove,
-            (false, true) => Upkeep::Put,
-            (false, false) => Upkeep::Keep,
+            (true, _) => RegistrationRequest::Remove,
+            (false, true) => RegistrationRequest::Put,
+            (false, false) => RegistrationRequest::Keep,
         };
-        if request == Upkeep::Put {
+        if request == RegistrationRequest::Put {
             self.is_changed = false;
         }
         self.pending = Some((request, now));
@@ -140,17 +150,19 @@ impl Keeper {
     pub fn handle_outcome(&mut self, now: Time, outcome: Outcome) {
         let Some((request, sent)) = self.pending.take() else { return };
         self.has_failed = matches!(outcome, Outcome::Failed | Outcome::Refused);
-        if request == Upkeep::Put && outcome != Outcome::Done {
+        if request == RegistrationRequest::Put && outcome != Outcome::Done {
             self.is_changed = true;
         }
         match (request, outcome) {
-            (Upkeep::Remove, Outcome::Done | Outcome::Gone | Outcome::Refused) => self.is_over = true,
-            (Upkeep::Put | Upkeep::Keep, Outcome::Done) => {
+            (RegistrationRequest::Remove, Outcome::Done | Outcome::Gone | Outcome::Refused) => {
+                self.is_over = true
+            }
+            (RegistrationRequest::Put | RegistrationRequest::Keep, Outcome::Done) => {
                 (self.is_there, self.accepted) = (true, Some(sent));
                 self.backoff.reset();
-                self.due = if self.is_changed || self.is_leaving { now } else { sent + self.ttl / SIGNS };
+                self.due = if self.is_changed || self.is_leaving { now } else { sent + self.ttl / RENEWALS };
             }
-            (Upkeep::Keep, Outcome::Gone) => (self.is_there, self.due) = (false, now),
+            (RegistrationRequest::Keep, Outcome::Gone) => (self.is_there, self.due) = (false, now),
             (_, Outcome::Refused) => self.due = now + REFUSED_PAUSE,
             (_, Outcome::Gone | Outcome::Failed) => self.due = self.backoff.retry(sent).max(now),
         }
@@ -185,12 +197,12 @@ impl Keeper {
 
     /// How the registration stands.
     #[must_use]
-    pub fn link(&self, now: Time) -> Link {
+    pub fn link(&self, now: Time) -> RegistrationStatus {
         match self.accepted {
-            None => Link::Starting,
-            Some(_) if self.is_forgotten(now) => Link::Gone,
-            Some(_) if self.has_failed || !self.is_there => Link::Doubtful,
-            Some(_) => Link::Up,
+            None => RegistrationStatus::Starting,
+            Some(_) if self.is_forgotten(now) => RegistrationStatus::Gone,
+            Some(_) if self.has_failed || !self.is_there => RegistrationStatus::Doubtful,
+            Some(_) => RegistrationStatus::Up,
         }
     }
 }

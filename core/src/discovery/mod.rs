@@ -1,7 +1,7 @@
 //! What a program does when, that registers itself with a store or leads others by one: state machines without I/O.
 //!
 //! A store keeps registrations and seats for as long as it is told so often enough: etcd, ZooKeeper, Consul, an agent.
-//! [`Keeper`] keeps one registration there, [`Candidate`] stands for an election and knows how long it may believe that
+//! [`Registrar`] keeps one registration there, [`Candidate`] stands for an election and knows how long it may believe that
 //! it leads. Both say what to ask the store for, are told what came of it, and do the rest by the clock that they are
 //! given. The client library drives them; the simulator does the same in virtual time.
 //!
@@ -19,8 +19,19 @@ mod tests;
 use core::time::Duration;
 
 pub use self::backoff::Backoff;
-pub use self::candidate::{Bid, Candidate, Standing};
-pub use self::keeper::{Keeper, Link, Upkeep};
+#[doc(hidden)]
+pub use self::candidate::Bid;
+#[doc(hidden)]
+pub use self::candidate::Standing;
+pub use self::candidate::{Candidate, ElectionRequest, ElectionState};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::keeper::Keeper;
+#[doc(hidden)]
+pub use self::keeper::Link;
+#[doc(hidden)]
+pub use self::keeper::Upkeep;
+pub use self::keeper::{Registrar, RegistrationRequest, RegistrationStatus};
 
 /// What came of a request to a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +48,6 @@ pub enum Outcome {
 
 /// An answer that takes longer than this is none. With the longest pause between attempts it bounds how soon a store
 /// that is back is asked again.
-const PATIENCE: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// Time between attempts at what a store refuses.
 const REFUSED_PAUSE: Duration = Duration::from_secs(30);

@@ -32,12 +32,12 @@ use crate::trie::Trie;
 use crate::view::View;
 
 use index::{Placed, Sorted, find};
-use places::Places;
+use places::AddressIndex;
 pub use update::Changes;
 
 /// A record as the catalog shows it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Shown {
+pub struct CatalogEntry {
     record: Record,
     /// The [count](Catalog::index) at which the record came.
     pub created: u64,
@@ -45,7 +45,11 @@ pub struct Shown {
     pub modified: u64,
 }
 
-impl Shown {
+#[doc(hidden)]
+#[deprecated(note = "renamed to `CatalogEntry`")]
+pub type Shown = CatalogEntry;
+
+impl CatalogEntry {
     /// The record.
     #[must_use]
     pub const fn record(&self) -> &Record {
@@ -84,8 +88,8 @@ pub struct Node {
 struct Claim {
     owner: Text,
     info: Option<Record>,
-    services: BTreeSet<Sorted<Shown>>,
-    checks: BTreeSet<Sorted<Shown>>,
+    services: BTreeSet<Sorted<CatalogEntry>>,
+    checks: BTreeSet<Sorted<CatalogEntry>>,
 }
 
 impl Node {
@@ -128,24 +132,24 @@ impl Node {
     }
 
     /// The instances on the node, by ID.
-    pub fn services(&self) -> impl Iterator<Item = &Shown> {
+    pub fn services(&self) -> impl Iterator<Item = &CatalogEntry> {
         self.claims.first().into_iter().flat_map(|claim| &claim.services).map(|it| &it.0)
     }
 
     /// The instance with this ID.
     #[must_use]
-    pub fn service(&self, id: &str) -> Option<&Shown> {
+    pub fn service(&self, id: &str) -> Option<&CatalogEntry> {
         let found = self.claims.first()?.services.get::<Sorted<dyn Placed>>(&Sorted(["", id, ""]))?;
         Some(&found.0)
     }
 
     /// The node's own checks without `serfHealth`, then those of its instances.
-    pub fn checks(&self) -> impl Iterator<Item = &Shown> {
+    pub fn checks(&self) -> impl Iterator<Item = &CatalogEntry> {
         self.claims.first().into_iter().flat_map(|claim| &claim.checks).map(|it| &it.0)
     }
 
     /// The checks of one of its instances; of the node itself for an empty ID, without `serfHealth`.
-    pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a Shown> {
+    pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
         let from = move |claim: &'a Claim| {
             let start: &Sorted<dyn Placed> = &Sorted(["", service_id, ""]);
             claim.checks.range::<Sorted<dyn Placed>, _>((Bound::Included(start), Bound::Unbounded))
@@ -179,7 +183,7 @@ pub struct Instance<'a> {
     /// The node that the instance runs on.
     pub node: &'a Node,
     /// The instance's record, and when it changed.
-    pub shown: &'a Shown,
+    pub shown: &'a CatalogEntry,
     /// The instance itself.
     pub service: &'a Service,
 }
@@ -192,7 +196,7 @@ impl<'a> Instance<'a> {
     }
 
     /// The checks that concern the instance: the node's own without `serfHealth`, then the instance's.
-    pub fn checks(&self) -> impl Iterator<Item = &'a Shown> + use<'a> {
+    pub fn checks(&self) -> impl Iterator<Item = &'a CatalogEntry> + use<'a> {
         let node = self.node;
         node.checks_of("").chain(node.checks_of(self.shown.id()))
     }
@@ -222,7 +226,7 @@ impl<'a> Instance<'a> {
 
 /// The instances of a service.
 #[derive(Clone, Debug, Default)]
-struct Named {
+struct ServiceIndex {
     instances: BTreeSet<Sorted<Arc<Entry>>>,
     modified: u64,
 }
@@ -236,12 +240,12 @@ pub struct Catalog {
     index: u64,
     nodes: BTreeMap<Text, Box<Node>>,
     /// Instances by the service's name in small letters.
-    services: BTreeMap<Text, Named>,
+    services: BTreeMap<Text, ServiceIndex>,
     /// The external nodes of each agent.
-    spoken_for: BTreeMap<Text, BTreeSet<Text>>,
+    external_nodes: BTreeMap<Text, BTreeSet<Text>>,
     /// Every check shown, by its status.
     by_health: [BTreeSet<Sorted<Arc<Entry>>>; 3],
-    places: Places,
+    places: AddressIndex,
     /// The count at which a service lost its last instance.
     removed: u64,
     nodes_modified: u64,
@@ -261,9 +265,9 @@ impl Catalog {
             index,
             nodes: BTreeMap::new(),
             services: BTreeMap::new(),
-            spoken_for: BTreeMap::new(),
+            external_nodes: BTreeMap::new(),
             by_health: [const { BTreeSet::new() }; 3],
-            places: Places::default(),
+            places: AddressIndex::default(),
             removed: index,
             nodes_modified: index,
             services_modified: index,
@@ -342,11 +346,17 @@ impl Catalog {
     }
 
     /// All checks with this status but `serfHealth`, by node.
-    pub fn checks_faring(&self, health: Health) -> impl Iterator<Item = (&Node, &Shown)> {
+    pub fn checks_with_status(&self, health: Health) -> impl Iterator<Item = (&Node, &CatalogEntry)> {
         self.by_health[health as usize].iter().filter_map(|Sorted(entry)| {
             let node = self.node(&entry.key.node)?;
             Some((node, find(&node.claims.first()?.checks, entry)?))
         })
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `checks_with_status`")]
+    pub fn checks_faring(&self, health: Health) -> impl Iterator<Item = (&Node, &CatalogEntry)> {
+        self.checks_with_status(health)
     }
 
     /// The number of instances of all services.

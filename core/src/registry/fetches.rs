@@ -21,7 +21,7 @@ const STREAMS_MAX: usize = 4;
 
 /// A record to be fetched.
 #[derive(Clone, Debug)]
-struct Wanted {
+struct PendingFetch {
     stamp: Stamp,
     /// Members that have this version and were not asked for it yet.
     holders: SmallVec<[Text; 2]>,
@@ -32,7 +32,7 @@ struct Wanted {
 /// What this node fetches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fetches {
-    to_fetch: BTreeMap<Key, Wanted>,
+    to_fetch: BTreeMap<Key, PendingFetch>,
     /// The records that each stream is to bring.
     streams: BTreeMap<StreamId, Vec<Key>>,
 }
@@ -56,8 +56,11 @@ impl Fetches {
         if self.to_fetch.len() >= TO_FETCH_MAX && !self.to_fetch.contains_key(&key) {
             return false;
         }
-        let wanted =
-            self.to_fetch.entry(key).or_insert(Wanted { stamp, holders: SmallVec::new(), asked: false });
+        let wanted = self.to_fetch.entry(key).or_insert(PendingFetch {
+            stamp,
+            holders: SmallVec::new(),
+            asked: false,
+        });
         if stamp > wanted.stamp {
             // Whoever has the older version need not have this one.
             (wanted.stamp, wanted.holders) = (stamp, SmallVec::new());
@@ -99,15 +102,15 @@ impl Fetches {
     /// none for some record.
     pub(super) fn ended(&mut self, id: StreamId) -> bool {
         let keys = self.streams.remove(&id).unwrap_or_default();
-        self.not_brought(keys.iter())
+        self.requeue(keys.iter())
     }
 
     /// No stream could be opened for a request. Returns as [`ended`](Self::ended).
     pub(super) fn not_opened(&mut self, request: &Request) -> bool {
-        self.not_brought(request.wanted.iter().map(Update::key))
+        self.requeue(request.wanted.iter().map(Update::key))
     }
 
-    fn not_brought<'k>(&mut self, keys: impl Iterator<Item = &'k Key>) -> bool {
+    fn requeue<'k>(&mut self, keys: impl Iterator<Item = &'k Key>) -> bool {
         let mut lost = false;
         for key in keys {
             let Some(wanted) = self.to_fetch.get_mut(key) else { continue };

@@ -41,7 +41,7 @@ impl Registry {
         if agent(&swim.members, node).is_some() {
             return Some(node.clone());
         }
-        let speaker = self.speaker(swim, node)?;
+        let speaker = self.external_owner(swim, node)?;
         // An agent that has failed may be replaced, since the later claim holds. But what it wrote, only it can
         // delete.
         let erases = matches!(command, RegistryCommand::Erase(_));
@@ -52,7 +52,7 @@ impl Registry {
     ///
     /// This looks up one record per member. Only an application's first write about a node costs that: after it
     /// this agent speaks for the node itself, or the write is forwarded.
-    fn speaker<'s>(&self, swim: &'s Swim, node: &Text) -> Option<&'s Member> {
+    fn external_owner<'s>(&self, swim: &'s Swim, node: &Text) -> Option<&'s Member> {
         let claimed = |owner: &str| {
             let claim = self.table.find(LentKey { owner, node, kind: Kind::Node, id: "" })?;
             claim.node().map(|info| info.claimed)

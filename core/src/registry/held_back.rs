@@ -19,7 +19,7 @@ const HELD_BACK_BYTES_MAX: usize = 1 << 20;
 const MISSED_MAX: usize = 1024;
 
 #[derive(Clone, Debug)]
-struct Held {
+struct DelayedUpdate {
     until: Time,
     /// Bytes of the encoded update.
     size: usize,
@@ -51,7 +51,7 @@ impl Missed {
 /// The updates held back, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeldBack {
-    queue: VecDeque<Held>,
+    queue: VecDeque<DelayedUpdate>,
     bytes: usize,
     missed: Missed,
 }
@@ -64,7 +64,7 @@ impl HeldBack {
     /// Holds an update back until its owner is a member.
     pub(super) fn push(&mut self, now: Time, update: Update) {
         let size = update.encoded_len();
-        self.queue.push_back(Held { until: now + HOLD_FOR, size, update });
+        self.queue.push_back(DelayedUpdate { until: now + HOLD_FOR, size, update });
         self.bytes += size;
         while let Some(first) = self.queue.front()
             && (self.queue.len() > HELD_BACK_MAX || self.bytes > HELD_BACK_BYTES_MAX || first.until <= now)

@@ -5,22 +5,22 @@ use core::time::Duration;
 use super::record::{Kind, Record, Update};
 use super::service::Text;
 use super::state::Registry;
-use super::table::Merged;
+use super::table::MergeResult;
 use crate::context::Context;
 use crate::event::Event;
 use crate::lamport::LamportTime;
 
 impl Registry {
     /// Merges an update that another member sent.
-    pub(crate) fn merge(&mut self, cx: &mut Context, update: Update) -> Merged {
+    pub(crate) fn merge(&mut self, cx: &mut Context, update: Update) -> MergeResult {
         self.table.expire(cx.now);
         // A forged generation at the end of the range would make all later writes of that owner look old.
         if !cx.witness(&mut self.generations, LamportTime(update.stamp().generation)) {
-            return Merged::Known;
+            return MergeResult::Known;
         }
         if update.key().owner == self.own.me || bug!(cx, SpeaksForOthers) {
-            self.own.correct(cx, &mut self.table, &update);
-            return self.table.newer_than(&update).map_or(Merged::Known, Merged::Stale);
+            self.own.reassert(cx, &mut self.table, &update);
+            return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
         let claim = Claim::of(&update);
         let keep = if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
@@ -28,7 +28,7 @@ impl Registry {
             self.table.take_out(update.key());
         }
         let merged = self.table.merge(update, cx.now + keep);
-        if let (Merged::Applied(_), Some(claim)) = (&merged, claim) {
+        if let (MergeResult::Applied(_), Some(claim)) = (&merged, claim) {
             self.on_claim(cx, &claim);
         }
         merged
@@ -44,7 +44,7 @@ impl Registry {
         key.node = claim.node.clone();
         let mine = self.table.get(&key).and_then(Record::node).map(|info| info.claimed);
         if mine.is_some_and(|mine| (mine, &self.own.me) < (claim.time, &claim.owner))
-            && self.own.yield_node(cx, &mut self.table, &claim.node)
+            && self.own.release_node(cx, &mut self.table, &claim.node)
         {
             cx.event(Event::NodeClaimLost { node: claim.node.clone(), to: claim.owner.clone() });
         }
@@ -52,7 +52,7 @@ impl Registry {
 
     /// A node that this one may speak for is an agent now, and speaks for itself.
     pub(super) fn on_agent(&mut self, cx: &mut Context, name: &Text) {
-        if self.own.yield_node(cx, &mut self.table, name) {
+        if self.own.release_node(cx, &mut self.table, name) {
             cx.event(Event::NodeClaimLost { node: name.clone(), to: name.clone() });
         }
     }

@@ -1,7 +1,7 @@
 //! The owner's side: this agent's own records. Only here are they written.
 //!
-//! Each write has a later stamp than the one before, and waits in [`Own::outbox`] to be gossiped and in
-//! [`Own::unsaved`] to be written to disk.
+//! Each write has a later stamp than the one before, and waits in [`LocalRecords::outbox`] to be gossiped and in
+//! [`LocalRecords::unsaved`] to be written to disk.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -12,7 +12,7 @@ use super::command::RegistryError;
 use super::node::NodeInfo;
 use super::record::{Body, Key, Kind, Record, Stamp, Update};
 use super::service::Text;
-use super::table::{Merged, Table};
+use super::table::{MergeResult, Table};
 use crate::context::Context;
 use crate::event::Event;
 use crate::time::Time;
@@ -30,7 +30,7 @@ pub use self::register::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
 /// What this agent has registered, for itself and for nodes that are no agents.
 #[derive(Clone, Debug)]
-pub(crate) struct Own {
+pub(crate) struct LocalRecords {
     pub(crate) me: Text,
     /// Stamp of the last write: the run of this agent, and the number of writes in it.
     generation: u64,
@@ -39,7 +39,7 @@ pub(crate) struct Own {
     /// When this run began.
     started: Time,
     /// The time of day that the log says, or will say: the agent was running then.
-    pub(crate) awake: u64,
+    pub(crate) last_running: u64,
     /// It is not on disk yet.
     pub(crate) awake_unsaved: bool,
     /// How many records this agent owns. The table could count them, in a pass over all of them.
@@ -61,15 +61,15 @@ pub(crate) struct Recovered {
     pub(crate) records: Vec<(Update, Option<CheckSpec>)>,
 }
 
-impl Own {
+impl LocalRecords {
     pub(crate) fn new(me: Text, generation: u64, now: Time) -> Self {
-        Own {
+        LocalRecords {
             me,
             generation,
             version: 0,
             checks: Checks::default(),
             started: now,
-            awake: 0,
+            last_running: 0,
             awake_unsaved: false,
             records: 0,
             outbox: Vec::new(),
@@ -117,7 +117,7 @@ impl Own {
             if update.key().owner != self.me {
                 renamed = Some(update.key().owner.clone());
                 self.rename(cx, table, update);
-            } else if let Merged::Applied(None) = table.write(update, until) {
+            } else if let MergeResult::Applied(None) = table.write(update, until) {
                 self.records += 1;
             }
         }
@@ -128,7 +128,7 @@ impl Own {
                 self.wait_for_report(cx, &id, left);
             }
         }
-        self.awake = recovered.awake.unwrap_or(0);
+        self.last_running = recovered.awake.unwrap_or(0);
         if let Some(before) = renamed {
             cx.event(Event::Renamed { before, registrations: self.records });
         }
@@ -196,7 +196,7 @@ impl Own {
     fn put(&mut self, cx: &Context, table: &mut Table, update: Update) {
         let exists = matches!(update, Update::Put(_));
         let merged = table.write(update.clone(), cx.now + cx.config.registry.tombstone_for);
-        if let Merged::Applied(before) = merged {
+        if let MergeResult::Applied(before) = merged {
             self.records = self.records + usize::from(exists) - usize::from(before.is_some());
             self.outbox.push(update);
         }
@@ -205,7 +205,7 @@ impl Own {
     /// Another member sent an update of one of this agent's records. If it is not what this agent wrote, the
     /// current state is written again with a later stamp. That happens when this agent stopped between
     /// gossip and disk, or when another one took its name.
-    pub(crate) fn correct(&mut self, cx: &Context, table: &mut Table, heard: &Update) {
+    pub(crate) fn reassert(&mut self, cx: &Context, table: &mut Table, heard: &Update) {
         let latest = table.latest(heard.key());
         // Two different updates with one stamp exist only if one was damaged. By the digest either may win.
         let expected =
@@ -234,7 +234,7 @@ impl Own {
     }
 
     /// Gossips once more what this agent says of itself.
-    pub(crate) fn repeat_head(&mut self, table: &Table) {
+    pub(crate) fn regossip_node(&mut self, table: &Table) {
         let key = self.key(Kind::Node, "");
         self.outbox.extend(table.latest(&key));
     }

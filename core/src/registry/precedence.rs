@@ -6,7 +6,7 @@ use super::record::{Record, Stamp, Update};
 
 /// What a table holds of a key.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Held<'a> {
+pub(super) enum CurrentEntry<'a> {
     Nothing,
     Record(&'a Record),
     /// The key was deleted at this stamp.
@@ -19,14 +19,14 @@ pub(super) enum Held<'a> {
 /// The later stamp wins. An owner uses each stamp once, but an update may be damaged on its way or forged.
 /// So that members agree even then, at one stamp a deletion beats a record, and of two records the one
 /// with the greater digest wins.
-pub(super) fn precedence(update: &Update, held: Held<'_>) -> Ordering {
+pub(super) fn precedence(update: &Update, held: CurrentEntry<'_>) -> Ordering {
     match (update, held) {
-        (_, Held::Nothing) => Ordering::Greater,
-        (Update::Put(new), Held::Record(old)) => {
+        (_, CurrentEntry::Nothing) => Ordering::Greater,
+        (Update::Put(new), CurrentEntry::Record(old)) => {
             (new.stamp(), new.digest()).cmp(&(old.stamp(), old.digest()))
         }
-        (Update::Put(new), Held::Deletion(old)) => new.stamp().cmp(&old).then(Ordering::Less),
-        (Update::Delete(_, new), Held::Record(old)) => new.cmp(&old.stamp()).then(Ordering::Greater),
-        (Update::Delete(_, new), Held::Deletion(old)) => new.cmp(&old),
+        (Update::Put(new), CurrentEntry::Deletion(old)) => new.stamp().cmp(&old).then(Ordering::Less),
+        (Update::Delete(_, new), CurrentEntry::Record(old)) => new.cmp(&old.stamp()).then(Ordering::Greater),
+        (Update::Delete(_, new), CurrentEntry::Deletion(old)) => new.cmp(&old),
     }
 }

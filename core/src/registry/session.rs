@@ -46,7 +46,7 @@ const WINDOW: usize = 4;
 
 /// One side of a session.
 #[derive(Clone, Debug)]
-pub(crate) struct Session {
+pub(crate) struct SyncSession {
     role: Role,
     phase: Phase,
     baseline: Baseline,
@@ -77,14 +77,14 @@ enum Role {
         needed: Vec<u64>,
     },
     /// Was dialled.
-    Accepter { decoder: Option<Decoder>, lacking: Lacking },
+    Accepter { decoder: Option<Decoder>, lacking: MissingRecords },
     /// Dialled to fetch some records.
     Fetcher,
 }
 
 /// What the dialling side lacks.
 #[derive(Clone, Debug)]
-enum Lacking {
+enum MissingRecords {
     /// The records with these digests, in ascending order.
     These(Vec<u64>),
     All,
@@ -156,9 +156,9 @@ impl Outgoing {
     }
 }
 
-impl Session {
+impl SyncSession {
     fn new(role: Role, phase: Phase, baseline: Baseline) -> Self {
-        Session {
+        SyncSession {
             role,
             phase,
             baseline,
@@ -182,7 +182,7 @@ impl Session {
         let records = u32::try_from(baseline.len()).unwrap_or(u32::MAX);
         let hello = Frame::Hello { key, records, symbols: &symbols }.encode();
         let role = Role::Dialler { sketch, sent: SYMBOLS_FIRST, needed: Vec::new() };
-        Session { opening: Some(hello), ..Self::new(role, Phase::Comparing, baseline) }
+        SyncSession { opening: Some(hello), ..Self::new(role, Phase::Comparing, baseline) }
     }
 
     /// The dialling side of a session that fetches the records of these deletions' keys.
@@ -190,12 +190,12 @@ impl Session {
         let mut keys = Vec::new();
         wanted.iter().for_each(|update| update.encode(&mut keys));
         let session = Self::new(Role::Fetcher, Phase::Receiving { last: true }, Baseline::default());
-        Session { opening: Some(Frame::Fetch(&keys).encode()), ..session }
+        SyncSession { opening: Some(Frame::Fetch(&keys).encode()), ..session }
     }
 
     /// The side that was dialled.
     pub(crate) fn accept() -> Self {
-        let role = Role::Accepter { decoder: None, lacking: Lacking::These(Vec::new()) };
+        let role = Role::Accepter { decoder: None, lacking: MissingRecords::These(Vec::new()) };
         Self::new(role, Phase::Comparing, Baseline::default())
     }
 
@@ -331,7 +331,8 @@ impl Session {
                 let step = if had < 128 { had / 4 } else { had / 2 };
                 let more = step.clamp(3, SYMBOLS_PER_FRAME).min(SYMBOLS_MAX - had);
                 out.push(Frame::More(more as u16).encode());
-                self.role = Role::Accepter { decoder: Some(decoder), lacking: Lacking::These(Vec::new()) };
+                self.role =
+                    Role::Accepter { decoder: Some(decoder), lacking: MissingRecords::These(Vec::new()) };
             }
             Ok(true) => self.need(decoder.into_difference().unwrap_or_default(), out),
             Err(SketchError::TooManySymbols) => self.need_all(out),
@@ -342,7 +343,7 @@ impl Session {
 
     fn need(&mut self, difference: Difference, out: &mut Vec<Vec<u8>>) {
         let Difference { only_remote, only_local } = difference;
-        self.role = Role::Accepter { decoder: None, lacking: Lacking::These(only_local) };
+        self.role = Role::Accepter { decoder: None, lacking: MissingRecords::These(only_local) };
         if only_remote.is_empty() {
             self.awaited = true;
             self.phase = Phase::Turn;
@@ -357,7 +358,7 @@ impl Session {
     }
 
     fn need_all(&mut self, out: &mut Vec<Vec<u8>>) {
-        self.role = Role::Accepter { decoder: None, lacking: Lacking::All };
+        self.role = Role::Accepter { decoder: None, lacking: MissingRecords::All };
         self.phase = Phase::Receiving { last: false };
         out.push(Frame::NeedAll.encode());
     }
@@ -396,10 +397,10 @@ impl Session {
     fn take_turn(&mut self, table: &Table) {
         let replies = core::mem::take(&mut self.replies);
         let (outgoing, last) = match &self.role {
-            Role::Accepter { lacking: Lacking::All, .. } => {
+            Role::Accepter { lacking: MissingRecords::All, .. } => {
                 (Outgoing::new(self.baseline.clone(), table.deletions().chain(replies)), false)
             }
-            Role::Accepter { lacking: Lacking::These(digests), .. } => {
+            Role::Accepter { lacking: MissingRecords::These(digests), .. } => {
                 // What the other side has just sent may have replaced some.
                 let holds = |update: &Update| table.latest(update.key()).as_ref() == Some(update);
                 let lacking = select(&self.baseline, digests).filter(holds);

@@ -10,10 +10,10 @@ use smallvec::SmallVec;
 use super::messages::{self, Item, Notice};
 use super::record::Update;
 use super::service::Text;
-use super::session::Session;
+use super::session::SyncSession;
 use super::state::Registry;
 use super::sync::plan_sync;
-use super::table::Merged;
+use super::table::MergeResult;
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::input::StreamId;
@@ -26,7 +26,7 @@ use crate::trie::Record as _;
 use crate::wire::message::malformed;
 
 /// Of what a session brings, so many records are gossiped on. More reach others by further sessions.
-const PASSED_ON_MAX: usize = 64;
+const FORWARDED_MAX: usize = 64;
 
 impl Registry {
     /// Has this node's own changes written to disk, gossips them, and answers the agents that asked for them.
@@ -34,18 +34,18 @@ impl Registry {
         self.save_changes(cx);
         for update in self.take_outbox() {
             cx.trace(|| written(&update));
-            self.tell(cx, swim, &update, true);
+            self.broadcast(cx, swim, &update, true);
         }
         self.send_results(cx, swim);
     }
 
     /// Passes on what another member said.
     fn gossip(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update) {
-        self.tell(cx, swim, update, false);
+        self.broadcast(cx, swim, update, false);
     }
 
     /// Tells the members with a registry of an update; `first`: it is this node's own.
-    fn tell(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
+    fn broadcast(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
         if swim.others_with_registry() == 0 {
             return;
         }
@@ -74,7 +74,7 @@ impl Registry {
         for item in items {
             match item {
                 Item::Update(update) => {
-                    if let Merged::Applied(_) = self.on_update(cx, swim, from, &update) {
+                    if let MergeResult::Applied(_) = self.on_update(cx, swim, from, &update) {
                         self.gossip(cx, swim, &update);
                     }
                 }
@@ -86,15 +86,15 @@ impl Registry {
     }
 
     /// Merges an update that a member sent, or holds it back until it is known who its owner is.
-    fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> Merged {
+    fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> MergeResult {
         let owner = &update.key().owner;
         // Of a name that is claimed at two addresses, these may be records of either host.
         if !is_member(swim, owner) || swim.contests.is_open(owner) {
             self.held_back.push(cx.now, update.clone());
-            return Merged::Known;
+            return MergeResult::Known;
         }
         let merged = self.merge(cx, update.clone());
-        if merged == Merged::Full {
+        if merged == MergeResult::Full {
             cx.refuse(from, Refusal::Full("the registry"));
         }
         self.fetches.arrived(update.key(), update.stamp());
@@ -126,7 +126,7 @@ impl Registry {
                 continue;
             };
             self.fetches.opened(id, &request);
-            self.sync.sessions.insert(id, Session::fetch(&request.wanted));
+            self.sync.sessions.insert(id, SyncSession::fetch(&request.wanted));
         }
     }
 
@@ -153,16 +153,16 @@ impl Registry {
         let pool = self.table.pool.take();
         for update in updates {
             match self.on_update(cx, swim, from, update) {
-                Merged::Applied(_) => {
+                MergeResult::Applied(_) => {
                     *news += 1;
-                    if *news <= PASSED_ON_MAX {
+                    if *news <= FORWARDED_MAX {
                         self.gossip(cx, swim, update);
-                    } else if *news == PASSED_ON_MAX + 1 {
+                    } else if *news == FORWARDED_MAX + 1 {
                         self.plan_follow_ups(cx);
                     }
                 }
-                Merged::Stale(latest) => newer.push(latest),
-                Merged::Known | Merged::Full => {}
+                MergeResult::Stale(latest) => newer.push(latest),
+                MergeResult::Known | MergeResult::Full => {}
             }
         }
         self.table.share(pool);
@@ -176,7 +176,7 @@ impl Registry {
         if *name != self.own.me {
             self.on_agent(cx, name);
         }
-        if self.table.take_back(name) {
+        if self.table.restore_owner(name) {
             self.on_owner_returned(cx, swim, name);
         }
         self.on_name_settled(cx, swim, name);
@@ -190,7 +190,7 @@ impl Registry {
         }
         for update in released {
             let from = swim.members.get(name).map(|member| member.addr());
-            if let Merged::Applied(_) = self.on_update(cx, swim, from.unwrap_or(swim.addr), &update) {
+            if let MergeResult::Applied(_) = self.on_update(cx, swim, from.unwrap_or(swim.addr), &update) {
                 self.gossip(cx, swim, &update);
             }
         }
@@ -198,7 +198,7 @@ impl Registry {
 
     /// A member is gone so long that newcomers are not told of it.
     pub(crate) fn on_member_forgotten(&mut self, name: Text) {
-        self.table.set_aside(name);
+        self.table.hide_owner(name);
     }
 
     /// A member is forgotten for good, and its records with it.

@@ -11,20 +11,20 @@ use super::fetches::{Fetches, TO_FETCH_MAX};
 use super::held_back::{HELD_BACK_MAX, HeldBack};
 use super::interner::Interner;
 use super::limits::fits;
-use super::own::{Own, OwnCheck};
+use super::own::{LocalRecords, OwnCheck};
 use super::record::{Body, Kind, Record, Update};
 use super::remote_write::RemoteWrites;
 use super::reserved;
 use super::service::Text;
-use super::session::Session;
-use super::store::{self, Store, Waiter};
+use super::session::SyncSession;
+use super::store::{self, Journal, Waiter};
 use super::table::{Limits, Table};
 use super::view::RegistryView;
 use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 use crate::context::Context;
 use crate::event::Event;
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::input::{CheckId, StreamId};
 use crate::lamport::LamportClock;
 use crate::output::Output;
@@ -35,14 +35,14 @@ use crate::swim::Swim;
 #[derive(Clone, Debug)]
 pub(crate) struct Registry {
     pub(crate) table: Table,
-    pub(super) own: Own,
+    pub(super) own: LocalRecords,
     pub(super) texts: Interner,
     /// Orders the claims of agents to external nodes.
     pub(super) clock: LamportClock,
     /// Follows the generations of all owners, so that one far ahead of them is refused as a forgery.
     pub(super) generations: LamportClock,
     /// `None` if registrations are not kept on disk.
-    store: Option<Store>,
+    store: Option<Journal>,
     pub(super) held_back: HeldBack,
     pub(super) fetches: Fetches,
     pub(super) sync: Sync,
@@ -52,7 +52,7 @@ pub(crate) struct Registry {
 /// Sessions with other members.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sync {
-    pub(super) sessions: BTreeMap<StreamId, Session>,
+    pub(super) sessions: BTreeMap<StreamId, SyncSession>,
     /// The session that this node dialled to compare all records, if there is one.
     pub(super) current: Option<StreamId>,
     /// The last such session did not come to its end.
@@ -76,11 +76,11 @@ impl Registry {
         };
         let mut registry = Registry {
             table: Table::new(seed, limits),
-            own: Own::new(me, config.generation, cx.now),
+            own: LocalRecords::new(me, config.generation, cx.now),
             texts: Interner::new(seed),
             clock: LamportClock::default(),
             generations: LamportClock::default(),
-            store: config.durable.then(Store::new),
+            store: config.durable.then(Journal::new),
             held_back: HeldBack::default(),
             fetches: Fetches::default(),
             sync: Sync::default(),
@@ -117,14 +117,14 @@ impl Registry {
     }
 
     /// How much the registry holds of everything that others can make grow.
-    pub(crate) fn holdings(&self, config: &Config) -> [Holding; 4] {
+    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 4] {
         let limits = &config.registry;
         let records = limits.records_max + limits.own_records_max;
         [
-            Holding::new("records", self.table.records().len(), records),
-            Holding::new("tombstones", self.table.tombstones(), limits.tombstones_max),
-            Holding::new("records without an owner", self.held_back.len(), HELD_BACK_MAX),
-            Holding::new("records to fetch", self.fetches.len(), TO_FETCH_MAX),
+            ResourceUsage::new("records", self.table.records().len(), records),
+            ResourceUsage::new("tombstones", self.table.tombstones(), limits.tombstones_max),
+            ResourceUsage::new("records without an owner", self.held_back.len(), HELD_BACK_MAX),
+            ResourceUsage::new("records to fetch", self.fetches.len(), TO_FETCH_MAX),
         ]
     }
 

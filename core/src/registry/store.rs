@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::check::CheckSpec;
 use super::encoding::check_spec::{read_spec, write_spec};
 use super::interner::Interner;
-use super::own::{Own, Recovered};
+use super::own::{LocalRecords, Recovered};
 use super::record::{Key, Kind, Update};
 use super::table::Table;
 use crate::command::Token;
@@ -41,7 +41,7 @@ pub(crate) enum Waiter {
 
 /// What this agent has handed out to be written, and who waits for it.
 #[derive(Clone, Debug)]
-pub(crate) struct Store {
+pub(crate) struct Journal {
     /// Bytes of the log when it was last written as a whole.
     compact_len: usize,
     /// Bytes of the log now.
@@ -78,11 +78,11 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
     recovered
 }
 
-impl Store {
+impl Journal {
     /// A store that writes the whole log first, since what is on disk may be damaged.
     pub(crate) const fn new() -> Self {
         let waiting = BTreeMap::new();
-        Store { compact_len: 0, len: 0, rewrite: true, generation: 0, next_write: 0, waiting }
+        Journal { compact_len: 0, len: 0, rewrite: true, generation: 0, next_write: 0, waiting }
     }
 
     /// Has written what changed, and keeps `waiter` until that is on disk. Returns `false` if there is
@@ -90,7 +90,7 @@ impl Store {
     pub(crate) fn save(
         &mut self,
         cx: &mut Context,
-        own: &mut Own,
+        own: &mut LocalRecords,
         table: &Table,
         waiter: Option<Waiter>,
     ) -> bool {
@@ -116,8 +116,8 @@ impl Store {
             put_number(RUN, own.generation(), &mut bytes);
             self.generation = own.generation();
         }
-        if awake || whole && own.awake > 0 {
-            put_number(AWAKE, own.awake, &mut bytes);
+        if awake || whole && own.last_running > 0 {
+            put_number(AWAKE, own.last_running, &mut bytes);
         }
         if whole {
             let me = own.me.clone();
@@ -153,7 +153,7 @@ fn put_number(key: &[u8], number: u64, out: &mut Vec<u8>) {
 }
 
 /// Appends the current state of a record.
-fn put_record(own: &Own, table: &Table, key: &Key, out: &mut Vec<u8>) {
+fn put_record(own: &LocalRecords, table: &Table, key: &Key, out: &mut Vec<u8>) {
     let name = log_key(key);
     let Some(record) = table.get(key) else {
         return append(out, Entry::Delete { key: &name });

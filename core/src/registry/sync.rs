@@ -9,7 +9,7 @@ use bytes::BytesMut;
 
 use super::frames::Frame;
 use super::service::Text;
-use super::session::Session;
+use super::session::SyncSession;
 use super::state::Registry;
 use super::table::{SHARED_KEY, WHOLE_KEY};
 use crate::context::Context;
@@ -26,7 +26,7 @@ use crate::wire::frame;
 /// Sessions that others may hold with this node at the same time; more are turned away.
 const ACCEPTED_MAX: usize = 8;
 /// A session may last for so many times the time that a stream without news may take.
-const TIMES_LONGER: u32 = 60;
+const SESSION_TIMEOUT_FACTOR: u32 = 60;
 /// The next session begins so long after something showed that one is needed, or up to twice as long.
 const SOON: Duration = Duration::from_secs(1);
 /// So many sessions follow one that brought much, each after twice as long as the one before: that peer may
@@ -72,7 +72,7 @@ impl Registry {
     /// Others suspected this node or held it failed. It may have been cut off, if only for a moment: then it has
     /// missed what was gossiped meanwhile, and they have missed its own news.
     pub(crate) fn on_refuted(&mut self, cx: &mut Context) {
-        self.own.repeat_head(&self.table);
+        self.own.regossip_node(&self.table);
         plan_sync(cx);
     }
 
@@ -131,7 +131,7 @@ impl Registry {
         // While the table of streams is full, the session has to wait.
         let Ok(id) = swim.dial(cx, peer, Purpose::Registry) else { return plan_sync(cx) };
         self.held_back.forget_missed();
-        self.sync.sessions.insert(id, Session::compare(&mut self.table, key));
+        self.sync.sessions.insert(id, SyncSession::compare(&mut self.table, key));
         self.sync.current = Some(id);
         cx.metrics.registry_syncs += 1;
     }
@@ -140,7 +140,7 @@ impl Registry {
     pub(crate) fn on_connected(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
         let opening = match self.remote.sent.get_mut(&id) {
             Some(write) => write.request.take(),
-            None => self.sync.sessions.get_mut(&id).and_then(Session::take_opening),
+            None => self.sync.sessions.get_mut(&id).and_then(SyncSession::take_opening),
         };
         if let Some(opening) = opening {
             send(cx, swim, id, &opening, true);
@@ -158,7 +158,7 @@ impl Registry {
             return swim.drop_stream(cx, id);
         }
         swim.streams.set_purpose(id, Purpose::Registry);
-        self.sync.sessions.insert(id, Session::accept());
+        self.sync.sessions.insert(id, SyncSession::accept());
         self.on_frame(cx, swim, id, message);
     }
 
@@ -170,8 +170,9 @@ impl Registry {
         let Some(peer) = swim.streams.get_mut(id).map(|stream| stream.peer) else { return };
         // There is none on the stream of a write that waits for this node's disk: nothing more is expected there.
         let Some(mut session) = self.sync.sessions.remove(&id) else { return };
-        let until =
-            *session.until.get_or_insert(cx.now + cx.config.stream.timeout.saturating_mul(TIMES_LONGER));
+        let until = *session
+            .until
+            .get_or_insert(cx.now + cx.config.stream.timeout.saturating_mul(SESSION_TIMEOUT_FACTOR));
         cx.timers.set(Key::Stream(id), (cx.now + cx.config.stream.timeout).min(until));
         let mut out = Vec::new();
         let updates = match session.on_frame(message, &mut self.table, &mut self.texts, &mut out) {
@@ -196,7 +197,7 @@ impl Registry {
 
     /// The peer has closed a stream of the registry.
     pub(crate) fn on_closed(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
-        let complete = self.sync.sessions.get(&id).is_some_and(Session::is_over);
+        let complete = self.sync.sessions.get(&id).is_some_and(SyncSession::is_over);
         if complete || id.is_accepted() {
             swim.drop_stream(cx, id);
             self.remote_write_ended(cx, id, "the stream was closed");

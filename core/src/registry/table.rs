@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::node::NodeInfo;
-use super::precedence::{Held, precedence};
+use super::precedence::{CurrentEntry, precedence};
 use super::record::{Key, Kind, LentKey, Record, Stamp, Update, owner_place};
 use super::service::Text;
 use super::sketch::Sketch;
@@ -25,7 +25,7 @@ const SYMBOLS_KEPT: usize = 512;
 
 /// What became of an update.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Merged {
+pub(crate) enum MergeResult {
     /// It was news and is in force. Holds the record that it replaced.
     Applied(Option<Record>),
     /// It changes nothing.
@@ -151,20 +151,20 @@ impl Table {
         })
     }
 
-    fn held(&self, key: &Key) -> Held<'_> {
+    fn held(&self, key: &Key) -> CurrentEntry<'_> {
         match (self.get(key), self.tombstones.get(key)) {
-            (Some(record), _) => Held::Record(record),
-            (None, Some(tombstone)) => Held::Deletion(tombstone.stamp),
-            (None, None) => Held::Nothing,
+            (Some(record), _) => CurrentEntry::Record(record),
+            (None, Some(tombstone)) => CurrentEntry::Deletion(tombstone.stamp),
+            (None, None) => CurrentEntry::Nothing,
         }
     }
 
     /// The latest update of a key that is known.
     pub(crate) fn latest(&self, key: &Key) -> Option<Update> {
         match self.held(key) {
-            Held::Record(record) => Some(Update::Put(record.clone())),
-            Held::Deletion(stamp) => Some(Update::Delete(key.clone(), stamp)),
-            Held::Nothing => None,
+            CurrentEntry::Record(record) => Some(Update::Put(record.clone())),
+            CurrentEntry::Deletion(stamp) => Some(Update::Delete(key.clone(), stamp)),
+            CurrentEntry::Nothing => None,
         }
     }
 
@@ -242,26 +242,26 @@ impl Table {
     }
 
     /// Merges an update from another member. Its tombstone, if it is a deletion, is kept until `until`.
-    pub(crate) fn merge(&mut self, update: Update, until: Time) -> Merged {
+    pub(crate) fn merge(&mut self, update: Update, until: Time) -> MergeResult {
         self.take_in(update, until, self.limits)
     }
 
     /// As [`merge`](Self::merge), for this node's own writes. There is always room for them, whatever others
     /// have sent: what is registered here has a bound of its own.
-    pub(crate) fn write(&mut self, update: Update, until: Time) -> Merged {
+    pub(crate) fn write(&mut self, update: Update, until: Time) -> MergeResult {
         self.take_in(update, until, Limits { records: usize::MAX, bytes: usize::MAX, ..self.limits })
     }
 
-    fn take_in(&mut self, update: Update, until: Time, limits: Limits) -> Merged {
+    fn take_in(&mut self, update: Update, until: Time, limits: Limits) -> MergeResult {
         if update.stamp().generation < self.floor(&update.key().owner) {
-            return self.newer_than(&update).map_or(Merged::Known, Merged::Stale);
+            return self.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
         match precedence(&update, self.held(update.key())) {
-            Ordering::Less => self.latest(update.key()).map_or(Merged::Known, Merged::Stale),
-            Ordering::Equal => Merged::Known,
+            Ordering::Less => self.latest(update.key()).map_or(MergeResult::Known, MergeResult::Stale),
+            Ordering::Equal => MergeResult::Known,
             Ordering::Greater => match update {
                 Update::Put(record) => self.put(record, limits),
-                Update::Delete(key, stamp) => self.bury(key, stamp, until),
+                Update::Delete(key, stamp) => self.insert_tombstone(key, stamp, until),
             },
         }
     }
@@ -281,16 +281,16 @@ impl Table {
         newer.or(void)
     }
 
-    fn put(&mut self, record: Record, limits: Limits) -> Merged {
+    fn put(&mut self, record: Record, limits: Limits) -> MergeResult {
         let (held, bytes) = (self.get(record.key()).map(Record::bytes), record.bytes());
         if !limits.admit(self, held, bytes) {
             // The version held before is out of date now.
             self.take_out(record.key());
             self.refuse(&record);
-            return Merged::Full;
+            return MergeResult::Full;
         }
         self.refused.remove(&crate::trie::Record::hash(&record));
-        self.unbury(record.key());
+        self.remove_tombstone(record.key());
         if record.key().kind == Kind::Service {
             self.latest_registration = self.latest_registration.max(record.registered_at());
         }
@@ -305,7 +305,7 @@ impl Table {
         if let Some((owner, floor)) = raised {
             self.drop_below(&owner, floor);
         }
-        Merged::Applied(old)
+        MergeResult::Applied(old)
     }
 
     fn refuse(&mut self, record: &Record) {
@@ -327,13 +327,13 @@ impl Table {
     }
 
     /// An owner is gone so long that newcomers are not told of it.
-    pub(crate) fn set_aside(&mut self, owner: Text) {
+    pub(crate) fn hide_owner(&mut self, owner: Text) {
         self.forget_refused(&owner);
         self.absent.insert(owner);
     }
 
     /// An owner is there; whether it had been set aside.
-    pub(crate) fn take_back(&mut self, owner: &str) -> bool {
+    pub(crate) fn restore_owner(&mut self, owner: &str) -> bool {
         self.absent.remove(owner)
     }
 
@@ -367,8 +367,8 @@ impl Table {
         old
     }
 
-    fn bury(&mut self, key: Key, stamp: Stamp, until: Time) -> Merged {
-        self.unbury(&key);
+    fn insert_tombstone(&mut self, key: Key, stamp: Stamp, until: Time) -> MergeResult {
+        self.remove_tombstone(&key);
         self.refused.remove(&key.hash(self.seed));
         let old = self.take_out(&key);
         self.tombstones.insert(key.clone(), Tombstone { stamp, until });
@@ -376,10 +376,10 @@ impl Table {
         while self.tombstones.len() > self.limits.tombstones {
             self.drop_oldest_tombstone();
         }
-        Merged::Applied(old)
+        MergeResult::Applied(old)
     }
 
-    fn unbury(&mut self, key: &Key) {
+    fn remove_tombstone(&mut self, key: &Key) {
         if let Some(tombstone) = self.tombstones.remove(key) {
             self.expiring.remove(&(tombstone.until, key.clone()));
         }
@@ -409,9 +409,9 @@ impl Table {
         let first = Key { owner: owner.into(), node: "".into(), kind: Kind::Node, id: "".into() };
         let gone = self.tombstones.range(&first..).map(|(key, _)| key);
         let gone: Vec<Key> = gone.take_while(|key| key.owner == first.owner).cloned().collect();
-        gone.iter().for_each(|key| self.unbury(key));
+        gone.iter().for_each(|key| self.remove_tombstone(key));
         self.forget_refused(owner);
-        self.take_back(owner);
+        self.restore_owner(owner);
     }
 }
 

@@ -42,11 +42,11 @@ pub(super) struct Frame<'a> {
     pub(super) tag: u64,
     /// Messages that its sender has sent before.
     pub(super) count: u32,
-    pub(super) says: Says<'a>,
+    pub(super) says: FrameBody<'a>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Says<'a> {
+pub(super) enum FrameBody<'a> {
     Ask { size: u32, to: &'a str, from: &'a str },
     GoOn { tag: u64 },
     Part { bytes: &'a [u8], last: bool },
@@ -58,28 +58,28 @@ pub(super) enum Says<'a> {
 impl<'a> Frame<'a> {
     pub(super) fn encode(&self) -> Vec<u8> {
         let kind = match self.says {
-            Says::Ask { .. } => ASK,
-            Says::GoOn { .. } => GO_ON,
-            Says::Part { last: false, .. } => PART_OF,
-            Says::Part { last: true, .. } => LAST_PART,
-            Says::Read => READ,
-            Says::Alive => ALIVE,
-            Says::Refused(_) => REFUSED,
+            FrameBody::Ask { .. } => ASK,
+            FrameBody::GoOn { .. } => GO_ON,
+            FrameBody::Part { last: false, .. } => PART_OF,
+            FrameBody::Part { last: true, .. } => LAST_PART,
+            FrameBody::Read => READ,
+            FrameBody::Alive => ALIVE,
+            FrameBody::Refused(_) => REFUSED,
         };
-        let part = if let Says::Part { bytes, .. } = self.says { bytes } else { &[] };
+        let part = if let FrameBody::Part { bytes, .. } = self.says { bytes } else { &[] };
         let mut out = Vec::with_capacity(32 + part.len());
         out.push(kind);
         out.extend(self.tag.to_be_bytes());
         out.extend(self.count.to_be_bytes());
         match self.says {
-            Says::Ask { size, to, from } => {
+            FrameBody::Ask { size, to, from } => {
                 out.extend(size.to_be_bytes());
                 Writer::new(&mut out, Dialect::Gossip).str(to).str(from);
             }
-            Says::GoOn { tag } => out.extend(tag.to_be_bytes()),
-            Says::Part { bytes, .. } => out.extend_from_slice(bytes),
-            Says::Refused(why) => out.extend_from_slice(why.as_bytes()),
-            Says::Read | Says::Alive => {}
+            FrameBody::GoOn { tag } => out.extend(tag.to_be_bytes()),
+            FrameBody::Part { bytes, .. } => out.extend_from_slice(bytes),
+            FrameBody::Refused(why) => out.extend_from_slice(why.as_bytes()),
+            FrameBody::Read | FrameBody::Alive => {}
         }
         out
     }
@@ -92,16 +92,16 @@ impl<'a> Frame<'a> {
             ASK => {
                 let (size, names) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
                 let mut names = Reader::new(names);
-                Says::Ask { size: u32::from_be_bytes(*size), to: names.str()?, from: names.str()? }
+                FrameBody::Ask { size: u32::from_be_bytes(*size), to: names.str()?, from: names.str()? }
             }
             GO_ON => {
                 let (tag, _) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
-                Says::GoOn { tag: u64::from_be_bytes(*tag) }
+                FrameBody::GoOn { tag: u64::from_be_bytes(*tag) }
             }
-            PART_OF | LAST_PART => Says::Part { bytes: body, last: kind == LAST_PART },
-            READ => Says::Read,
-            ALIVE => Says::Alive,
-            REFUSED => Says::Refused(core::str::from_utf8(body).map_err(|_| Malformed::Utf8)?),
+            PART_OF | LAST_PART => FrameBody::Part { bytes: body, last: kind == LAST_PART },
+            READ => FrameBody::Read,
+            ALIVE => FrameBody::Alive,
+            REFUSED => FrameBody::Refused(core::str::from_utf8(body).map_err(|_| Malformed::Utf8)?),
             _ => return Err(Malformed::Type),
         };
         Ok(Frame { tag: u64::from_be_bytes(*tag), count: u32::from_be_bytes(*count), says })
@@ -119,18 +119,18 @@ mod tests {
     #[test]
     fn messages_are_read_as_they_were_written() {
         for says in [
-            Says::Ask { size: 1 << 20, to: "a", from: "b" },
-            Says::GoOn { tag: u64::MAX },
-            Says::Part { bytes: b"abc", last: false },
-            Says::Part { bytes: b"", last: true },
-            Says::Read,
-            Says::Alive,
-            Says::Refused("why"),
+            FrameBody::Ask { size: 1 << 20, to: "a", from: "b" },
+            FrameBody::GoOn { tag: u64::MAX },
+            FrameBody::Part { bytes: b"abc", last: false },
+            FrameBody::Part { bytes: b"", last: true },
+            FrameBody::Read,
+            FrameBody::Alive,
+            FrameBody::Refused("why"),
         ] {
             let frame = Frame { tag: 7, count: 9, says };
             let bytes = frame.encode();
             assert_eq!(Frame::decode(&bytes), Ok(frame));
-            assert_eq!(is_request(&bytes), matches!(says, Says::Ask { .. }));
+            assert_eq!(is_request(&bytes), matches!(says, FrameBody::Ask { .. }));
             assert!((0..13).all(|end| Frame::decode(&bytes[..end]).is_err()));
         }
         assert_eq!(Frame::decode(&[11; 20]), Err(Malformed::Type));

@@ -78,7 +78,7 @@ pub enum RequestCommand {
 /// What an application learns of requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum RequestNews {
+pub enum RequestEvent {
     /// Another member asks.
     Asked {
         /// Its name, as it says itself.
@@ -95,6 +95,9 @@ pub enum RequestNews {
     /// There will be no answer to an own request, or no more of it.
     Failed(RequestError),
 }
+
+#[doc(hidden)]
+pub use self::RequestEvent as RequestNews;
 
 /// Why another member gave no answer.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

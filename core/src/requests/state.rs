@@ -7,15 +7,15 @@ use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use super::frames::{Frame, PART, Says};
+use super::frames::{Frame, FrameBody, PART};
 use super::{
-    REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestId, RequestNews, SILENCE_MAX,
+    REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX,
 };
 use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 use crate::context::{Context, reply};
 use crate::error::Refusal;
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::input::StreamId;
 use crate::output::{Output, StreamAction};
 use crate::registry::service::Text;
@@ -33,7 +33,7 @@ const WINDOW: usize = 4;
 /// Bytes that the requests of all others may have together, from their first byte to their answer.
 const BYTES_MAX: usize = 64 << 20;
 /// How often who was asked says that it is still there.
-const SIGN: Duration = Duration::from_secs(2);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 const UNEXPECTED: Refusal = Refusal::Other("a message about a request that does not belong here");
 
@@ -52,9 +52,9 @@ struct Open {
     peer: Text,
     stage: Stage,
     /// What the other side's messages have to show.
-    drawn: u64,
+    receive_nonce: u64,
     /// What this side's messages have to show.
-    shown: u64,
+    send_nonce: u64,
     sent: u32,
     received: u32,
     until: Time,
@@ -78,12 +78,12 @@ enum Stage {
 
 impl Requests {
     /// How many there are, and their bytes.
-    pub(crate) fn holdings(&self, config: &Config) -> [Holding; 2] {
+    pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 2] {
         // Own ones, and those of others.
         let most = 2 * usize::from(config.requests.open_max);
         [
-            Holding::new("requests", self.open.len(), most),
-            Holding::new("bytes of requests", self.bytes, BYTES_MAX),
+            ResourceUsage::new("requests", self.open.len(), most),
+            ResourceUsage::new("bytes of requests", self.bytes, BYTES_MAX),
         ]
     }
 
@@ -112,7 +112,7 @@ impl Requests {
             }
             RequestCommand::Refuse { id: RequestId(id), reason } => {
                 if let Some(open) = self.handed(id) {
-                    say(cx, swim, id, open, Says::Refused(&reason));
+                    say(cx, swim, id, open, FrameBody::Refused(&reason));
                     self.end(cx, swim, id);
                 }
                 Ok(Reply::Done)
@@ -163,8 +163,8 @@ impl Requests {
         let open = Open {
             peer,
             stage: Stage::Asking { body },
-            drawn,
-            shown: drawn,
+            receive_nonce: drawn,
+            send_nonce: drawn,
             sent: 0,
             received: 0,
             until: cx.now + REQUEST_TIME_MAX,
@@ -190,7 +190,7 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return };
         let Stage::Asking { body } = &open.stage else { return };
         let (size, to) = (body.len() as u32, open.peer.clone());
-        say(cx, swim, id, open, Says::Ask { size, to: &to, from: &swim.me });
+        say(cx, swim, id, open, FrameBody::Ask { size, to: &to, from: &swim.me });
     }
 
     /// Another member has opened a stream for a request. It is let in, or told why not.
@@ -199,7 +199,9 @@ impl Requests {
             Ok(frame) => frame,
             Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),
         };
-        let Says::Ask { size, to, from } = frame.says else { return swim.refuse_stream(cx, id, UNEXPECTED) };
+        let FrameBody::Ask { size, to, from } = frame.says else {
+            return swim.refuse_stream(cx, id, UNEXPECTED);
+        };
         let size = size as usize;
         let refusal = if *to != *swim.me {
             Some(swim.not_this_node(to))
@@ -213,15 +215,15 @@ impl Requests {
         let mut open = Open {
             peer: from.into(),
             stage: Stage::Arriving { body: BytesMut::new() },
-            drawn: cx.rng.u64(),
-            shown: frame.tag,
+            receive_nonce: cx.rng.u64(),
+            send_nonce: frame.tag,
             sent: 0,
             received: 1,
             until: cx.now + REQUEST_TIME_MAX,
             size,
         };
         if let Some(refusal) = refusal {
-            say(cx, swim, id, &mut open, Says::Refused(&refusal.to_string()));
+            say(cx, swim, id, &mut open, FrameBody::Refused(&refusal.to_string()));
             if let Some(stream) = swim.streams.get_mut(id) {
                 cx.refuse(stream.peer, refusal);
             }
@@ -229,9 +231,9 @@ impl Requests {
         }
         swim.streams.set_purpose(id, Purpose::Request);
         cx.timers.set(Key::Stream(id), cx.now + SILENCE_MAX);
-        cx.timers.set(Key::Sign(id), cx.now + SIGN);
-        let tag = open.drawn;
-        say(cx, swim, id, &mut open, Says::GoOn { tag });
+        cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
+        let tag = open.receive_nonce;
+        say(cx, swim, id, &mut open, FrameBody::GoOn { tag });
         self.bytes += size;
         self.open.insert(id, open);
     }
@@ -240,7 +242,7 @@ impl Requests {
     pub(crate) fn on_frame(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
         let Some(open) = self.open.get_mut(&id) else { return };
         let frame = match Frame::decode(message) {
-            Ok(frame) if frame.tag == open.drawn && frame.count == open.received => frame,
+            Ok(frame) if frame.tag == open.receive_nonce && frame.count == open.received => frame,
             Ok(_) => {
                 let refusal = Refusal::Other("a message about a request that belongs to another one");
                 return swim.refuse_stream(cx, id, refusal);
@@ -250,29 +252,29 @@ impl Requests {
         open.received = open.received.wrapping_add(1);
         cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
         match (frame.says, &mut open.stage) {
-            (Says::Alive, _) if id.is_accepted() => {}
-            (Says::Alive, _) => say(cx, swim, id, open, Says::Alive),
-            (Says::GoOn { tag }, Stage::Asking { body }) => {
+            (FrameBody::Alive, _) if id.is_accepted() => {}
+            (FrameBody::Alive, _) => say(cx, swim, id, open, FrameBody::Alive),
+            (FrameBody::GoOn { tag }, Stage::Asking { body }) => {
                 let body = core::mem::take(body);
-                (open.shown, open.stage) = (tag, Stage::Asked { unread: 0 });
+                (open.send_nonce, open.stage) = (tag, Stage::Asked { unread: 0 });
                 send_request(cx, swim, id, open, body);
             }
-            (Says::Refused(why), Stage::Asking { .. } | Stage::Asked { unread: 0 }) => {
+            (FrameBody::Refused(why), Stage::Asking { .. } | Stage::Asked { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
                 self.end(cx, swim, id);
-                tell(cx, id, RequestNews::Failed(error));
+                tell(cx, id, RequestEvent::Failed(error));
             }
-            (Says::Part { bytes, last }, Stage::Asked { unread }) if *unread < WINDOW => {
+            (FrameBody::Part { bytes, last }, Stage::Asked { unread }) if *unread < WINDOW => {
                 *unread += 1;
                 if !bytes.is_empty() {
-                    tell(cx, id, RequestNews::Part(Bytes::copy_from_slice(bytes)));
+                    tell(cx, id, RequestEvent::Part(Bytes::copy_from_slice(bytes)));
                 }
                 if last {
                     self.end(cx, swim, id);
-                    tell(cx, id, RequestNews::Answered);
+                    tell(cx, id, RequestEvent::Answered);
                 }
             }
-            (Says::Part { bytes, last }, Stage::Arriving { body }) => {
+            (FrameBody::Part { bytes, last }, Stage::Arriving { body }) => {
                 let size = body.len() + bytes.len();
                 if size > open.size || last && size < open.size {
                     return swim.refuse_stream(cx, id, UNEXPECTED);
@@ -281,10 +283,10 @@ impl Requests {
                 if last {
                     let (from, body) = (open.peer.clone(), core::mem::take(body).freeze());
                     open.stage = Stage::Handed;
-                    tell(cx, id, RequestNews::Asked { from, body });
+                    tell(cx, id, RequestEvent::Asked { from, body });
                 }
             }
-            (Says::Read, Stage::Answering { credit, .. }) => {
+            (FrameBody::Read, Stage::Answering { credit, .. }) => {
                 *credit = (*credit + 1).min(WINDOW);
                 self.send_answer(cx, swim, id);
             }
@@ -297,7 +299,7 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return };
         if let Stage::Asked { unread: unread @ 1.. } = &mut open.stage {
             *unread -= 1;
-            say(cx, swim, id, open, Says::Read);
+            say(cx, swim, id, open, FrameBody::Read);
         }
     }
 
@@ -308,7 +310,7 @@ impl Requests {
             *credit -= 1;
             let part = rest.split_to(rest.len().min(PART));
             let last = rest.is_empty();
-            say(cx, swim, id, open, Says::Part { bytes: &part, last });
+            say(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
             if last {
                 return self.end(cx, swim, id);
             }
@@ -316,10 +318,10 @@ impl Requests {
     }
 
     /// Who was asked says that it is still there.
-    pub(crate) fn on_sign(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
+    pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
         if let Some(open) = self.open.get_mut(&id) {
-            say(cx, swim, id, open, Says::Alive);
-            cx.timers.set(Key::Sign(id), cx.now + SIGN);
+            say(cx, swim, id, open, FrameBody::Alive);
+            cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         }
     }
 
@@ -333,9 +335,9 @@ impl Requests {
         };
         let member = open.peer.to_string();
         let news = match open.stage {
-            Stage::Asking { .. } => RequestNews::Failed(RequestError::NotReached { member, reason }),
-            Stage::Asked { .. } => RequestNews::Failed(RequestError::AnswerLost { member, reason }),
-            Stage::Handed => RequestNews::Withdrawn,
+            Stage::Asking { .. } => RequestEvent::Failed(RequestError::NotReached { member, reason }),
+            Stage::Asked { .. } => RequestEvent::Failed(RequestError::AnswerLost { member, reason }),
+            Stage::Handed => RequestEvent::Withdrawn,
             // The application knows nothing of it yet, or has done its part.
             Stage::Arriving { .. } | Stage::Answering { .. } => return,
         };
@@ -350,7 +352,7 @@ impl Requests {
 
     fn forget(&mut self, cx: &mut Context, id: StreamId) -> Option<Open> {
         let open = self.open.remove(&id)?;
-        cx.timers.cancel(&Key::Sign(id));
+        cx.timers.cancel(&Key::KeepAlive(id));
         self.bytes -= open.size;
         Some(open)
     }
@@ -361,15 +363,15 @@ fn send_request(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, mu
     loop {
         let part = body.split_to(body.len().min(PART));
         let last = body.is_empty();
-        say(cx, swim, id, open, Says::Part { bytes: &part, last });
+        say(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
         if last {
             return;
         }
     }
 }
 
-fn say(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, says: Says<'_>) {
-    let message = Frame { tag: open.shown, count: open.sent, says }.encode();
+fn say(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, says: FrameBody<'_>) {
+    let message = Frame { tag: open.send_nonce, count: open.sent, says }.encode();
     // The first message of who dials carries the cluster's label.
     let first = open.sent == 0 && !id.is_accepted();
     open.sent = open.sent.wrapping_add(1);
@@ -379,6 +381,6 @@ fn say(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, says: Says<
     cx.stream(id, StreamAction::Send(out.freeze()));
 }
 
-fn tell(cx: &mut Context, id: StreamId, news: RequestNews) {
+fn tell(cx: &mut Context, id: StreamId, news: RequestEvent) {
     cx.outputs.push_back(Output::Request { id: RequestId(id), news });
 }

@@ -30,7 +30,7 @@ const REMINDERS_MAX: usize = 64;
 
 /// The names, each table with its own bound. A node has one only while there is something in it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Absent {
+pub(super) struct NonMembers {
     /// The newest intent about each unknown name.
     pub(super) intents: RecentIntents,
     /// The leave intent by which each name was pruned.
@@ -40,7 +40,7 @@ pub(super) struct Absent {
 }
 
 impl Serf {
-    pub(super) fn absent(&mut self) -> &mut Absent {
+    pub(super) fn absent(&mut self) -> &mut NonMembers {
         self.absent.get_or_insert_with(Box::default)
     }
 
@@ -76,7 +76,7 @@ impl Serf {
 
     /// A peer has shown its state, on a stream to it or one that was `accepted` from it. If it holds members
     /// that were pruned, it is told.
-    pub(crate) fn remind(
+    pub(crate) fn resend_prunes(
         &self,
         cx: &mut Context,
         swim: &mut Swim,

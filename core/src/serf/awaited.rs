@@ -28,9 +28,9 @@ struct Due {
 
 /// What is still to come from whom. With nobody in it from the start, nothing is known of who will answer.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Awaited(BTreeMap<Name, Due>);
+pub(crate) struct ExpectedReplies(BTreeMap<Name, Due>);
 
-impl Awaited {
+impl ExpectedReplies {
     /// Those who are asked by such a query, as far as they are known.
     pub(super) fn new<'a>(swim: &Swim, params: &'a QueryParams) -> Self {
         if swim.members.serf_len() > MEMBERS_MAX {
@@ -54,18 +54,18 @@ impl Awaited {
                 })
         };
         let asked = swim.members.trie().iter().filter(asked);
-        Awaited(asked.map(|member| (member.identity.name.clone(), due)).collect())
+        ExpectedReplies(asked.map(|member| (member.identity.name.clone(), due)).collect())
     }
 
     /// An ack or a response has come; whether it was the last of all.
-    pub(super) fn heard(&mut self, from: &str, ack: bool) -> bool {
+    pub(super) fn on_reply(&mut self, from: &str, ack: bool) -> bool {
         let Some(due) = self.0.get_mut(from) else { return false };
         *if ack { &mut due.ack } else { &mut due.response } = false;
-        !due.ack && !due.response && self.gone(from)
+        !due.ack && !due.response && self.drop_member(from)
     }
 
     /// Nothing more will come from a member; whether it was the last one.
-    pub(super) fn gone(&mut self, name: &str) -> bool {
+    pub(super) fn drop_member(&mut self, name: &str) -> bool {
         self.0.remove(name).is_some() && self.0.is_empty()
     }
 }

@@ -12,4 +12,6 @@ mod window;
 
 pub use self::events::{EVENTS_PER_TIME_MAX, EventBody, EventBuffer};
 pub use self::queries::QueryBuffer;
+pub use self::window::DedupResult;
+#[doc(hidden)]
 pub use self::window::Heard;

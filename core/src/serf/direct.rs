@@ -31,7 +31,7 @@ const EVENT_TIME: Duration = Duration::from_secs(30);
 impl Serf {
     /// Gives a large message of this node to all members that have not answered its offer. `body` begins with the
     /// type byte of the Serf layer.
-    pub(super) fn look_after_others(
+    pub(super) fn push_to_unreached(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,

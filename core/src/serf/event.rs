@@ -6,7 +6,7 @@ use crate::command::CommandError;
 use crate::context::Context;
 use crate::event::UserEvent;
 use crate::lamport::LamportTime;
-use crate::serf::dedup::Heard;
+use crate::serf::dedup::DedupResult;
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::gossip::Class;
@@ -37,9 +37,9 @@ impl Serf {
             return Err(CommandError::EncodedEventTooLarge(limit));
         }
         self.clocks.event.increment();
-        self.hear_event(cx, &message);
+        self.on_user_event(cx, &message);
         if !swim.others_alive() {
-            self.tell_at_once(cx);
+            self.flush_events(cx);
         }
         let ltime = message.ltime;
         self.broadcast(cx, swim, Class::Event, bytes, None);
@@ -47,12 +47,12 @@ impl Serf {
     }
 
     /// An event was heard; whether it is news worth passing on.
-    pub(crate) fn hear_event(&mut self, cx: &mut Context, message: &serf::UserEvent<'_>) -> bool {
+    pub(crate) fn on_user_event(&mut self, cx: &mut Context, message: &serf::UserEvent<'_>) -> bool {
         if !cx.witness(&mut self.clocks.event, message.ltime) {
             return false;
         }
         match self.events.offer(self.clocks.event.now(), message.ltime, message.name, message.payload) {
-            Heard::Fresh(body) => {
+            DedupResult::Fresh(body) => {
                 let snapshot = self.snapshot.as_ref();
                 if snapshot.is_some_and(|it| it.was_told(message.ltime, &body.name, &body.payload)) {
                     // By an earlier run. It is kept for those who have not heard it.
@@ -69,7 +69,7 @@ impl Serf {
                 self.deliver(cx, event);
                 true
             }
-            Heard::TooOld => {
+            DedupResult::TooOld => {
                 cx.metrics.too_old += 1;
                 false
             }

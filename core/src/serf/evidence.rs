@@ -10,14 +10,16 @@ use bytes::Bytes;
 
 use crate::command::{QueryParams, Reply, Token};
 use crate::context::{Context, reply};
-use crate::diagnosis::{Evidence, Full, Known, Peer, Refused, Testimony, Witness, mark};
+use crate::diagnosis::{
+    Evidence, FullResource, KnownMember, MemberReport, Peer, Refused, Reporter, short_hash,
+};
 use crate::error::Refusal;
-use crate::holdings::Holding;
-use crate::notes::{self, Answered};
-use crate::serf::queries::{Asker, Pending, ReturnAddress};
+use crate::holdings::ResourceUsage;
+use crate::notes::{self, ProbeOutcome};
+use crate::serf::queries::{PendingQuery, QueryPurpose, ReturnAddress};
 use crate::serf::{Serf, kin};
 use crate::swim::Swim;
-use crate::swim::checkup::{Checkup, ROUNDS};
+use crate::swim::checkup::{DiagnosticProbe, ROUNDS};
 use crate::swim::limits::decades;
 use crate::swim::member::{Member, Status};
 use crate::time::Time;
@@ -46,15 +48,15 @@ pub(crate) struct EvidenceTally {
     token: Token,
     /// Members that live, of whom all may answer.
     expected: usize,
-    witnesses: Vec<Witness>,
+    witnesses: Vec<Reporter>,
 }
 
 impl EvidenceTally {
     pub(super) fn count(&mut self, now: Time, from: &str, payload: &[u8]) {
-        if let Ok(said) = Testimony::decode(payload)
+        if let Ok(said) = MemberReport::decode(payload)
             && self.witnesses.len() < WITNESSES_MAX
         {
-            self.witnesses.push(Witness { name: from.into(), at: now, said });
+            self.witnesses.push(Reporter { name: from.into(), at: now, said });
         }
     }
 
@@ -75,20 +77,20 @@ impl Serf {
             ..kin::params(QUERY, Bytes::new())
         };
         let tally = EvidenceTally { token, expected, witnesses: Vec::new() };
-        if let Err(error) = self.ask(cx, swim, &params, Asker::Evidence(tally), None) {
+        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Evidence(tally), None) {
             reply(cx, token, Err(error));
         }
     }
 
     /// All have answered, or their time is over.
     pub(super) fn on_evidence_told(&mut self, cx: &mut Context, swim: &mut Swim, tally: EvidenceTally) {
-        let known = |member: &Member| Known {
+        let known = |member: &Member| KnownMember {
             name: member.name().into(),
             addr: member.addr(),
             status: member.status,
             testifies: member.identity.keeps_registry(),
         };
-        let mut members: Vec<Known> = swim.members.view().iter().map(known).collect();
+        let mut members: Vec<KnownMember> = swim.members.view().iter().map(known).collect();
         members.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         let evidence = Evidence {
             asker: String::from(&*swim.me),
@@ -105,17 +107,22 @@ impl Serf {
         if !self.has_room(cx, deadline) || !swim.check_up(cx, back.id) {
             return cx.refuse(back.to, Refusal::Full("the table of queries to answer"));
         }
-        self.pending.insert(back.id, Pending { back: back.clone(), deadline, responded: false });
+        self.pending.insert(back.id, PendingQuery { back: back.clone(), deadline, responded: false });
         cx.timers.set(Key::PendingQuery(back.id), deadline);
     }
 
     /// The members have been tried: all who asked are answered.
-    pub(crate) fn testify(&mut self, cx: &mut Context, swim: &mut Swim, checkup: &Checkup) {
+    pub(crate) fn answer_evidence_queries(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        checkup: &DiagnosticProbe,
+    ) {
         let testimony = self.testimony(cx, swim, checkup);
         // What is larger takes a stream, which may be what is broken.
         let limit = cx.config.queries.response_size_limit.min(ANSWER_MAX);
         for id in &checkup.waiting {
-            let Some(Pending { back, .. }) = self.pending.get(id) else { continue };
+            let Some(PendingQuery { back, .. }) = self.pending.get(id) else { continue };
             let taken = back.response_overhead(&swim.me, limit) + RELAY_OVERHEAD + back.node.len();
             let payload = testimony.clone().encode_within(limit.saturating_sub(taken));
             // Who has waited for too long gets no answer.
@@ -123,7 +130,7 @@ impl Serf {
         }
     }
 
-    fn testimony(&self, cx: &Context, swim: &Swim, checkup: &Checkup) -> Testimony {
+    fn testimony(&self, cx: &Context, swim: &Swim, checkup: &DiagnosticProbe) -> MemberReport {
         let stalls = cx.notes.stalls();
         let refused = |it: &notes::Refused| Refused {
             source: it.source,
@@ -134,9 +141,9 @@ impl Serf {
         let mut all: Vec<Refused> = cx.notes.misfits().iter().map(refused).collect();
         all.sort_by_key(|refused| Reverse(refused.count));
         all.truncate(REFUSED_MAX);
-        let mut keys: Vec<u32> = swim.packets.keyring().keys().map(mark).collect();
+        let mut keys: Vec<u32> = swim.packets.keyring().keys().map(short_hash).collect();
         keys.truncate(KEYS_MAX);
-        Testimony {
+        MemberReport {
             health: swim.awareness.score(),
             health_max: cx.config.awareness.max.saturating_sub(1),
             stalled: stalls.longest,
@@ -152,28 +159,32 @@ impl Serf {
     }
 
     /// Queues and tables with which there will be trouble soon.
-    fn nearly_full(&self, cx: &Context, swim: &Swim) -> Vec<Full> {
+    fn nearly_full(&self, cx: &Context, swim: &Swim) -> Vec<FullResource> {
         let warning = cx.config.queues.depth_warning;
-        let is_long = |it: &Holding| WATCHED.contains(&it.what) && it.held >= warning;
+        let is_long = |it: &ResourceUsage| WATCHED.contains(&it.what) && it.held >= warning;
         // Those of the Serf layer are full by design, but for two.
         let own = self.holdings(&cx.config).into_iter().filter(|it| it.what.starts_with("queries "));
         let all = swim.holdings(&cx.config).into_iter().chain(own);
         let full = all.filter(|it| it.held * 5 >= it.most.max(1) * 4 || is_long(it));
-        let told = |it: Holding| Full { what: it.what.into(), held: it.held as u64, most: it.most as u64 };
+        let told = |it: ResourceUsage| FullResource {
+            what: it.what.into(),
+            held: it.held as u64,
+            most: it.most as u64,
+        };
         full.take(FULL_MAX).map(told).collect()
     }
 }
 
 /// How this node reaches others: those it has just tried, and those with whom there was trouble.
-fn peers(cx: &Context, checkup: &Checkup) -> Vec<Peer> {
+fn peers(cx: &Context, checkup: &DiagnosticProbe) -> Vec<Peer> {
     let noted = |name: &str| {
-        let mut peer = Peer { member: mark(name.as_bytes()), ..Peer::default() };
+        let mut peer = Peer { member: short_hash(name.as_bytes()), ..Peer::default() };
         if let Some(known) = cx.notes.peer(name) {
             peer.heard = known.is_heard();
             peer.accusations = known.accusations;
             let count = |answered| known.history.count(answered);
-            (peer.late, peer.by_helper) = (count(Answered::Late), count(Answered::ByHelper));
-            (peer.by_stream, peer.never) = (count(Answered::ByStream), count(Answered::Never));
+            (peer.late, peer.by_helper) = (count(ProbeOutcome::Late), count(ProbeOutcome::ByHelper));
+            (peer.by_stream, peer.never) = (count(ProbeOutcome::ByStream), count(ProbeOutcome::Never));
         }
         peer
     };

@@ -12,11 +12,11 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::command::{HeardReport, QueryParams, Reply, Token};
+use crate::command::{EventReceipts, QueryParams, Reply, Token};
 use crate::context::{Context, reply};
 use crate::lamport::LamportTime;
-use crate::serf::queries::{Asker, PING_QUERY, ReturnAddress};
-use crate::serf::told::{Note, fingerprint};
+use crate::serf::queries::{PING_QUERY, QueryPurpose, ReturnAddress};
+use crate::serf::told::{EventId, fingerprint};
 use crate::serf::{Serf, Wait, kin};
 use crate::swim::Swim;
 use crate::swim::gossip::Waiter;
@@ -50,9 +50,9 @@ const NAMES_MAX: usize = 512;
 
 /// What is known so far.
 #[derive(Clone, Debug)]
-pub(super) struct Tally {
+pub(super) struct ReceiptTally {
     token: Token,
-    event: Note,
+    event: EventId,
     /// The command is answered by then.
     deadline: Time,
     /// Time until the next question.
@@ -67,7 +67,7 @@ pub(super) struct Tally {
     acks: BTreeMap<Name, u8>,
 }
 
-impl Tally {
+impl ReceiptTally {
     /// Whether a member may still say something new.
     fn awaits(&self, name: &str) -> bool {
         match self.answers.get(name) {
@@ -85,8 +85,8 @@ impl Tally {
         silent().map(|name| String::from(&**name)).collect()
     }
 
-    fn report(&self, swim: &Swim) -> HeardReport {
-        let mut report = HeardReport { ltime: self.event.0, ..HeardReport::default() };
+    fn report(&self, swim: &Swim) -> EventReceipts {
+        let mut report = EventReceipts { ltime: self.event.0, ..EventReceipts::default() };
         for name in alive(swim) {
             match self.answers.get(name) {
                 Some(&HAS) => report.have += 1,
@@ -112,7 +112,7 @@ fn alive(swim: &Swim) -> impl Iterator<Item = &Name> {
 
 impl Serf {
     /// The application sends an event (name, payload, whether it may be folded) and wants to know who has it.
-    pub(crate) fn announce(
+    pub(crate) fn send_tracked_event(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -126,7 +126,7 @@ impl Serf {
         };
         // It gets time to spread before anybody is asked.
         let gap = cx.config.gossip.interval / 2;
-        let tally = Tally {
+        let tally = ReceiptTally {
             token,
             event: (ltime, fingerprint(name, payload)),
             deadline: cx.now + if within.is_zero() { WITHIN } else { within },
@@ -140,12 +140,12 @@ impl Serf {
     }
 
     /// It is time for the next question, or for the result.
-    pub(super) fn ask_who_heard(
+    pub(super) fn request_receipts(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         waiter: Waiter,
-        mut tally: Box<Tally>,
+        mut tally: Box<ReceiptTally>,
     ) {
         let awaited: BTreeSet<Name> = alive(swim).filter(|name| tally.awaits(name)).cloned().collect();
         if cx.now >= tally.deadline || awaited.is_empty() {
@@ -168,11 +168,11 @@ impl Serf {
         cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
         self.waits.insert(waiter, Wait::Heard(tally));
         // If it cannot be asked, as with too many queries open, the next question may be.
-        let _ = self.ask(cx, swim, &params, Asker::Heard(waiter), None);
+        let _ = self.ask(cx, swim, &params, QueryPurpose::Heard(waiter), None);
     }
 
     /// A member has answered, or acknowledged a ping (`None`).
-    pub(super) fn on_heard_answer(
+    pub(super) fn on_receipt(
         &mut self,
         cx: &mut Context,
         swim: &Swim,
@@ -203,7 +203,7 @@ impl Serf {
     }
 
     /// Somebody asks whether this node has an event.
-    pub(super) fn answer_heard(
+    pub(super) fn answer_receipt_query(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,

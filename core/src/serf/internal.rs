@@ -13,7 +13,7 @@ use crate::error::Refusal;
 use crate::input::{PersistId, WriteId};
 use crate::output::{Output, Persist};
 use crate::serf::keys::{KeyListing, KeyTally, NoKeyring};
-use crate::serf::queries::{Asker, KeyAnswer, PING_QUERY, ReturnAddress};
+use crate::serf::queries::{KeyAnswer, PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::votes::{KeyVote, NameVote};
 use crate::serf::{Serf, evidence, heard, large};
 use crate::swim::Swim;
@@ -52,7 +52,7 @@ impl Serf {
             payload: Bytes::copy_from_slice(swim.me.as_bytes()),
             ..QueryParams::default()
         };
-        let asked = self.ask(cx, swim, &params, Asker::Name(NameVote::default()), None);
+        let asked = self.ask(cx, swim, &params, QueryPurpose::Name(NameVote::default()), None);
         swim.name_vote_running = asked.is_ok();
     }
 
@@ -74,7 +74,7 @@ impl Serf {
         serf::KeyRequest { key }.encode(&mut payload);
         let params = QueryParams { name: name.into(), payload: payload.into(), ..QueryParams::default() };
         let vote = KeyVote { token, tally: KeyTally::new(swim.members.with_status(Status::Alive)) };
-        if let Err(error) = self.ask(cx, swim, &params, Asker::Keys(vote), None) {
+        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Keys(vote), None) {
             reply(cx, token, Err(error));
         }
     }
@@ -96,9 +96,9 @@ impl Serf {
             PING_QUERY => {}
             CONFLICT_QUERY => self.answer_conflict(cx, swim, back, payload),
             LIST_QUERY => self.answer_list_keys(cx, swim, back),
-            heard::QUERY => self.answer_heard(cx, swim, back, payload),
+            heard::QUERY => self.answer_receipt_query(cx, swim, back, payload),
             evidence::QUERY => self.answer_evidence(cx, swim, back),
-            large::OFFER => self.hear_offer(cx, swim, from, back, payload),
+            large::OFFER => self.on_offer(cx, swim, from, back, payload),
             // As in the original the type byte is passed over, not looked at.
             name if is_key_change(name) => {
                 match serf::KeyRequest::decode(payload.get(1..).unwrap_or_default()) {

@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::event::QueryId;
 use crate::serf::Serf;
-use crate::serf::queries::Asker;
+use crate::serf::queries::QueryPurpose;
 use crate::swim::Swim;
 use crate::wire::serf_message::Filter;
 
@@ -22,7 +22,8 @@ const EXPRESSION: &str = "^1$";
 
 /// Whether it asks for nodes of this kind, and this is one.
 pub(super) fn is_meant(config: &Config, filter: &Filter<'_>) -> bool {
-    matches!(filter, Filter::Tag { tag, expr } if *tag == TAG && *expr == EXPRESSION) && !is_stranger(config)
+    matches!(filter, Filter::Tag { tag, expr } if *tag == TAG && *expr == EXPRESSION)
+        && !emulates_serf(config)
 }
 
 /// The filter that nodes of this kind pass.
@@ -32,13 +33,13 @@ pub(super) fn filter() -> (String, String) {
 
 /// Whether this node stands in for an agent of the original, which knows of no others.
 #[cfg(feature = "testing")]
-pub(super) const fn is_stranger(config: &Config) -> bool {
+pub(super) const fn emulates_serf(config: &Config) -> bool {
     config.stranger
 }
 
 /// Whether this node stands in for an agent of the original: only tests have such.
 #[cfg(not(feature = "testing"))]
-pub(super) const fn is_stranger(_: &Config) -> bool {
+pub(super) const fn emulates_serf(_: &Config) -> bool {
     false
 }
 
@@ -50,13 +51,13 @@ pub(super) fn params(name: &str, payload: Bytes) -> QueryParams {
 
 impl Serf {
     /// Asks all nodes of this kind, itself included.
-    pub(super) fn ask_kin(
+    pub(super) fn query_tidings_members(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         name: &str,
         payload: Bytes,
-        asker: Asker,
+        asker: QueryPurpose,
     ) -> Result<QueryId, CommandError> {
         self.ask(cx, swim, &params(name, payload), asker, None)
     }

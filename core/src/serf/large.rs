@@ -17,9 +17,9 @@ use crate::context::Context;
 use crate::error::{Malformed, Refusal};
 use crate::event::QueryId;
 use crate::hash;
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::lamport::LamportTime;
-use crate::serf::queries::{Asker, INTERNAL_PREFIX, ReturnAddress};
+use crate::serf::queries::{INTERNAL_PREFIX, QueryPurpose, ReturnAddress};
 use crate::serf::transfer::{TRANSFERS_MAX, Transfer, Transfers};
 use crate::serf::{Serf, kin, user_message};
 use crate::swim::Swim;
@@ -86,7 +86,7 @@ impl Offer {
 
 /// The large messages that this node has to do with.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Large {
+pub(super) struct LargeMessages {
     messages: BTreeMap<u64, Message>,
     /// Bytes of those that are here.
     bytes: usize,
@@ -114,12 +114,12 @@ enum Stage {
     },
 }
 
-impl Large {
-    pub(super) fn holdings(&self) -> [Holding; 4] {
+impl LargeMessages {
+    pub(super) fn holdings(&self) -> [ResourceUsage; 4] {
         [
-            Holding::new("large messages", self.messages.len(), MESSAGES_MAX),
-            Holding::new("bytes of large messages", self.bytes, BYTES_MAX),
-            Holding::new("messages for streams", self.transfers.len(), TRANSFERS_MAX),
+            ResourceUsage::new("large messages", self.messages.len(), MESSAGES_MAX),
+            ResourceUsage::new("bytes of large messages", self.bytes, BYTES_MAX),
+            ResourceUsage::new("messages for streams", self.transfers.len(), TRANSFERS_MAX),
             self.transfers.answers(),
         ]
     }
@@ -178,7 +178,7 @@ impl Serf {
                 .map(|query| default.min(Duration::from_nanos(u64::try_from(query.timeout).unwrap_or(0)))),
             _ => None,
         };
-        let Some(lasts) = lasts.filter(|_| !kin::is_stranger(&cx.config)) else {
+        let Some(lasts) = lasts.filter(|_| !kin::emulates_serf(&cx.config)) else {
             cx.metrics.broadcasts_dropped += 1;
             return;
         };
@@ -186,7 +186,7 @@ impl Serf {
         let stage = Stage::Here { frame: frame_of(message), offer: None };
         let kept = Message { size: offer.size, since: cx.now, stage, askers: BTreeMap::new() };
         self.large.get_or_insert_default().keep(cx, offer.hash, kept);
-        let asked = self.ask_kin(cx, swim, OFFER, offer.encode().into(), Asker::Nobody);
+        let asked = self.query_tidings_members(cx, swim, OFFER, offer.encode().into(), QueryPurpose::Nobody);
         if asked.is_err() {
             cx.metrics.broadcasts_dropped += 1;
         }
@@ -201,7 +201,7 @@ impl Serf {
     }
 
     /// Somebody has a message that fits no datagram; `from` passed that on.
-    pub(super) fn hear_offer(
+    pub(super) fn on_offer(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -228,11 +228,11 @@ impl Serf {
             let wait = cx.config.gossip.interval;
             return cx.timers.set(Key::Large(offer.hash), cx.now + wait);
         }
-        self.ask_for(cx, swim, offer.hash, Some(from));
+        self.request_message(cx, swim, offer.hash, Some(from));
     }
 
     /// Asks for a message: whom its offer came from, later somebody else.
-    fn ask_for(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64, from: Option<SocketAddr>) {
+    fn request_message(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64, from: Option<SocketAddr>) {
         let ltime = self.clocks.query.now();
         let Some(Message { size, stage: Stage::Awaited { sender, asks }, .. }) = self.large_message(hash)
         else {
@@ -247,16 +247,22 @@ impl Serf {
         *asks += 1;
         cx.timers.set(Key::Large(hash), cx.now + wait + cx.rng.part_of(wait));
         let again = *asks as usize;
-        let Some(to) = from.or_else(|| somebody(cx, swim, &sender.node, again)) else { return };
+        let Some(to) = from.or_else(|| pick_source(cx, swim, &sender.node, again)) else { return };
         // It concerns one node, and moves nobody's clock.
         let id = QueryId { ltime: LamportTime(ltime.0.saturating_sub(1)), id: cx.rng.u32() & 0x7fff_ffff };
         let offer = Offer { hash, size: *size };
-        let bytes = Self::say_of_large(WANT, offer, id, swim.addr, &swim.me);
+        let bytes = Self::encode_large_query(WANT, offer, id, swim.addr, &swim.me);
         swim.packets.send_direct(cx, to, &bytes);
     }
 
     /// A query about a large message, for nodes of this kind.
-    pub(crate) fn say_of_large(name: &str, offer: Offer, id: QueryId, at: SocketAddr, by: &str) -> Bytes {
+    pub(crate) fn encode_large_query(
+        name: &str,
+        offer: Offer,
+        id: QueryId,
+        at: SocketAddr,
+        by: &str,
+    ) -> Bytes {
         let mut filters = Vec::new();
         encode_filters::<&str, _, _>(&[], &[kin::filter()], &mut filters);
         let query = serf::Query {
@@ -276,7 +282,7 @@ impl Serf {
     }
 
     /// A member asks for a message. It gets it now, or when it is here.
-    pub(super) fn hear_want(
+    pub(super) fn on_message_request(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -342,13 +348,13 @@ impl Serf {
     pub(crate) fn on_large_due(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64) {
         let Some(message) = self.large_message(hash) else { return };
         match &mut message.stage {
-            Stage::Awaited { .. } => self.ask_for(cx, swim, hash, None),
+            Stage::Awaited { .. } => self.request_message(cx, swim, hash, None),
             Stage::Here { frame, offer } => match offer.take() {
                 Some(offer) => {
                     // What follows the head of the frame is the message without the type byte of user data.
                     let body = frame.slice(frame.len() + 1 - message.size as usize..);
                     cx.timers.set(Key::Large(hash), cx.now + KEEP);
-                    self.look_after_others(cx, swim, offer, &body);
+                    self.push_to_unreached(cx, swim, offer, &body);
                 }
                 None => self.forget_large(cx, hash),
             },
@@ -369,7 +375,7 @@ impl Serf {
 }
 
 /// Whom to ask for a message that has not come: its sender has it, but not all of a large cluster may ask that.
-fn somebody(cx: &mut Context, swim: &Swim, sender: &str, asks: usize) -> Option<SocketAddr> {
+fn pick_source(cx: &mut Context, swim: &Swim, sender: &str, asks: usize) -> Option<SocketAddr> {
     let alive = swim.members.with_status(Status::Alive);
     let sender = swim.members.get(sender).filter(|member| member.status == Status::Alive);
     if let Some(sender) = sender

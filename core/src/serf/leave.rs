@@ -21,7 +21,7 @@ impl Serf {
         let me = swim.me.clone();
         let leave = Leave { ltime: self.clocks.member.now(), node: &me, prune: false };
         self.clocks.member.increment();
-        self.hear_leave(cx, swim, &leave);
+        self.on_leave_intent(cx, swim, &leave);
         if !swim.others_alive() {
             return self.leave_on(cx, swim);
         }

@@ -54,12 +54,12 @@ impl Serf {
         let member = self.set_status(cx, swim, &member, status, ltime);
         // A pruned one is back, or somebody has not heard that it is gone.
         if status == Status::Leaving || pruned.is_some() {
-            self.expect_to_go(cx, &member);
+            self.schedule_leave_check(cx, &member);
         }
         if gone_since.is_some() && bug!(cx, HidesReturns) {
             return;
         }
-        self.tell(cx, swim, MemberEventKind::Join, member);
+        self.emit_member_event(cx, swim, MemberEventKind::Join, member);
     }
 
     /// SWIM declared a member dead, or it said good-bye.
@@ -77,8 +77,8 @@ impl Serf {
             _ => cx.metrics.members_failed += 1,
         }
         let member = self.set_status(cx, swim, &member, status, member.status_ltime);
-        self.tell(cx, swim, kind, member.clone());
-        self.await_no_longer(cx, swim, name);
+        self.emit_member_event(cx, swim, kind, member.clone());
+        self.stop_expecting(cx, swim, name);
         if pruned {
             self.erase(cx, swim, &member);
         }
@@ -91,11 +91,11 @@ impl Serf {
             return;
         };
         cx.metrics.members_updated += 1;
-        self.tell(cx, swim, MemberEventKind::Update, member);
+        self.emit_member_event(cx, swim, MemberEventKind::Update, member);
     }
 
     /// Handles the intent that a member leaves; whether it was news, to be passed on.
-    pub(crate) fn hear_leave(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) -> bool {
+    pub(crate) fn on_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) -> bool {
         if !cx.witness(&mut self.clocks.member, leave.ltime) {
             return false;
         }
@@ -111,7 +111,7 @@ impl Serf {
             if leave.ltime >= member.status_ltime {
                 self.announce_join(cx, swim);
                 if leave.prune {
-                    self.stay(cx, swim);
+                    self.reassert_membership(cx, swim);
                 }
             }
             return false;
@@ -125,12 +125,12 @@ impl Serf {
         match member.status {
             Status::Alive => {
                 let member = self.set_status(cx, swim, &member, Status::Leaving, leave.ltime);
-                self.expect_to_go(cx, &member);
+                self.schedule_leave_check(cx, &member);
             }
             Status::Failed => {
                 cx.metrics.members_left += 1;
                 let member = self.set_status(cx, swim, &member, Status::Left, leave.ltime);
-                self.tell(cx, swim, MemberEventKind::Leave, member.clone());
+                self.emit_member_event(cx, swim, MemberEventKind::Leave, member.clone());
                 if leave.prune {
                     self.erase(cx, swim, &member);
                 }
@@ -147,7 +147,7 @@ impl Serf {
     }
 
     /// Handles the intent that a member joined; whether it was news, to be passed on.
-    pub(crate) fn hear_join(&mut self, cx: &mut Context, swim: &mut Swim, join: &Join<'_>) -> bool {
+    pub(crate) fn on_join_intent(&mut self, cx: &mut Context, swim: &mut Swim, join: &Join<'_>) -> bool {
         if !cx.witness(&mut self.clocks.member, join.ltime) {
             return false;
         }
@@ -178,7 +178,7 @@ impl Serf {
     pub(crate) fn announce_join(&mut self, cx: &mut Context, swim: &mut Swim) {
         let me = swim.me.clone();
         let join = Join { ltime: self.clocks.member.now(), node: &me };
-        self.hear_join(cx, swim, &join);
+        self.on_join_intent(cx, swim, &join);
         self.broadcast(cx, swim, Class::Intent, user_message(|out| join.encode(out)), None);
     }
 
@@ -200,7 +200,7 @@ impl Serf {
         if let Some(coordinates) = &mut self.coordinates {
             coordinates.forget(&name);
         }
-        self.tell(cx, swim, MemberEventKind::Reap, member.clone());
+        self.emit_member_event(cx, swim, MemberEventKind::Reap, member.clone());
     }
 
     /// Writes a member's status; the only place where it changes.
@@ -226,7 +226,7 @@ impl Serf {
     }
 
     /// Tells the application, at once or after folding, and the snapshot.
-    fn tell(&mut self, cx: &mut Context, swim: &Swim, kind: MemberEventKind, member: Member) {
+    fn emit_member_event(&mut self, cx: &mut Context, swim: &Swim, kind: MemberEventKind, member: Member) {
         self.snapshot_member(cx, swim, kind, &member);
         self.deliver_member_event(cx, kind, member);
     }

@@ -43,7 +43,7 @@ impl Serf {
             }
             let ltime = intent.map_or(LamportTime(0), |it| it.ltime);
             let member = self.set_status(cx, swim, &member, Status::Failed, ltime);
-            swim.members.went(&name, cx.now, false);
+            swim.members.mark_departed(&name, cx.now, false);
             cx.metrics.members_failed += 1;
             // It stays in the snapshot until it is reaped: a node that starts twice without a network still finds back.
             self.deliver_member_event(cx, MemberEventKind::Failed, member);

@@ -67,16 +67,16 @@ use crate::context::{Context, give_back};
 use crate::event::QueryId;
 use crate::input::PersistId;
 use crate::lamport::{LamportClock, LamportTime};
-use crate::serf::absent::Absent;
+use crate::serf::absent::NonMembers;
 use crate::serf::coalesce::MemberCoalescer;
 use crate::serf::dedup::{EventBuffer, QueryBuffer};
-use crate::serf::large::Large;
+use crate::serf::large::LargeMessages;
 #[cfg(feature = "testing")]
 pub(crate) use crate::serf::large::{OFFER, Offer, WANT};
-use crate::serf::queries::{KeyAnswer, Open, Pending};
+use crate::serf::queries::{KeyAnswer, OpenQuery, PendingQuery};
 use crate::serf::restore::Restored;
 use crate::serf::snapshot::Snapshot;
-use crate::serf::telling::Telling;
+use crate::serf::telling::EventDelivery;
 use crate::swim::Swim;
 use crate::swim::gossip::{Class, Waiter};
 use crate::swim::members::Members;
@@ -131,28 +131,28 @@ pub(crate) struct Serf {
     pub(crate) clocks: Clocks,
     pub(crate) leaving: Leaving,
     /// What there is to know of names that are no members.
-    absent: Option<Box<Absent>>,
+    absent: Option<Box<NonMembers>>,
     events: EventBuffer,
     queries: QueryBuffer,
     /// When this node came into the company of others by joining them; zero: it was here from the start.
     joined: Time,
     /// Queries this node asked.
-    open: BTreeMap<QueryId, Open>,
+    open: BTreeMap<QueryId, OpenQuery>,
     /// Queries this node may answer.
-    pending: BTreeMap<QueryId, Pending>,
+    pending: BTreeMap<QueryId, PendingQuery>,
     /// Key operations done here that wait for the keyring to be written.
     key_answers: BTreeMap<PersistId, KeyAnswer>,
     next_persist: u64,
     member_events: Option<Box<MemberCoalescer>>,
     /// `None`: user events are told as they come.
-    telling: Option<Box<Telling>>,
+    telling: Option<Box<EventDelivery>>,
     pub(crate) coordinates: Option<Box<vivaldi::Client>>,
     snapshot: Option<Box<Snapshot>>,
     /// What happens when a broadcast has been sent, by its number.
     waits: BTreeMap<Waiter, Wait>,
     next_waiter: Waiter,
     /// Messages that fit no datagram, while there are any.
-    large: Option<Box<Large>>,
+    large: Option<Box<LargeMessages>>,
 }
 
 /// What happens when a broadcast has been sent (or was not in time).
@@ -163,7 +163,7 @@ enum Wait {
     /// The leave goes on.
     Leave,
     /// The members are asked who has an event.
-    Heard(Box<heard::Tally>),
+    Heard(Box<heard::ReceiptTally>),
 }
 
 impl Serf {
@@ -186,7 +186,7 @@ impl Serf {
                 .members
                 .coalesce
                 .map(|rule| Box::new(MemberCoalescer::new(rule, members_max))),
-            telling: Telling::new(&config),
+            telling: EventDelivery::new(&config),
             coordinates: config.coordinates.then(|| Box::new(vivaldi::Client::new(peers_max, hash_seed))),
             snapshot: config.snapshot.then(|| Box::new(snapshot())),
             waits: BTreeMap::new(),
@@ -197,7 +197,7 @@ impl Serf {
         serf.clocks.member.increment();
         serf.clocks.event.increment();
         serf.clocks.query.increment();
-        serf.go_on_after(&config, restored);
+        serf.resume_from(&config, restored);
         for (tick, interval) in [
             (Tick::Reap, config.members.reap_interval),
             (Tick::Reconnect, config.members.reconnect_interval),
@@ -237,7 +237,7 @@ impl Serf {
         if bug!(cx, DoublesLimits) {
             depth_max *= 2;
         }
-        swim.spread(cx, class, bytes, waiter, depth_max);
+        swim.broadcast(cx, class, bytes, waiter, depth_max);
     }
 
     /// Begins to wait for a broadcast, for the configured time at most.
@@ -254,14 +254,20 @@ impl Serf {
     }
 
     /// A broadcast was sent often enough, or its time is over.
-    pub(crate) fn on_waited(&mut self, cx: &mut Context, swim: &mut Swim, waiter: Waiter, in_time: bool) {
+    pub(crate) fn on_broadcast_done(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        waiter: Waiter,
+        in_time: bool,
+    ) {
         cx.timers.cancel(&Key::Wait(waiter));
         match self.waits.remove(&waiter) {
             Some(Wait::Command { token, late }) => {
                 reply(cx, token, if in_time { Ok(Reply::Done) } else { Err(late) })
             }
             Some(Wait::Leave) => self.leave_on(cx, swim),
-            Some(Wait::Heard(tally)) => self.ask_who_heard(cx, swim, waiter, tally),
+            Some(Wait::Heard(tally)) => self.request_receipts(cx, swim, waiter, tally),
             None => {}
         }
     }

@@ -16,7 +16,7 @@ pub(super) const BYTES_MAX: usize = 1 << 20;
 
 /// Events of one Lamport time, of several senders.
 #[derive(Clone, Debug)]
-struct Moment {
+struct TimeSlot {
     /// When the first of them came.
     since: Time,
     events: Vec<UserEvent>,
@@ -24,16 +24,16 @@ struct Moment {
 
 /// Puts events into the order of their times, those of one time into that of name and payload.
 #[derive(Clone, Debug)]
-pub(super) struct Order {
+pub(super) struct ReorderBuffer {
     /// How long an event waits for others of its time.
     settle: Duration,
     /// After how long an earlier one is missing.
     missing: Duration,
     /// How long it waits at most while an earlier one is missing.
-    patience: Duration,
+    gap_timeout: Duration,
     /// Later than all that was told, or will not come.
     next: LamportTime,
-    held: BTreeMap<LamportTime, Moment>,
+    held: BTreeMap<LamportTime, TimeSlot>,
     /// The times held, in the order in which their first events came; those told since are among them.
     arrivals: VecDeque<(Time, LamportTime)>,
     bytes: usize,
@@ -46,11 +46,20 @@ pub(super) fn cost(event: &UserEvent) -> usize {
     size_of::<UserEvent>() + event.name.len() + event.payload.len()
 }
 
-impl Order {
+impl ReorderBuffer {
     /// Holds nothing yet; `next` is the first time to be told.
     pub(super) fn new(settle: Duration, patience: Duration, next: LamportTime) -> Self {
         let (held, arrivals) = (BTreeMap::new(), VecDeque::new());
-        Order { settle, missing: settle, patience, next, held, arrivals, bytes: 0, ask_from: Time::ZERO }
+        ReorderBuffer {
+            settle,
+            missing: settle,
+            gap_timeout: patience,
+            next,
+            held,
+            arrivals,
+            bytes: 0,
+            ask_from: Time::ZERO,
+        }
     }
 
     /// Events of one time reach everybody within `settle`.
@@ -59,7 +68,7 @@ impl Order {
     }
 
     /// Nothing from before this time is to come any more.
-    pub(super) fn pass(&mut self, next: LamportTime) {
+    pub(super) fn skip_to(&mut self, next: LamportTime) {
         self.next = self.next.max(next);
     }
 
@@ -69,7 +78,7 @@ impl Order {
         let (ltime, arrivals) = (event.ltime, &mut self.arrivals);
         let moment = self.held.entry(ltime).or_insert_with(|| {
             arrivals.push_back((now, ltime));
-            Moment { since: now, events: Vec::new() }
+            TimeSlot { since: now, events: Vec::new() }
         });
         moment.events.push(event);
     }
@@ -86,7 +95,7 @@ impl Order {
             (first.since + self.missing).max(self.ask_from)
         };
         let (longest, _) = self.arrivals.front()?;
-        Some(due.min(*longest + self.patience))
+        Some(due.min(*longest + self.gap_timeout))
     }
 
     /// The events whose turn it is; with `all`, every one.
@@ -95,7 +104,7 @@ impl Order {
         while let Some(first) = self.held.first_entry() {
             let (ltime, since) = (*first.key(), first.get().since);
             let is_next = ltime < self.next || ltime == self.next && since + self.settle <= now;
-            let overdue = self.arrivals.front().is_some_and(|(since, _)| *since + self.patience <= now);
+            let overdue = self.arrivals.front().is_some_and(|(since, _)| *since + self.gap_timeout <= now);
             if !(all || is_next || overdue || self.bytes > BYTES_MAX) {
                 break;
             }
@@ -103,7 +112,7 @@ impl Order {
             self.bytes -= events.iter().map(cost).sum::<usize>();
             events.sort_unstable_by(|a, b| (&a.name, &a.payload).cmp(&(&b.name, &b.payload)));
             told.append(&mut events);
-            self.pass(ltime.next());
+            self.skip_to(ltime.next());
             while let Some((since, ltime)) = self.arrivals.front()
                 && self.held.get(ltime).is_none_or(|moment| moment.since != *since)
             {
@@ -117,8 +126,8 @@ impl Order {
     }
 
     /// Whether an event is missing that should have come by now. Says so again after a pause.
-    pub(super) fn asks(&mut self, now: Time, pause: Duration) -> bool {
-        let missing = |(ltime, first): (&LamportTime, &Moment)| {
+    pub(super) fn needs_sync(&mut self, now: Time, pause: Duration) -> bool {
+        let missing = |(ltime, first): (&LamportTime, &TimeSlot)| {
             *ltime > self.next && (first.since + self.missing).max(self.ask_from) <= now
         };
         let asks = self.held.first_key_value().is_some_and(missing);
@@ -142,7 +151,7 @@ mod tests {
     use bytes::Bytes;
     use quickcheck_macros::quickcheck;
 
-    use super::{BYTES_MAX, Duration, LamportTime, Order, Time, UserEvent};
+    use super::{BYTES_MAX, Duration, LamportTime, ReorderBuffer, Time, UserEvent};
 
     fn at(millis: u64) -> Time {
         Time::ZERO + Duration::from_millis(millis)
@@ -153,8 +162,8 @@ mod tests {
     }
 
     /// Waits 200 ms for others of a time, and a second for what is missing; the first time is 1.
-    fn order() -> Order {
-        Order::new(Duration::from_millis(200), Duration::from_secs(1), LamportTime(1))
+    fn order() -> ReorderBuffer {
+        ReorderBuffer::new(Duration::from_millis(200), Duration::from_secs(1), LamportTime(1))
     }
 
     /// What is told of these arrivals, with the moment at which it is.
@@ -173,7 +182,7 @@ mod tests {
             };
             let millis = now.since(Time::ZERO).as_millis() as u64;
             told.extend(order.pop(now, false).into_iter().map(|event| (millis, event.name.to_string())));
-            order.asks(now, Duration::from_millis(500));
+            order.needs_sync(now, Duration::from_millis(500));
         }
     }
 
@@ -201,15 +210,15 @@ mod tests {
     fn a_missing_event_is_asked_for_with_pauses() {
         let (mut order, pause) = (order(), Duration::from_millis(700));
         order.push(at(0), event(2, "b"));
-        assert_eq!((order.due(), order.asks(at(199), pause)), (Some(at(200)), false));
-        assert!(order.asks(at(200), pause));
-        assert_eq!((order.due(), order.asks(at(300), pause)), (Some(at(900)), false));
-        assert!(order.asks(at(900), pause));
+        assert_eq!((order.due(), order.needs_sync(at(199), pause)), (Some(at(200)), false));
+        assert!(order.needs_sync(at(200), pause));
+        assert_eq!((order.due(), order.needs_sync(at(300), pause)), (Some(at(900)), false));
+        assert!(order.needs_sync(at(900), pause));
         assert_eq!(order.due(), Some(at(1000)));
         assert_eq!(order.pop(at(1000), false).len(), 1);
         order.push(at(1100), event(4, "d"));
-        assert_eq!((order.due(), order.asks(at(1300), pause)), (Some(at(1600)), false), "another one");
-        order.pass(LamportTime(4));
+        assert_eq!((order.due(), order.needs_sync(at(1300), pause)), (Some(at(1600)), false), "another one");
+        order.skip_to(LamportTime(4));
         assert_eq!(order.due(), Some(at(1300)), "it will not come");
     }
 
@@ -232,7 +241,7 @@ mod tests {
         for (name, (wait, ltime)) in steps.into_iter().enumerate() {
             now += u64::from(wait) * 4;
             let name = std::format!("{name:03}");
-            let pop = |order: &mut Order, held: &mut Vec<(u64, String)>, all| {
+            let pop = |order: &mut ReorderBuffer, held: &mut Vec<(u64, String)>, all| {
                 let told = order.pop(at(now), all);
                 held.sort_unstable();
                 // The earliest of what is held, and nothing else.

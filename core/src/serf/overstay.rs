@@ -17,17 +17,17 @@ use crate::wire::serf_message::Leave;
 
 impl Serf {
     /// A member is leaving, or was pruned and is said to live: looks later whether that is so.
-    pub(super) fn expect_to_go(&mut self, cx: &mut Context, member: &Member) {
+    pub(super) fn schedule_leave_check(&mut self, cx: &mut Context, member: &Member) {
         let leave = &cx.config.leave;
         // Its word as an intent, its word in SWIM, and the time these get to spread.
         let most = 2 * leave.broadcast_timeout + leave.propagate_delay;
         // Not all who missed the same word ask at once.
         let at = cx.now + most + cx.rng.part_of(most);
-        cx.timers.set(Key::Overstay(member.identity.name.clone()), at);
+        cx.timers.set(Key::StuckLeaving(member.identity.name.clone()), at);
     }
 
     /// A member that should be gone has had its time.
-    pub(crate) fn on_overstay(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+    pub(crate) fn on_stuck_leaving(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
         let doubtful = |member: &&Member| match member.status {
             Status::Leaving => true,
             // It was pruned, and somebody says that it lives: not yet the member itself.
@@ -42,6 +42,6 @@ impl Serf {
         let leave = Leave { ltime: self.clocks.member.now().max(newer), node: name, prune: false };
         let bytes = user_message(|out| leave.encode(out));
         swim.packets.send_direct(cx, member.addr(), &bytes);
-        self.expect_to_go(cx, &member);
+        self.schedule_leave_check(cx, &member);
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use crate::event::QueryId;
-use crate::serf::awaited::Awaited;
+use crate::serf::awaited::ExpectedReplies;
 use crate::serf::evidence::EvidenceTally;
 use crate::serf::removal::RemovalTally;
 use crate::serf::votes::{KeyVote, NameVote};
@@ -24,7 +24,7 @@ pub(crate) const EXPRESSIONS_MAX: usize = 32;
 
 /// A query that is being answered.
 #[derive(Clone, Debug)]
-pub(crate) struct Open {
+pub(crate) struct OpenQuery {
     pub(super) started: Time,
     pub(super) deadline: Time,
     /// Members heard from; the first ack and the first response of each count.
@@ -33,13 +33,13 @@ pub(crate) struct Open {
     /// Members that did not get it: it fits no datagram, and none of the ways for such messages reached them.
     pub(super) unasked: BTreeSet<Name>,
     /// Who has still to answer. Empty: the query lasts until its deadline.
-    pub(super) awaited: Awaited,
-    pub(super) asker: Asker,
+    pub(super) awaited: ExpectedReplies,
+    pub(super) asker: QueryPurpose,
 }
 
 /// For whom a query is asked.
 #[derive(Clone, Debug)]
-pub(crate) enum Asker {
+pub(crate) enum QueryPurpose {
     /// The application, told by [`Event::Answer`](crate::Event::Answer).
     Application,
     /// A key operation.
@@ -79,7 +79,7 @@ impl ReturnAddress {
 
 /// A query this node may still answer.
 #[derive(Clone, Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingQuery {
     pub(super) back: ReturnAddress,
     pub(super) deadline: Time,
     pub(super) responded: bool,

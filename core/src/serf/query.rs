@@ -9,9 +9,9 @@ use bytes::Bytes;
 use crate::command::{CommandError, QueryParams, Reply, Token};
 use crate::context::{Context, reply};
 use crate::event::{Answer, AnswerKind, Event, QueryId};
-use crate::serf::awaited::{Awaited, QUERIES_SINCE};
+use crate::serf::awaited::{ExpectedReplies, QUERIES_SINCE};
 use crate::serf::filter::check_expression;
-use crate::serf::queries::{Asker, EXPRESSIONS_MAX, INTERNAL_PREFIX, Open, PING_QUERY};
+use crate::serf::queries::{EXPRESSIONS_MAX, INTERNAL_PREFIX, OpenQuery, PING_QUERY, QueryPurpose};
 use crate::serf::{Serf, user_message};
 use crate::swim::Swim;
 use crate::swim::gossip::Class;
@@ -34,7 +34,7 @@ impl Serf {
         if internal && !(params.name == PING_QUERY && params.payload.is_empty()) {
             return reply(cx, token, Err(CommandError::ReservedQuery));
         }
-        if let Err(error) = self.ask(cx, swim, params, Asker::Application, Some(token)) {
+        if let Err(error) = self.ask(cx, swim, params, QueryPurpose::Application, Some(token)) {
             reply(cx, token, Err(error));
         }
     }
@@ -46,7 +46,7 @@ impl Serf {
         cx: &mut Context,
         swim: &mut Swim,
         params: &QueryParams,
-        asker: Asker,
+        asker: QueryPurpose,
         token: Option<Token>,
     ) -> Result<QueryId, CommandError> {
         if cx.config.protocol < QUERIES_SINCE {
@@ -96,16 +96,17 @@ impl Serf {
         let id = QueryId { ltime: message.ltime, id: message.id };
         let deadline = cx.now + timeout;
         // Whoever says how long it is to last wants to wait for those that are not known, too.
-        let whole = !params.timeout.is_zero() || !matches!(asker, Asker::Application);
-        let awaited = if whole { Awaited::default() } else { Awaited::new(swim, params) };
+        let whole = !params.timeout.is_zero() || !matches!(asker, QueryPurpose::Application);
+        let awaited = if whole { ExpectedReplies::default() } else { ExpectedReplies::new(swim, params) };
         let (acks, responses) = (BTreeSet::new(), BTreeSet::new());
         let unasked = BTreeSet::new();
-        self.open.insert(id, Open { started: cx.now, deadline, acks, responses, unasked, awaited, asker });
+        self.open
+            .insert(id, OpenQuery { started: cx.now, deadline, acks, responses, unasked, awaited, asker });
         cx.timers.set(Key::OpenQuery(id), deadline);
         if let Some(token) = token {
             reply(cx, token, Ok(Reply::QueryStarted { id, timeout }));
         }
-        self.hear_query(cx, swim, swim.addr, &message);
+        self.on_query(cx, swim, swim.addr, &message);
         self.broadcast(cx, swim, Class::Query, bytes, None);
         Ok(id)
     }
@@ -118,7 +119,7 @@ impl Serf {
     }
 
     /// An ack or a response came back.
-    pub(crate) fn hear_response(
+    pub(crate) fn on_response(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -153,36 +154,36 @@ impl Serf {
             cx.metrics.query_responses += 1;
         }
         match &mut open.asker {
-            Asker::Application => {
+            QueryPurpose::Application => {
                 let kind = if response.is_ack() {
                     AnswerKind::Ack { from }
                 } else {
                     AnswerKind::Response { from, payload: Bytes::copy_from_slice(payload) }
                 };
-                let last = open.awaited.heard(response.from, response.is_ack());
+                let last = open.awaited.on_reply(response.from, response.is_ack());
                 cx.event(Event::Answer(Answer { query: id, kind }));
                 if last {
                     self.on_query_over(cx, swim, id);
                 }
             }
-            Asker::Keys(vote) if !response.is_ack() => {
+            QueryPurpose::Keys(vote) if !response.is_ack() => {
                 vote.count(&from, payload);
                 if vote.is_complete() {
                     self.on_query_over(cx, swim, id);
                 }
             }
-            Asker::Name(vote) if !response.is_ack() => vote.count(swim.addr, payload),
-            Asker::Removal(tally) if !response.is_ack() => {
+            QueryPurpose::Name(vote) if !response.is_ack() => vote.count(swim.addr, payload),
+            QueryPurpose::Removal(tally) if !response.is_ack() => {
                 tally.count(&from, payload);
                 if tally.is_complete() {
                     self.on_query_over(cx, swim, id);
                 }
             }
-            Asker::Heard(waiter) => {
+            QueryPurpose::Heard(waiter) => {
                 let waiter = *waiter;
-                self.on_heard_answer(cx, swim, waiter, &from, (!response.is_ack()).then_some(payload));
+                self.on_receipt(cx, swim, waiter, &from, (!response.is_ack()).then_some(payload));
             }
-            Asker::Evidence(tally) if !response.is_ack() => {
+            QueryPurpose::Evidence(tally) if !response.is_ack() => {
                 tally.count(cx.now, &from, payload);
                 if tally.is_complete() {
                     self.on_query_over(cx, swim, id);
@@ -193,8 +194,9 @@ impl Serf {
     }
 
     /// A member is gone: nobody waits for its answers any more.
-    pub(super) fn await_no_longer(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
-        let over = self.open.iter_mut().filter_map(|(id, open)| open.awaited.gone(name).then_some(*id));
+    pub(super) fn stop_expecting(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+        let over =
+            self.open.iter_mut().filter_map(|(id, open)| open.awaited.drop_member(name).then_some(*id));
         for id in over.collect::<Vec<_>>() {
             self.on_query_over(cx, swim, id);
         }
@@ -207,7 +209,7 @@ impl Serf {
         debug_assert!(open.is_some(), "a query is closed once, by its deadline or its last answer");
         let Some(open) = open else { return };
         match open.asker {
-            Asker::Application => {
+            QueryPurpose::Application => {
                 if !open.unasked.is_empty() {
                     let members = open.unasked.into_iter().collect();
                     cx.event(Event::Unasked { query: id, members });
@@ -215,14 +217,14 @@ impl Serf {
                 let after = cx.now.min(open.deadline).since(open.started);
                 cx.event(Event::Answer(Answer { query: id, kind: AnswerKind::Done { after } }));
             }
-            Asker::Keys(vote) => vote.finish(cx),
-            Asker::Name(vote) => {
+            QueryPurpose::Keys(vote) => vote.finish(cx),
+            QueryPurpose::Name(vote) => {
                 swim.name_vote_running = false;
                 vote.finish(cx);
             }
-            Asker::Removal(tally) => self.on_removal_told(cx, swim, tally),
-            Asker::Evidence(tally) => self.on_evidence_told(cx, swim, tally),
-            Asker::Heard(_) | Asker::Nobody => {}
+            QueryPurpose::Removal(tally) => self.on_removal_told(cx, swim, tally),
+            QueryPurpose::Evidence(tally) => self.on_evidence_told(cx, swim, tally),
+            QueryPurpose::Heard(_) | QueryPurpose::Nobody => {}
         }
     }
 }

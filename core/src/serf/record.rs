@@ -25,21 +25,21 @@ use crate::wire::limits::META_MAX;
 impl Serf {
     /// Clocks stand behind what a snapshot recorded, and what it had heard is old
     /// (`core/docs/serf.md#snapshot`).
-    pub(crate) fn go_on_after(&mut self, config: &Config, restored: &Restored) {
+    pub(crate) fn resume_from(&mut self, config: &Config, restored: &Restored) {
         self.clocks.member.resume(restored.clock);
         self.clocks.event.resume(restored.event_clock);
         self.clocks.query.resume(restored.query_clock);
         let Some(snapshot) = &mut self.snapshot else { return };
         self.queries.raise_min(restored.query_clock.next());
-        let Some(telling) = self.telling.as_mut().filter(|telling| telling.keeps_order()) else {
+        let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else {
             return self.events.raise_min(restored.event_clock.next());
         };
         let mut told = config.events.told.as_deref().cloned().unwrap_or_default();
-        if told.heard() < restored.event_clock {
+        if told.last_received() < restored.event_clock {
             // Whoever read the file has not looked for notes.
-            told.pass(restored.event_clock.next());
+            told.advance_to(restored.event_clock.next());
         }
-        self.clocks.event.resume(told.heard());
+        self.clocks.event.resume(told.last_received());
         self.events.raise_min(told.from());
         telling.go_on_after(&told);
         snapshot.note_events(told);

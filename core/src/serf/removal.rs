@@ -18,7 +18,7 @@ use crate::command::{CommandError, QueryParams, RemovalReport, Reply, Token};
 use crate::context::{Context, reply};
 use crate::serf::awaited::QUERIES_SINCE;
 use crate::serf::internal::CONFLICT_QUERY;
-use crate::serf::queries::Asker;
+use crate::serf::queries::QueryPurpose;
 use crate::serf::votes::known_as;
 use crate::serf::{Serf, Wait, user_message};
 use crate::swim::Swim;
@@ -41,12 +41,12 @@ const TOLD_MAX: usize = 16;
 /// Bytes of names in a question to some members; with more of them, all are asked.
 const NAMES_BYTES_MAX: usize = 512;
 /// Time from one question to the next: it doubles from the first to the last.
-const GAPS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
+const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
 /// After so long the application is told how things stand: longer than it takes to find out that a member that was
 /// thought to live is dead.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// And after so long nothing more is done. What is left then, exchanges of states set right.
-const EFFORT: Duration = Duration::from_secs(300);
+const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
 
 /// A member whose removal is seen to. This node's own means that it was pruned, and lives.
 #[derive(Clone, Debug)]
@@ -128,14 +128,14 @@ impl Serf {
         let is_known = swim.members.view().get(node).is_some();
         let waiter = (is_known && swim.others_alive())
             .then(|| self.wait(cx, Wait::Command { token, late: CommandError::RemovalTimedOut }));
-        self.order_out(cx, swim, node, prune, waiter);
+        self.broadcast_leave(cx, swim, node, prune, waiter);
         if !is_known {
             reply(cx, token, Err(CommandError::UnknownMember(node.into())));
         } else if waiter.is_none() {
             reply(cx, token, Ok(Reply::Done));
         }
         // With too many under way, gossip and exchanges of states must do.
-        let _ = self.see_to(cx, swim, node, prune, None);
+        let _ = self.start_removal(cx, swim, node, prune, None);
     }
 
     /// The application wants a member to be gone, and to know that it is.
@@ -150,17 +150,17 @@ impl Serf {
         if self.leaving.is_leaving() {
             return reply(cx, token, Err(CommandError::LeaveInProgress));
         }
-        if let Err(error) = self.see_to(cx, swim, node, prune, Some(token)) {
+        if let Err(error) = self.start_removal(cx, swim, node, prune, Some(token)) {
             return reply(cx, token, Err(error));
         }
         if swim.members.view().get(node).is_some() {
-            self.order_out(cx, swim, node, prune, None);
+            self.broadcast_leave(cx, swim, node, prune, None);
         }
     }
 
     /// Tells everyone, this node first, that a member leaves. One that may live is pruned later, once it is gone:
     /// agents of the original would hide it, and be blocked for seconds.
-    fn order_out(
+    fn broadcast_leave(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -172,7 +172,7 @@ impl Serf {
         let prune_now = prune && swim.members.view().get(node).is_some_and(gone);
         let leave = Leave { ltime: self.clocks.member.now(), node, prune: prune_now };
         self.clocks.member.increment();
-        self.hear_leave(cx, swim, &leave);
+        self.on_leave_intent(cx, swim, &leave);
         if prune && !prune_now && *node != *swim.me {
             self.record_prune(cx.now, node, leave.ltime);
         }
@@ -180,7 +180,7 @@ impl Serf {
     }
 
     /// Takes a removal up, or joins it to one of the same member that is under way.
-    fn see_to(
+    fn start_removal(
         &mut self,
         cx: &mut Context,
         swim: &Swim,
@@ -210,7 +210,7 @@ impl Serf {
             objected: *node == *swim.me,
             next: Some(cx.now + cx.config.gossip.interval.saturating_mul(rounds)),
             since: None,
-            gap: GAPS.0,
+            gap: RETRY_INTERVALS.0,
             open: Vec::new(),
         };
         removals.insert(node.into(), removal);
@@ -220,7 +220,7 @@ impl Serf {
 
     /// This node was pruned, and lives. Members of its kind have kept it. Agents of the original forget it all the
     /// same after a while, and for as long as it lives: they are asked, and told in their way.
-    pub(super) fn stay(&mut self, cx: &mut Context, swim: &Swim) {
+    pub(super) fn reassert_membership(&mut self, cx: &mut Context, swim: &Swim) {
         let removals = &mut self.absent().removals;
         if removals.contains_key(&*swim.me) || removals.len() >= REMOVALS_MAX {
             return;
@@ -234,7 +234,7 @@ impl Serf {
             objected: true,
             next: Some(cx.now + patience + cx.rng.part_of(patience)),
             since: None,
-            gap: GAPS.0,
+            gap: RETRY_INTERVALS.0,
             open: Vec::new(),
         };
         removals.insert(swim.me.clone(), removal);
@@ -307,7 +307,7 @@ impl Serf {
             nodes: removal.open.iter().map(|name| String::from(&**name)).collect(),
             ..QueryParams::default()
         };
-        let Err(error) = self.ask(cx, swim, &params, Asker::Removal(tally), None) else { return };
+        let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Removal(tally), None) else { return };
         let Some(removal) = self.absent().removals.get_mut(name) else { return };
         if error == CommandError::TooManyQueries || !removal.open.is_empty() {
             removal.open = Vec::new();
@@ -355,8 +355,8 @@ impl Serf {
                 reply(cx, token, Ok(Reply::Removed(Box::new(report.clone()))));
             }
         }
-        if !is_over && cx.now < since + EFFORT {
-            self.tell_again(cx, swim, &name, &removal, &differ);
+        if !is_over && cx.now < since + GIVE_UP_AFTER {
+            self.resend_removal(cx, swim, &name, &removal, &differ);
             let open = differ.into_iter().map(|(member, _)| member).chain(silent);
             removal.open = open.filter(|member| swim.members.view().get(member).is_some()).collect();
             let bytes: usize = removal.open.iter().map(|member| member.len()).sum();
@@ -367,7 +367,7 @@ impl Serf {
             // Who waits is not kept waiting by the last gap.
             let end = since + PATIENCE;
             removal.next = Some(if cx.now < end { next.min(end) } else { next });
-            removal.gap = (2 * removal.gap).min(GAPS.1);
+            removal.gap = (2 * removal.gap).min(RETRY_INTERVALS.1);
             removal.is_told = true;
             self.absent().removals.insert(name, removal);
         }
@@ -375,7 +375,7 @@ impl Serf {
     }
 
     /// Tells those who know a member otherwise than they should.
-    fn tell_again(
+    fn resend_removal(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -387,7 +387,9 @@ impl Serf {
         if *name == swim.me {
             self.announce_join(cx, swim);
             // Who does not know it after a second question will not learn of it in any other way.
-            let hidden = differ.iter().filter(|(_, status)| *status == Status::None && removal.gap > GAPS.0);
+            let hidden = differ
+                .iter()
+                .filter(|(_, status)| *status == Status::None && removal.gap > RETRY_INTERVALS.0);
             for to in hidden.filter_map(|(member, _)| addr(swim, member)).collect::<Vec<_>>() {
                 swim.return_to(cx, to);
             }
@@ -405,7 +407,7 @@ impl Serf {
         }
         let may_live = |status: &Status| matches!(status, Status::Alive | Status::Leaving);
         leave.prune = removal.prune && there.is_none() && !differ.iter().any(|(_, status)| may_live(status));
-        self.hear_leave(cx, swim, &leave);
+        self.on_leave_intent(cx, swim, &leave);
         let bytes = user_message(|out| leave.encode(out));
         let others =
             differ.iter().filter(|(member, status)| *status != Status::Leaving && *member != swim.me);

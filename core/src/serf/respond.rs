@@ -13,9 +13,9 @@ use crate::command::{CommandError, Reply};
 use crate::context::Context;
 use crate::error::{Malformed, Refusal};
 use crate::event::{Event, Query, QueryId};
-use crate::serf::dedup::Heard;
+use crate::serf::dedup::DedupResult;
 use crate::serf::internal::is_key_change;
-use crate::serf::queries::{EXPRESSIONS_MAX, INTERNAL_PREFIX, Pending, ReturnAddress};
+use crate::serf::queries::{EXPRESSIONS_MAX, INTERNAL_PREFIX, PendingQuery, ReturnAddress};
 use crate::serf::transfer::Transfer;
 use crate::serf::{Serf, filter, kin, large, user_message};
 use crate::swim::Swim;
@@ -37,16 +37,16 @@ const APART: Duration = Duration::from_millis(2);
 
 impl Serf {
     /// A query was heard from `from`; whether it is worth passing on.
-    pub(crate) fn hear_query(
+    pub(crate) fn on_query(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         from: SocketAddr,
         query: &serf::Query<'_>,
     ) -> bool {
-        if query.name == large::WANT && !kin::is_stranger(&cx.config) {
+        if query.name == large::WANT && !kin::emulates_serf(&cx.config) {
             // No question to the cluster: it is neither remembered nor passed on.
-            self.hear_want(cx, swim, from, query);
+            self.on_message_request(cx, swim, from, query);
             return false;
         }
         if let Some(refusal) = fatal_to_peers(query) {
@@ -57,8 +57,8 @@ impl Serf {
             return false;
         }
         match self.queries.offer(self.clocks.query.now(), query.ltime, query.id) {
-            Heard::Fresh(()) => {}
-            Heard::TooOld => {
+            DedupResult::Fresh(()) => {}
+            DedupResult::TooOld => {
                 cx.metrics.too_old += 1;
                 return false;
             }
@@ -126,7 +126,7 @@ impl Serf {
             return cx.refuse(from, Refusal::Full("the table of queries to answer"));
         }
         let (id, source) = (back.id, back.node.clone());
-        self.pending.insert(id, Pending { back, deadline, responded: false });
+        self.pending.insert(id, PendingQuery { back, deadline, responded: false });
         cx.timers.set(Key::PendingQuery(id), deadline);
         cx.event(Event::Query(Box::new(Query {
             id,
@@ -205,7 +205,7 @@ impl Serf {
             return Err(CommandError::ResponseTooLarge(limit));
         }
         if back.to == swim.addr {
-            self.hear_response(cx, swim, &response);
+            self.on_response(cx, swim, &response);
         } else if bytes.len() - 1 > Self::datagram_max(cx, swim) {
             return self.respond_on_stream(cx, swim, back, &bytes);
         } else {
@@ -283,7 +283,7 @@ impl Serf {
             return swim.packets.send_direct(cx, to, &message);
         }
         if let Ok(response) = serf::QueryResponse::decode(&relay.inner[1..]) {
-            self.hear_response(cx, swim, &response);
+            self.on_response(cx, swim, &response);
         }
     }
 }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crate::lamport::LamportTime;
 use crate::output::Persist;
 use crate::serf::restore::Restored;
-use crate::serf::told::{Note, Told, write_note};
+use crate::serf::told::{DeliveredEvents, EventId, write_note};
 use crate::time::Time;
 
 /// Time between looks at the member clock, and between flushes.
@@ -41,7 +41,7 @@ pub struct Snapshot {
     event_clock: LamportTime,
     query_clock: LamportTime,
     /// Which events were told; `None`: only the time of the last one is recorded.
-    told: Option<Told>,
+    told: Option<DeliveredEvents>,
     /// Members and events are not recorded after a leave.
     left: bool,
     /// Lines not handed out yet.
@@ -105,7 +105,7 @@ impl Snapshot {
     }
 
     /// Records from now on which events were told, beside those of earlier runs.
-    pub fn note_events(&mut self, earlier: Told) {
+    pub fn note_events(&mut self, earlier: DeliveredEvents) {
         self.told = Some(earlier);
     }
 
@@ -114,8 +114,8 @@ impl Snapshot {
         match &mut self.told {
             _ if self.left => {}
             // It is told later. Its time is taken, in case it is this node's own.
-            Some(told) if ltime > told.heard() => {
-                told.hear(ltime);
+            Some(told) if ltime > told.last_received() => {
+                told.on_received(ltime);
                 self.line(now, format_args!("# heard: {ltime}"));
             }
             None if ltime > self.event_clock => {
@@ -129,7 +129,7 @@ impl Snapshot {
     /// From this time on, events are for this node.
     pub(crate) fn take_part(&mut self, now: Time, from: LamportTime) {
         let Some(told) = self.told.as_mut().filter(|told| !self.left && from > told.from()) else { return };
-        told.pass(from);
+        told.advance_to(from);
         self.line(now, format_args!("# events-from: {from}"));
         let last = last_seen(from);
         if last > self.event_clock {
@@ -144,13 +144,13 @@ impl Snapshot {
     }
 
     /// Whether an event is among those that are noted as told.
-    pub(crate) fn has_noted(&self, note: Note) -> bool {
+    pub(crate) fn has_noted(&self, note: EventId) -> bool {
         self.told.as_ref().is_some_and(|told| told.is_noted(note))
     }
 
     /// Some events are to be told: the lines that say so, which must be on disk before. Those before `oldest` never
     /// come again. `None`: nothing is noted.
-    pub(crate) fn told(&mut self, oldest: LamportTime, notes: &[Note]) -> Option<Bytes> {
+    pub(crate) fn told(&mut self, oldest: LamportTime, notes: &[EventId]) -> Option<Bytes> {
         // After a leave for good, the next run begins anew.
         let told = self.told.as_mut().filter(|_| !self.left || self.rejoin)?;
         let (mut lines, before) = (String::new(), self.event_clock);
@@ -159,7 +159,7 @@ impl Snapshot {
             write_note(*note, &mut lines);
             self.event_clock = self.event_clock.max(note.0);
         }
-        told.pass(oldest);
+        told.advance_to(oldest);
         // For the original, and for older versions: events up to this are old.
         if self.event_clock > before {
             let _ = writeln!(lines, "event-clock: {}", self.event_clock);
@@ -225,7 +225,7 @@ impl Snapshot {
         }
         let flush = core::mem::take(&mut self.flush);
         let lines = core::mem::take(&mut self.pending);
-        let notes = self.told.as_ref().map_or(0, Told::size);
+        let notes = self.told.as_ref().map_or(0, DeliveredEvents::size);
         let size_max = SIZE_MIN.max(self.alive.len() as u64 * SIZE_PER_MEMBER).max(2 * notes);
         if self.rewrite || self.size > size_max {
             self.rewrite = false;
@@ -285,7 +285,9 @@ mod tests {
 
     use quickcheck_macros::quickcheck;
 
-    use super::{Arc, Duration, LamportTime, Persist, Restored, SIZE_MIN, Snapshot, SocketAddr, Time, Told};
+    use super::{
+        Arc, DeliveredEvents, Duration, LamportTime, Persist, Restored, SIZE_MIN, Snapshot, SocketAddr, Time,
+    };
 
     const RUNNING: &str = include_str!("../../tests/vectors/snapshots/1-running-0.9.4.snap");
     const AFTER_LEAVE: &str = include_str!("../../tests/vectors/snapshots/3-after-leave-0.10.1.snap");
@@ -356,7 +358,7 @@ mod tests {
     #[test]
     fn events_told_are_noted_and_older_readers_find_their_clock() {
         let (mut snapshot, mut file) = (on("", false), String::new());
-        snapshot.note_events(Told::default());
+        snapshot.note_events(DeliveredEvents::default());
         snapshot.take_part(at(1), LamportTime(4));
         snapshot.event(at(2), LamportTime(6));
         snapshot.event(at(2), LamportTime(5));
@@ -371,7 +373,7 @@ mod tests {
         }
         assert_eq!(snapshot.size, file.len() as u64);
         for file in [file.as_bytes(), &snapshot.compact()] {
-            let (restored, told) = (Restored::read(file, false, 9), Told::read(file, false));
+            let (restored, told) = (Restored::read(file, false, 9), DeliveredEvents::read(file, false));
             assert_eq!((restored.event_clock, restored.ignored), (LamportTime(6), 0));
             assert_eq!(Some(told), snapshot.told);
         }

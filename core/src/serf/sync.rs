@@ -40,7 +40,7 @@ impl Serf {
 
     /// What of this node's state does not follow from its members, for comparison: clocks, events
     /// and registry, encoded as a state without members and without unused slots.
-    pub(crate) fn encode_heard(&self, registry: &[u8], out: &mut Vec<u8>) {
+    pub(crate) fn encode_clocks(&self, registry: &[u8], out: &mut Vec<u8>) {
         let events = self
             .events
             .times()
@@ -81,15 +81,15 @@ impl Serf {
             self.merge_leave(cx, swim, &Leave { ltime, node, prune: false });
         }
         for (node, ltime) in statuses().filter(|(node, _)| !left.contains(node)) {
-            self.hear_join(cx, swim, &Join { ltime, node });
+            self.on_join_intent(cx, swim, &Join { ltime, node });
         }
         if ignore_old && self.joined == Time::ZERO && swim.others_alive() {
             self.joined = cx.now;
         }
         // Whoever was here before wants what it has missed, however it finds back.
-        if ignore_old && !self.was_here(cx) && state.event_ltime <= self.clocks.event.now() {
+        if ignore_old && !self.has_participated(cx) && state.event_ltime <= self.clocks.event.now() {
             if swim.others_alive() {
-                self.take_part(cx, state.event_ltime);
+                self.start_participating(cx, state.event_ltime);
             }
             self.events.raise_min(state.event_ltime);
         }
@@ -102,10 +102,10 @@ impl Serf {
             })
         });
         for event in events.take(events_max) {
-            self.hear_event(cx, &event);
+            self.on_user_event(cx, &event);
         }
         if swim.others_alive() {
-            self.take_part(cx, LamportTime(1));
+            self.start_participating(cx, LamportTime(1));
         }
     }
 
@@ -114,7 +114,7 @@ impl Serf {
     /// may take a member that came back for leaving until it is restarted.)
     fn merge_leave(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) {
         let lives = swim.members.get(leave.node).is_some_and(|member| member.status == Status::Alive);
-        if self.hear_leave(cx, swim, leave) && lives {
+        if self.on_leave_intent(cx, swim, leave) && lives {
             self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), None);
         }
     }

@@ -14,8 +14,8 @@ use crate::lamport::LamportTime;
 use crate::output::{Output, Persist};
 use crate::serf::Serf;
 use crate::serf::coalesce::UserCoalescer;
-use crate::serf::order::{self, Order};
-use crate::serf::told::{Note, Told, fingerprint};
+use crate::serf::order::{self, ReorderBuffer};
+use crate::serf::told::{DeliveredEvents, EventId, fingerprint};
 use crate::swim::Swim;
 use crate::time::Time;
 use crate::timers::{Key, Tick};
@@ -32,7 +32,7 @@ const NEW: Duration = Duration::from_secs(10);
 
 /// Events that are told when their note is on disk.
 #[derive(Clone, Debug)]
-struct Waiting {
+struct UnpersistedEvents {
     /// Of the write.
     number: u64,
     events: Vec<UserEvent>,
@@ -41,7 +41,7 @@ struct Waiting {
 /// Whether this node has been in company. Then what others said while it was away is what it has missed; what they
 /// said before is not for it.
 #[derive(Clone, Copy, Debug)]
-enum Place {
+enum Participation {
     None,
     /// From then on.
     Since(Time),
@@ -51,35 +51,35 @@ enum Place {
 
 /// Events that are heard, but not yet told.
 #[derive(Clone, Debug)]
-pub(super) struct Telling {
+pub(super) struct EventDelivery {
     /// `None`: each event is told as it comes.
-    order: Option<Order>,
+    order: Option<ReorderBuffer>,
     coalescer: Option<UserCoalescer>,
     /// What the coalescer has taken in since it was last empty.
-    folded: Vec<Note>,
-    waiting: VecDeque<Waiting>,
+    coalesced: Vec<EventId>,
+    waiting: VecDeque<UnpersistedEvents>,
     waiting_bytes: usize,
     next_write: u64,
-    place: Place,
+    place: Participation,
 }
 
-impl Telling {
+impl EventDelivery {
     /// `None`: events are told as they come.
     pub(super) fn new(config: &Config) -> Option<Box<Self>> {
         let patience = config.events.order_within;
         // News that comes in quick succession is told to each member within one interval.
         let settle = (config.gossip.interval * 3 / 2).min(patience);
-        let order = (!patience.is_zero()).then(|| Order::new(settle, patience, LamportTime(1)));
+        let order = (!patience.is_zero()).then(|| ReorderBuffer::new(settle, patience, LamportTime(1)));
         let coalescer = config.events.coalesce.map(UserCoalescer::new);
         (order.is_some() || coalescer.is_some()).then(|| {
-            Box::new(Telling {
+            Box::new(EventDelivery {
                 order,
                 coalescer,
-                folded: Vec::new(),
+                coalesced: Vec::new(),
                 waiting: VecDeque::new(),
                 waiting_bytes: 0,
                 next_write: 0,
-                place: Place::None,
+                place: Participation::None,
             })
         })
     }
@@ -95,21 +95,21 @@ impl Telling {
 
     /// Bytes of events that are not told yet, without those that are folded.
     pub(super) fn bytes(&self) -> usize {
-        self.waiting_bytes + self.order.as_ref().map_or(0, Order::bytes)
+        self.waiting_bytes + self.order.as_ref().map_or(0, ReorderBuffer::bytes)
     }
 
     /// What [`bytes`](Self::bytes) comes to at most.
     pub(super) const BYTES_MAX: usize = order::BYTES_MAX + WAITING_BYTES_MAX;
 
     /// Whether events are told once and in order.
-    pub(super) const fn keeps_order(&self) -> bool {
+    pub(super) const fn is_ordered(&self) -> bool {
         self.order.is_some()
     }
 
     /// Earlier runs have told these.
-    pub(super) fn go_on_after(&mut self, told: &Told) {
+    pub(super) fn go_on_after(&mut self, told: &DeliveredEvents) {
         if told.from().0 > 0 {
-            self.place = Place::Old;
+            self.place = Participation::Old;
         }
         self.pass(told.next());
     }
@@ -117,12 +117,12 @@ impl Telling {
     /// Events from before this time are over.
     pub(super) fn pass(&mut self, from: LamportTime) {
         if let Some(order) = &mut self.order {
-            order.pass(from);
+            order.skip_to(from);
         }
     }
 
     fn due(&self) -> Time {
-        let order = self.order.as_ref().and_then(Order::due);
+        let order = self.order.as_ref().and_then(ReorderBuffer::due);
         let folded = self.coalescer.as_ref().and_then(UserCoalescer::poll_timeout);
         order.into_iter().chain(folded).min().unwrap_or(Time::MAX)
     }
@@ -132,22 +132,22 @@ impl Telling {
         let singly = cx.config.events.told_singly.iter().any(|name| **name == *event.name);
         let Some(coalescer) = self.coalescer.as_mut().filter(|_| !singly) else { return Some(event) };
         if self.order.is_some() && event.coalesce {
-            self.folded.push(note_of(&event));
+            self.coalesced.push(note_of(&event));
         }
         coalescer.handle(cx.now, event)
     }
 
     /// The events that are to be told now, and notes of all that are over with them.
-    fn take(&mut self, cx: &Context, all: bool) -> (Vec<UserEvent>, Vec<Note>) {
+    fn take(&mut self, cx: &Context, all: bool) -> (Vec<UserEvent>, Vec<EventId>) {
         let (mut events, mut notes) = (Vec::new(), Vec::new());
         if let Some(coalescer) = &mut self.coalescer {
-            events = if self.folded.len() >= FOLDED_MAX {
+            events = if self.coalesced.len() >= FOLDED_MAX {
                 coalescer.flush()
             } else {
                 coalescer.handle_timeout(cx.now)
             };
             if !events.is_empty() {
-                notes = core::mem::take(&mut self.folded);
+                notes = core::mem::take(&mut self.coalesced);
             }
         }
         let ready = self.order.as_mut().map(|order| order.pop(cx.now, all)).unwrap_or_default();
@@ -170,43 +170,43 @@ impl Telling {
         if !is_over {
             return None;
         }
-        let Waiting { events, .. } = self.waiting.pop_front()?;
+        let UnpersistedEvents { events, .. } = self.waiting.pop_front()?;
         self.waiting_bytes -= events.iter().map(order::cost).sum::<usize>();
         Some(events)
     }
 }
 
-fn note_of(event: &UserEvent) -> Note {
+fn note_of(event: &UserEvent) -> EventId {
     (event.ltime, fingerprint(&event.name, &event.payload))
 }
 
 impl Serf {
     /// Members came, went or changed.
-    pub(crate) fn on_company(&mut self, cx: &Context, swim: &Swim) {
+    pub(crate) fn on_membership_change(&mut self, cx: &Context, swim: &Swim) {
         if let Some(telling) = &mut self.telling {
             telling.settle(&cx.config, swim.all_on_rings(cx));
         }
     }
 
     /// Whether events are told once and in order.
-    pub(super) fn keeps_order(&self) -> bool {
-        self.telling.as_ref().is_some_and(|telling| telling.keeps_order())
+    pub(super) fn is_ordered(&self) -> bool {
+        self.telling.as_ref().is_some_and(|telling| telling.is_ordered())
     }
 
     /// Whether this node wants all events that others remember, however it has found them: it has been here before.
-    pub(super) fn was_here(&self, cx: &Context) -> bool {
+    pub(super) fn has_participated(&self, cx: &Context) -> bool {
         self.telling.as_ref().is_some_and(|telling| match telling.place {
-            Place::None => false,
-            Place::Since(since) => cx.now >= since + NEW,
-            Place::Old => true,
+            Participation::None => false,
+            Participation::Since(since) => cx.now >= since + NEW,
+            Participation::Old => true,
         })
     }
 
     /// This node is in company. Events from this time on are for it.
-    pub(super) fn take_part(&mut self, cx: &mut Context, from: LamportTime) {
-        let Some(telling) = self.telling.as_mut().filter(|telling| telling.keeps_order()) else { return };
+    pub(super) fn start_participating(&mut self, cx: &mut Context, from: LamportTime) {
+        let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else { return };
         match telling.place {
-            Place::None => telling.place = Place::Since(cx.now),
+            Participation::None => telling.place = Participation::Since(cx.now),
             _ if from <= self.events.min() => return,
             _ => {}
         }
@@ -223,7 +223,7 @@ impl Serf {
         let Some(telling) = &mut self.telling else { return cx.event(Event::User(event)) };
         if let Some(order) = &mut telling.order {
             // What is too old to be taken will not come any more.
-            order.pass(self.events.oldest(self.clocks.event.now()));
+            order.skip_to(self.events.oldest(self.clocks.event.now()));
             order.push(cx.now, event);
         } else if let Some(event) = telling.fold(cx, event) {
             cx.event(Event::User(event));
@@ -232,22 +232,22 @@ impl Serf {
     }
 
     /// Nobody else is there: no other event can come before those that are held back.
-    pub(super) fn tell_at_once(&mut self, cx: &mut Context) {
-        if self.keeps_order() {
-            self.tell_events(cx, true);
+    pub(super) fn flush_events(&mut self, cx: &mut Context) {
+        if self.is_ordered() {
+            self.deliver_events(cx, true);
         }
     }
 
     /// The time has come to tell events, or to ask for one that is missing.
     pub(crate) fn on_user_events_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
         if swim.others_alive() {
-            self.take_part(cx, LamportTime(1));
+            self.start_participating(cx, LamportTime(1));
         }
-        self.tell_events(cx, false);
+        self.deliver_events(cx, false);
         let Some(telling) = &mut self.telling else { return };
         let interval = swim.exchange_interval(cx);
         let pause = interval.map_or(Duration::MAX, |interval| interval / EXCHANGE_SHARE);
-        if telling.order.as_mut().is_some_and(|order| order.asks(cx.now, pause)) && interval.is_some() {
+        if telling.order.as_mut().is_some_and(|order| order.needs_sync(cx.now, pause)) && interval.is_some() {
             swim.exchange(cx);
         }
         cx.timers.set_tick(Tick::UserEvents, telling.due());
@@ -255,7 +255,7 @@ impl Serf {
 
     /// Tells the events whose turn it is. With a snapshot they are noted there before: whoever is killed in between
     /// does not tell them again.
-    fn tell_events(&mut self, cx: &mut Context, all: bool) {
+    fn deliver_events(&mut self, cx: &mut Context, all: bool) {
         let Some(telling) = &mut self.telling else { return };
         let (events, notes) = telling.take(cx, all);
         cx.timers.set_tick(Tick::UserEvents, telling.due());
@@ -272,7 +272,7 @@ impl Serf {
         let number = telling.next_write;
         telling.next_write += 1;
         telling.waiting_bytes += events.iter().map(order::cost).sum::<usize>();
-        telling.waiting.push_back(Waiting { number, events });
+        telling.waiting.push_back(UnpersistedEvents { number, events });
         let id = WriteId::Events(number).into();
         cx.outputs.push_back(Output::Persist(Persist::Events { id, lines }));
         cx.timers.set(Key::Persist(id), cx.now + cx.config.leave.broadcast_timeout);

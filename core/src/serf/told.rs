@@ -14,7 +14,7 @@ const NOTES_MAX: usize = 4096;
 const NOTE_BYTES: u64 = 48;
 
 /// An event as a note names it: its time, and a fingerprint of its name and payload.
-pub(crate) type Note = (LamportTime, u64);
+pub(crate) type EventId = (LamportTime, u64);
 
 /// What tells events of one time apart, on disk and between members. It is the same everywhere.
 pub(crate) fn fingerprint(name: &str, payload: &[u8]) -> u64 {
@@ -26,28 +26,32 @@ pub(crate) fn fingerprint(name: &str, payload: &[u8]) -> u64 {
 /// Adapters read it beside [`Restored`](crate::Restored) and hand it in as
 /// [`config.events.told`](crate::config::Events::told).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Told {
+pub struct DeliveredEvents {
     /// Earlier events are over: they were told, or are from before this node took part. Zero: it has not.
     from: LamportTime,
     /// The latest time heard, or sent.
-    heard: LamportTime,
+    last_received: LamportTime,
     /// Those told from then on.
-    notes: BTreeSet<Note>,
+    notes: BTreeSet<EventId>,
 }
 
-impl Told {
+#[doc(hidden)]
+#[deprecated(note = "renamed to `DeliveredEvents`")]
+pub type Told = DeliveredEvents;
+
+impl DeliveredEvents {
     /// Reads a whole snapshot. Without `rejoin`, a `leave` makes everything before it forgotten. What is no note is
     /// passed over, and so is an incomplete last line.
     ///
     /// A time that another program has written stands for all events up to it.
     #[must_use]
-    pub fn read(file: &[u8], rejoin: bool) -> Told {
-        let mut told = Told::default();
+    pub fn read(file: &[u8], rejoin: bool) -> DeliveredEvents {
+        let mut told = DeliveredEvents::default();
         for line in file.split_inclusive(|byte| *byte == b'\n').filter_map(|line| line.strip_suffix(b"\n")) {
             if line != b"leave" {
                 let _ = core::str::from_utf8(line).ok().and_then(|line| told.take(line));
             } else if !rejoin {
-                told = Told::default();
+                told = DeliveredEvents::default();
             }
         }
         told
@@ -58,17 +62,17 @@ impl Told {
         let time = |text: &str| text.parse().ok().map(LamportTime).filter(|time| time.is_credible());
         let (word, rest) = line.split_once(": ")?;
         match word {
-            "# events-from" => self.pass(time(rest)?),
-            "# heard" => self.hear(time(rest)?),
+            "# events-from" => self.advance_to(time(rest)?),
+            "# heard" => self.on_received(time(rest)?),
             "# told" => {
                 let (ltime, print) = rest.split_once(' ')?;
                 self.note((time(ltime)?, u64::from_str_radix(print, 16).ok()?));
             }
             "event-clock" => {
                 let ltime = time(rest)?;
-                self.hear(ltime);
+                self.on_received(ltime);
                 if ltime.0 > 0 && self.notes.range((ltime, 0)..=(ltime, u64::MAX)).next().is_none() {
-                    self.pass(ltime.next());
+                    self.advance_to(ltime.next());
                 }
             }
             _ => return None,
@@ -94,7 +98,7 @@ impl Told {
         self.notes.is_empty()
     }
 
-    pub(crate) fn is_noted(&self, note: Note) -> bool {
+    pub(crate) fn is_noted(&self, note: EventId) -> bool {
         self.notes.contains(&note)
     }
 
@@ -104,8 +108,8 @@ impl Told {
     }
 
     /// The latest time heard.
-    pub(crate) const fn heard(&self) -> LamportTime {
-        self.heard
+    pub(crate) const fn last_received(&self) -> LamportTime {
+        self.last_received
     }
 
     /// Later than every event told.
@@ -113,28 +117,28 @@ impl Told {
         self.notes.last().map_or(self.from, |(last, _)| last.next().max(self.from))
     }
 
-    pub(crate) fn hear(&mut self, ltime: LamportTime) {
-        self.heard = self.heard.max(ltime);
+    pub(crate) fn on_received(&mut self, ltime: LamportTime) {
+        self.last_received = self.last_received.max(ltime);
     }
 
     /// Events before this are over.
-    pub(crate) fn pass(&mut self, from: LamportTime) {
+    pub(crate) fn advance_to(&mut self, from: LamportTime) {
         if from > self.from {
             self.from = from;
             self.notes = self.notes.split_off(&(from, 0));
         }
     }
 
-    pub(crate) fn note(&mut self, note: Note) {
+    pub(crate) fn note(&mut self, note: EventId) {
         if note.0 < self.from {
             return;
         }
-        self.hear(note.0);
+        self.on_received(note.0);
         self.notes.insert(note);
         if self.notes.len() > NOTES_MAX
             && let Some((oldest, _)) = self.notes.first()
         {
-            self.pass(oldest.next());
+            self.advance_to(oldest.next());
         }
     }
 
@@ -148,8 +152,8 @@ impl Told {
         if self.from.0 > 0 {
             let _ = writeln!(out, "# events-from: {}", self.from);
         }
-        if self.heard.0 > 0 {
-            let _ = writeln!(out, "# heard: {}", self.heard);
+        if self.last_received.0 > 0 {
+            let _ = writeln!(out, "# heard: {}", self.last_received);
         }
         for note in &self.notes {
             write_note(*note, out);
@@ -157,7 +161,7 @@ impl Told {
     }
 }
 
-pub(crate) fn write_note((ltime, print): Note, out: &mut String) {
+pub(crate) fn write_note((ltime, print): EventId, out: &mut String) {
     let _ = writeln!(out, "# told: {ltime} {print:016x}");
 }
 
@@ -168,7 +172,7 @@ mod tests {
 
     use quickcheck_macros::quickcheck;
 
-    use super::{LamportTime, NOTE_BYTES, NOTES_MAX, Told, fingerprint, write_note};
+    use super::{DeliveredEvents, LamportTime, NOTE_BYTES, NOTES_MAX, fingerprint, write_note};
 
     fn line(ltime: u64, name: &str) -> String {
         let mut line = String::new();
@@ -176,7 +180,7 @@ mod tests {
         line
     }
 
-    fn is_told(told: &Told, ltime: u64, name: &str) -> bool {
+    fn is_told(told: &DeliveredEvents, ltime: u64, name: &str) -> bool {
         told.contains(LamportTime(ltime), name, b"")
     }
 
@@ -220,7 +224,7 @@ mod tests {
                 &[(1, "a")],
             ),
         ] {
-            let read = Told::read(file.as_bytes(), rejoin);
+            let read = DeliveredEvents::read(file.as_bytes(), rejoin);
             for (ltime, name) in told {
                 assert!(is_told(&read, *ltime, name), "{name} at {ltime} is told by {file:?}");
             }
@@ -232,7 +236,7 @@ mod tests {
 
     #[test]
     fn notes_are_bounded_and_what_has_no_room_counts_as_told() {
-        let mut told = Told::default();
+        let mut told = DeliveredEvents::default();
         for ltime in 1..=NOTES_MAX as u64 + 10 {
             told.note((LamportTime(ltime), ltime));
         }
@@ -246,8 +250,8 @@ mod tests {
 
     #[quickcheck]
     fn what_was_written_is_read_again(from: u8, events: Vec<(u8, u8)>) -> bool {
-        let mut told = Told::default();
-        told.pass(LamportTime(from.into()));
+        let mut told = DeliveredEvents::default();
+        told.advance_to(LamportTime(from.into()));
         for (ltime, name) in events {
             told.note((LamportTime(ltime.into()), fingerprint(&(name % 4).to_string(), b"")));
         }
@@ -255,7 +259,7 @@ mod tests {
         told.write(&mut file);
         let latest = told.next().0.saturating_sub(1);
         let _ = core::fmt::Write::write_fmt(&mut file, format_args!("event-clock: {latest}\n"));
-        let read = Told::read(file.as_bytes(), false);
+        let read = DeliveredEvents::read(file.as_bytes(), false);
         read.from() == told.from() && read.notes == told.notes && read.next() == told.next()
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::context::Context;
 use crate::event::QueryId;
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::input::StreamId;
 use crate::serf::Serf;
 use crate::swim::Swim;
@@ -66,8 +66,8 @@ impl Transfers {
         self.waiting.len() + self.under_way.len()
     }
 
-    pub(super) const fn answers(&self) -> Holding {
-        Holding::new("bytes of answers for streams", self.answer_bytes, ANSWER_BYTES_MAX)
+    pub(super) const fn answers(&self) -> ResourceUsage {
+        ResourceUsage::new("bytes of answers for streams", self.answer_bytes, ANSWER_BYTES_MAX)
     }
 
     /// Whether there is room for an answer of so many bytes.

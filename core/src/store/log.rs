@@ -60,7 +60,7 @@ const COMMIT: &[u8] = b"commit";
 
 /// What a log holds.
 #[derive(Clone, Debug)]
-pub struct Read {
+pub struct LogContents {
     /// The store as its last whole commit left it.
     pub store: Store,
     /// Bytes up to the end of that commit. Cut off the rest before anything is appended; if nothing is left,
@@ -70,6 +70,10 @@ pub struct Read {
     /// to another program or a later version, and must be left alone.
     pub fault: Option<Fault>,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `LogContents`")]
+pub type Read = LogContents;
 
 /// Starts a log with all that there is.
 pub fn start(out: &mut Vec<u8>, whole: &Commit) {
@@ -135,23 +139,23 @@ fn write(out: &mut Vec<u8>, change: &Change) {
 
 /// Reads a log up to its last whole commit. An empty log is good: one that was about to be started.
 #[must_use]
-pub fn read(bytes: &[u8], now: Time) -> Read {
+pub fn read(bytes: &[u8], now: Time) -> LogContents {
     let replay = log::replay(bytes);
-    let mut read = Read { store: Store::new(), good_len: 0, fault: replay.fault() };
+    let mut read = LogContents { store: Store::new(), good_len: 0, fault: replay.fault() };
     let fault = |at, defect| Some(Fault { at, defect });
     let mut entries = replay.entries();
     let first = entries.next();
     match first.map(format) {
         None if read.fault.is_none() && !bytes.is_empty() => {
-            return Read { fault: fault(0, Defect::Torn), ..read };
+            return LogContents { fault: fault(0, Defect::Torn), ..read };
         }
         None => return read,
         Some(Some(1..=FORMAT)) => {}
         Some(Some(later)) => {
             let version = u8::try_from(later).unwrap_or(u8::MAX);
-            return Read { fault: fault(0, Defect::Version(version)), ..read };
+            return LogContents { fault: fault(0, Defect::Version(version)), ..read };
         }
-        Some(None) => return Read { fault: fault(0, Defect::Foreign), ..read },
+        Some(None) => return LogContents { fault: fault(0, Defect::Foreign), ..read },
     }
     let mut changes = Vec::new();
     let mut at = replay.good_len() - entries.bytes_left();
@@ -163,7 +167,7 @@ pub fn read(bytes: &[u8], now: Time) -> Read {
                 read.good_len = end;
             }
             Ok(None) => {}
-            Err(_) => return Read { fault: fault(at, Defect::Form), ..read },
+            Err(_) => return LogContents { fault: fault(at, Defect::Form), ..read },
         }
         at = end;
     }

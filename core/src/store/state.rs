@@ -67,8 +67,14 @@ impl Store {
     }
 
     /// All entries whose keys begin so, in the order of their bytes.
-    pub fn below<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
+    pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
         self.keys.below(prefix)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `with_prefix`")]
+    pub fn below<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
+        self.with_prefix(prefix)
     }
 
     /// How many keys there are.
@@ -91,8 +97,14 @@ impl Store {
 
     /// Who waits for a change below this prefix waits for an index above this one.
     #[must_use]
-    pub fn index_below(&self, prefix: &[u8]) -> u64 {
+    pub fn prefix_index(&self, prefix: &[u8]) -> u64 {
         self.keys.index_below(prefix)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `prefix_index`")]
+    pub fn index_below(&self, prefix: &[u8]) -> u64 {
+        self.prefix_index(prefix)
     }
 
     /// A session.
@@ -287,7 +299,7 @@ impl Store {
     ///
     /// # Errors
     /// There is one of this name, or its texts are longer than [`SESSION_BYTES_MAX`] together.
-    pub fn begin_session(&mut self, now: Time, session: Session) -> Result<Commit, Failure> {
+    pub fn create_session(&mut self, now: Time, session: Session) -> Result<Commit, Failure> {
         if self.sessions.contains_key(&session.id) {
             return Err(Failure::SessionExists(session.id));
         }
@@ -301,6 +313,12 @@ impl Store {
         Ok(self.finish(alloc::vec![Change::Begin(session)]))
     }
 
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `create_session`")]
+    pub fn begin_session(&mut self, now: Time, session: Session) -> Result<Commit, Failure> {
+        self.create_session(now, session)
+    }
+
     /// A session lives for its time once more. `None`: there is no such session.
     pub fn renew_session(&mut self, now: Time, id: SessionId) -> Option<&Session> {
         let session = self.sessions.get(&id)?;
@@ -310,7 +328,7 @@ impl Store {
     }
 
     /// Ends a session, and frees or deletes its keys. `None`: there is no such session.
-    pub fn end_session(&mut self, now: Time, id: SessionId) -> Option<Commit> {
+    pub fn destroy_session(&mut self, now: Time, id: SessionId) -> Option<Commit> {
         let session = self.sessions.remove(&id)?;
         self.set_end(id, None);
         let index = self.index + 1;
@@ -330,16 +348,28 @@ impl Store {
         Some(self.finish(changes))
     }
 
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `destroy_session`")]
+    pub fn end_session(&mut self, now: Time, id: SessionId) -> Option<Commit> {
+        self.destroy_session(now, id)
+    }
+
     /// When [`expire`](Store::expire) has something to do.
     #[must_use]
-    pub fn next_end(&self) -> Option<Time> {
+    pub fn next_expiry(&self) -> Option<Time> {
         self.by_end.first().map(|(end, _)| *end)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `next_expiry`")]
+    pub fn next_end(&self) -> Option<Time> {
+        self.next_expiry()
     }
 
     /// Ends one session whose time is over. To be called until there is none.
     pub fn expire(&mut self, now: Time) -> Option<Commit> {
         let (_, id) = *self.by_end.first().filter(|(end, _)| *end <= now)?;
-        self.end_session(now, id)
+        self.destroy_session(now, id)
     }
 
     /// Takes in what another store, or an earlier run, has committed. Times begin anew, so that a session may live
@@ -382,7 +412,7 @@ impl Store {
 
     /// Everything as one commit, which makes an empty store this one.
     #[must_use]
-    pub fn whole(&self, now: Time) -> Commit {
+    pub fn to_commit(&self, now: Time) -> Commit {
         let (keys, forgotten, sessions) = (self.keys.index, self.keys.forgotten, self.sessions_index);
         let running = self.delays.iter().filter(|(_, until)| **until > now);
         let delays = running.map(|(key, until)| Change::Delay { key: key.clone(), time: until.since(now) });
@@ -393,6 +423,12 @@ impl Store {
             .chain(deletes)
             .chain(delays);
         Commit { index: self.index, changes: changes.collect() }
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `to_commit`")]
+    pub fn whole(&self, now: Time) -> Commit {
+        self.to_commit(now)
     }
 
     fn insert_session(&mut self, now: Time, session: Session) {

@@ -29,19 +29,19 @@ impl Awareness {
     }
 
     /// Stretches an interval by the score.
-    pub(crate) fn stretch(&self, interval: Duration) -> Duration {
+    pub(crate) fn scale(&self, interval: Duration) -> Duration {
         interval.saturating_mul(self.score() + 1)
     }
 
     /// A probe was answered.
-    pub(crate) fn better(&mut self, cx: &mut Context) {
+    pub(crate) fn on_success(&mut self, cx: &mut Context) {
         self.change(cx, |missed| {
             missed.pop();
         });
     }
 
     /// This node did not hear what it should have heard from each of these.
-    pub(crate) fn worse(&mut self, cx: &mut Context, from: impl IntoIterator<Item = Option<Name>>) {
+    pub(crate) fn on_missed(&mut self, cx: &mut Context, from: impl IntoIterator<Item = Option<Name>>) {
         let most = cx.config.awareness.max as usize - 1;
         self.change(cx, |missed| {
             let room = most.saturating_sub(missed.len());

@@ -20,7 +20,10 @@ const _: () = assert!(LAST_AT_ONCE + STEP_MAX < LAST_CREDIBLE && LAST_CREDIBLE <
 /// more than by a smaller forgery; and if the claim is true, the member's next one is close to what is held
 /// then. Either way the member can refute, and those that heard the forgery come to hold the same as those
 /// that did not.
-pub(super) fn believed(held: impl FnOnce() -> Incarnation, claimed: Incarnation) -> Option<Incarnation> {
+pub(super) fn accepted_incarnation(
+    held: impl FnOnce() -> Incarnation,
+    claimed: Incarnation,
+) -> Option<Incarnation> {
     if claimed <= LAST_AT_ONCE {
         Some(claimed)
     } else if claimed <= LAST_CREDIBLE {
@@ -34,7 +37,7 @@ pub(super) fn believed(held: impl FnOnce() -> Incarnation, claimed: Incarnation)
 mod tests {
     use quickcheck_macros::quickcheck;
 
-    use super::{Incarnation, LAST_AT_ONCE, LAST_CREDIBLE, STEP_MAX, believed};
+    use super::{Incarnation, LAST_AT_ONCE, LAST_CREDIBLE, STEP_MAX, accepted_incarnation};
 
     #[test]
     fn how_high_an_incarnation_is_believed() {
@@ -54,7 +57,7 @@ mod tests {
             (FAR, LAST_CREDIBLE, Some(FAR + STEP_MAX)),
             (FAR, LAST_CREDIBLE + 1, None),
         ] {
-            assert_eq!(believed(|| held, claimed), expected, "{claimed} where {held} is held");
+            assert_eq!(accepted_incarnation(|| held, claimed), expected, "{claimed} where {held} is held");
         }
     }
 
@@ -64,11 +67,13 @@ mod tests {
     fn no_claim_is_the_last_word(held: u16, forged: Incarnation) -> bool {
         let ends = [LAST_AT_ONCE, LAST_CREDIBLE].map(|end| end - 1 + forged % 3);
         [forged].into_iter().chain(ends).all(|forged| {
-            let Some(accused) = believed(|| held.into(), forged) else { return true };
+            let Some(accused) = accepted_incarnation(|| held.into(), forged) else { return true };
             let refuted = accused.max(held.into()) + 1;
             [0, held.into(), accused].into_iter().all(|held| {
-                let first = believed(|| held, refuted);
-                first.is_some_and(|first| first >= held && believed(|| first, refuted) == Some(refuted))
+                let first = accepted_incarnation(|| held, refuted);
+                first.is_some_and(|first| {
+                    first >= held && accepted_incarnation(|| first, refuted) == Some(refuted)
+                })
             })
         })
     }

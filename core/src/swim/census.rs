@@ -6,7 +6,7 @@ use crate::swim::member::{Member, State, Versions};
 
 /// Counts of the members SWIM knows, by the versions they speak. Clusters have one or two kinds.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Census {
+pub(crate) struct VersionCounts {
     /// In the order of their bytes; none is counted with zero members.
     kinds: SmallVec<[Kind; 1]>,
 }
@@ -20,7 +20,7 @@ struct Kind {
     alive: u32,
 }
 
-impl Census {
+impl VersionCounts {
     pub(crate) fn add(&mut self, member: &Member) {
         if member.state == State::Forgotten {
             return;
@@ -87,7 +87,7 @@ mod tests {
 
     #[quickcheck]
     fn it_says_what_a_count_of_all_members_says(steps: Vec<(u8, u8, u8, bool)>) -> bool {
-        let mut census = Census::default();
+        let mut census = VersionCounts::default();
         let mut members = BTreeMap::new();
         for (name, speaks, state, put) in steps {
             if let Some(old) = members.remove(&name) {

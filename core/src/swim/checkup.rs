@@ -12,7 +12,7 @@ use core::time::Duration;
 use crate::context::Context;
 use crate::diagnosis::{HostNetwork, StreamTrial};
 use crate::event::QueryId;
-use crate::notes::Answered;
+use crate::notes::ProbeOutcome;
 use crate::output::Output;
 use crate::swim::Swim;
 use crate::swim::gossip::MESSAGE_OVERHEAD;
@@ -41,7 +41,7 @@ const ACK_OVERHEAD: usize = 24;
 
 /// Members that are being tried.
 #[derive(Clone, Debug)]
-pub(crate) struct Checkup {
+pub(crate) struct DiagnosticProbe {
     pub(crate) targets: Vec<Target>,
     pings: Vec<Sent>,
     /// Rounds that were sent.
@@ -78,7 +78,7 @@ struct Sent {
     at: Time,
 }
 
-impl Checkup {
+impl DiagnosticProbe {
     /// The time of day, zero if it is not known.
     pub(crate) fn time_of_day(&self, now: Time) -> Duration {
         self.clock.map_or(Duration::ZERO, |(clock, told)| clock.saturating_add(now.since(told)))
@@ -114,7 +114,7 @@ impl Swim {
         let targets = self.to_try(cx).into_iter().map(target).collect();
         let waiting = [asker].into();
         let network = HostNetwork::default();
-        let checkup = Checkup { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
+        let checkup = DiagnosticProbe { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
         self.checkup = Some(Box::new(checkup));
         cx.outputs.push_back(Output::ReadClock);
         self.on_checkup(cx);
@@ -142,7 +142,7 @@ impl Swim {
     }
 
     /// The next round is due, or the time of the last one is over: then it is told what has come of it.
-    pub(crate) fn on_checkup(&mut self, cx: &mut Context) -> Option<Box<Checkup>> {
+    pub(crate) fn on_checkup(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
         let mut checkup = self.checkup.take()?;
         if checkup.round == ROUNDS {
             return Some(checkup);
@@ -151,7 +151,7 @@ impl Swim {
         for (index, target) in checkup.targets.iter_mut().enumerate() {
             for is_full in [false, true] {
                 let seq = self.probing.seq();
-                self.try_out(cx, &target.identity, seq, is_full);
+                self.ping_target(cx, &target.identity, seq, is_full);
                 checkup.pings.push(Sent { seq, target: index, is_full, at: cx.now });
             }
             if checkup.round == 0 && target.identity.versions.protocol_max >= STREAM_PING_SINCE {
@@ -165,17 +165,17 @@ impl Swim {
         }
         checkup.round += 1;
         let next = if checkup.round < ROUNDS { gap } else { timeout };
-        cx.timers.set(Key::Checkup, cx.now + next);
+        cx.timers.set(Key::DiagnosticProbe, cx.now + next);
         self.checkup = Some(checkup);
         None
     }
 
     /// Pings a member with nothing else in the packet, or with as much as a packet holds.
-    fn try_out(&mut self, cx: &mut Context, target: &Identity, seq: u32, is_full: bool) {
+    fn ping_target(&mut self, cx: &mut Context, target: &Identity, seq: u32, is_full: bool) {
         let (me, node) = (self.me.clone(), &*target.name);
         let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
         let room = self.room(cx, CRC_OVERHEAD);
-        let doubted = self.doubted(cx, node);
+        let doubted = self.suspect_info(cx, node);
         let parts = self.packets.begin();
         parts.push_with(|out| ping.encode(out));
         if let Some((incarnation, _)) = doubted {
@@ -204,7 +204,7 @@ impl Swim {
         } else {
             target.small += 1;
             if took < cx.config.probe.timeout {
-                cx.notes.probed(cx.now, &target.identity.name, Answered::InTime);
+                cx.notes.probed(cx.now, &target.identity.name, ProbeOutcome::InTime);
             }
         }
         self.end_checkup_early(cx);
@@ -232,7 +232,7 @@ impl Swim {
 
     fn end_checkup_early(&mut self, cx: &mut Context) {
         if self.checkup.as_ref().is_some_and(|checkup| checkup.is_settled()) {
-            cx.timers.set(Key::Checkup, cx.now);
+            cx.timers.set(Key::DiagnosticProbe, cx.now);
         }
     }
 

@@ -32,10 +32,10 @@ const PINGS: u32 = 6;
 
 /// The names that are contested, or were a short time ago.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Contests(BTreeMap<Name, Contest>);
+pub(crate) struct AddressConflicts(BTreeMap<Name, AddressConflict>);
 
 #[derive(Clone, Debug)]
-struct Contest {
+struct AddressConflict {
     /// The address that had the name first. For the own name: the other one.
     asked: SocketAddr,
     /// Number of the pings.
@@ -83,7 +83,7 @@ pub(super) enum Holder {
     Unknown,
 }
 
-impl Contests {
+impl AddressConflicts {
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -115,7 +115,12 @@ impl Swim {
     }
 
     /// What is known of the address that had the claimed name first; asks it if that is nothing.
-    pub(super) fn ask_holder(&mut self, cx: &mut Context, member: &Member, claim: &AliveClaim<'_>) -> Holder {
+    pub(super) fn ping_holder(
+        &mut self,
+        cx: &mut Context,
+        member: &Member,
+        claim: &AliveClaim<'_>,
+    ) -> Holder {
         let about_us = *claim.name == *self.me;
         let asked = if about_us { claim.addr } else { member.addr() };
         if let Some(contest) = self.contests.0.get_mut(claim.name).filter(|contest| contest.asked == asked) {
@@ -130,7 +135,7 @@ impl Swim {
         let name = member.identity.name.clone();
         self.end_contest(cx, &name);
         let seq = self.probing.seq();
-        let contest = Contest {
+        let contest = AddressConflict {
             asked,
             seq,
             pings: 0,
@@ -149,7 +154,7 @@ impl Swim {
         let Some(contest) = self.contests.0.get_mut(name) else { return };
         contest.pings += 1;
         contest.due = cx.now + if contest.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
-        cx.timers.set(Key::Contest(name.clone()), contest.due);
+        cx.timers.set(Key::AddressConflict(name.clone()), contest.due);
         let claim = if **name == *self.me {
             self.members.get(name).map(Claim::held)
         } else {
@@ -170,7 +175,7 @@ impl Swim {
         let Some(contest) = self.contests.0.get_mut(name) else { return };
         if contest.silent {
             self.contests.0.remove(name);
-            self.notices.push(Notice::Settled(name.clone()));
+            self.notices.push(Notice::ConflictResolved(name.clone()));
             return;
         }
         if self.stall.is_stalled() || cx.now.since(contest.due) > gap(cx) {
@@ -182,11 +187,11 @@ impl Swim {
         }
         contest.silent = true;
         // For as long as others may repeat what they knew.
-        cx.timers.set(Key::Contest(name.clone()), cx.now + cx.config.gossip.to_the_dead);
+        cx.timers.set(Key::AddressConflict(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         let (addr, claim) = (contest.asked, contest.claim.clone());
         cx.trace(|| Decision::Silent { member: name.clone(), addr });
         let Claim { addr, incarnation, versions, meta } = claim;
-        self.weigh_alive(
+        self.merge_alive(
             cx,
             addr,
             &AliveClaim { name, addr, incarnation, meta: &meta, versions, is_restarting: false },
@@ -197,13 +202,13 @@ impl Swim {
     pub(super) fn name_moved(&mut self, name: &Name) {
         if let Some(contest) = self.contests.0.get_mut(name) {
             contest.moved = true;
-            self.notices.push(Notice::Settled(name.clone()));
+            self.notices.push(Notice::ConflictResolved(name.clone()));
         }
     }
 
     /// The address that had a name has answered, if this is the number of its pings: both are there.
     pub(super) fn on_holder_ack(&mut self, cx: &mut Context, seq: u32) {
-        let asked = |(_, contest): &(&Name, &Contest)| contest.seq == seq && !contest.silent;
+        let asked = |(_, contest): &(&Name, &AddressConflict)| contest.seq == seq && !contest.silent;
         let Some(name) = self.contests.0.iter().find(asked).map(|(name, _)| name.clone()) else { return };
         let Some(contest) = self.end_contest(cx, &name) else { return };
         let Some(existing) = self.members.known(&name).cloned() else { return };
@@ -211,12 +216,12 @@ impl Swim {
         if *name == *self.me {
             self.notices.push(Notice::OwnNameClaimed);
         }
-        self.notices.push(Notice::Settled(name));
+        self.notices.push(Notice::ConflictResolved(name));
     }
 
-    fn end_contest(&mut self, cx: &mut Context, name: &Name) -> Option<Contest> {
+    fn end_contest(&mut self, cx: &mut Context, name: &Name) -> Option<AddressConflict> {
         let contest = self.contests.0.remove(name)?;
-        cx.timers.cancel(&Key::Contest(name.clone()));
+        cx.timers.cancel(&Key::AddressConflict(name.clone()));
         Some(contest)
     }
 }

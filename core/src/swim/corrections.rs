@@ -14,7 +14,7 @@ use crate::wire::limits::CRC_OVERHEAD;
 
 /// What the sender of the packet being read has missed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Corrections {
+pub(crate) struct PendingRefutations {
     /// `None`: nothing.
     to: Option<Arc<Identity>>,
     alive: Compound,
@@ -23,7 +23,7 @@ pub(crate) struct Corrections {
 impl Swim {
     /// Takes down that an accusation is older than the incarnation `held`, if it came from the accuser itself. Others have
     /// it from somebody.
-    pub(super) fn correct(&mut self, cx: &Context, accusation: &Accusation<'_>, held: Incarnation) {
+    pub(super) fn queue_refutation(&mut self, cx: &Context, accusation: &Accusation<'_>, held: Incarnation) {
         // Most accusations that do not count are no older, but repeated.
         if accusation.incarnation >= held {
             return;
@@ -49,11 +49,11 @@ impl Swim {
     }
 
     /// Tells the sender of the packet that was read what it has missed.
-    pub(crate) fn send_corrections(&mut self, cx: &mut Context) {
+    pub(crate) fn send_refutations(&mut self, cx: &mut Context) {
         let Some(to) = self.packets.scratch().corrections.to.take() else { return };
         let scratch = self.packets.scratch();
         core::mem::swap(&mut scratch.parts, &mut scratch.corrections.alive);
         scratch.corrections.alive.clear();
-        self.finish_said(cx, &to);
+        self.finish_ring_packet(cx, &to);
     }
 }

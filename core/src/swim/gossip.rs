@@ -19,9 +19,9 @@ use crate::trace::Decision;
 use crate::wire::compound::Compound;
 use crate::wire::limits::COMPOUND_PARTS_MAX;
 
-use self::pace::{Next, Pace};
+use self::pace::{Next, RoundSchedule};
 pub(crate) use self::queue::Waiter;
-use self::queue::{About, Broadcast, Queue, Rank, Slot};
+use self::queue::{Broadcast, Queue, Rank, Slot, Subject};
 
 /// Of a message's copies, one in this many is left to ride on pings and acks. With fewer copies than
 /// that, as below ten members, none can be spared.
@@ -64,7 +64,7 @@ impl Class {
 
 /// The changes of the registry that are queued.
 #[derive(Clone, Debug, Default)]
-struct Changes {
+struct RegistryQueue {
     queue: Queue,
     /// Where the change of a topic stands.
     places: BTreeMap<u64, Slot>,
@@ -76,26 +76,30 @@ struct Changes {
 
 /// What is waiting to be told, by class.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Gossip {
+pub(crate) struct BroadcastQueues {
     /// Those of [`Class::COMMON`].
     queues: [Queue; 4],
     /// Where a member's broadcast stands in the first queue.
     about: HashMap<Arc<str>, Slot, foldhash::fast::FixedState>,
     /// Those of the registry; `None` while there are none.
-    changes: Option<Box<Changes>>,
+    changes: Option<Box<RegistryQueue>>,
     next_id: u64,
     /// Messages somebody waits for.
     waiters: usize,
     /// Waiters whose broadcast is done, until the node asks.
     done: Vec<Waiter>,
-    pace: Pace,
+    pace: RoundSchedule,
 }
 
-impl Gossip {
+impl BroadcastQueues {
     pub(crate) fn new(cx: &mut Context) -> Self {
         let phase = cx.now + cx.rng.part_of(cx.config.gossip.interval);
         let hasher = foldhash::fast::FixedState::with_seed(cx.rng.u64());
-        Gossip { about: HashMap::with_hasher(hasher), pace: Pace::new(phase), ..Gossip::default() }
+        BroadcastQueues {
+            about: HashMap::with_hasher(hasher),
+            pace: RoundSchedule::new(phase),
+            ..BroadcastQueues::default()
+        }
     }
 
     pub(crate) fn len(&self, class: Class) -> usize {
@@ -144,7 +148,7 @@ impl Gossip {
         if let Some(slot) = self.about.remove(&*member) {
             self.drop_message(cx, Class::Member, slot);
         }
-        let slot = self.insert(cx, Class::Member, bytes, Some(About::Member(member.clone())), waiter);
+        let slot = self.insert(cx, Class::Member, bytes, Some(Subject::Member(member.clone())), waiter);
         self.about.insert(member, slot);
     }
 
@@ -157,7 +161,7 @@ impl Gossip {
         }
         let len = bytes.len();
         self.changes.get_or_insert_default();
-        let slot = self.insert(cx, Class::Registry, bytes, Some(About::Topic(topic)), None);
+        let slot = self.insert(cx, Class::Registry, bytes, Some(Subject::Topic(topic)), None);
         let changes = self.changes.get_or_insert_default();
         changes.places.insert(topic, slot);
         changes.bytes += len;
@@ -210,7 +214,7 @@ impl Gossip {
         cx: &mut Context,
         class: Class,
         bytes: Bytes,
-        about: Option<About>,
+        about: Option<Subject>,
         waiter: Option<Waiter>,
     ) -> Slot {
         let len = Reverse(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
@@ -237,8 +241,8 @@ impl Gossip {
         self.waiters -= usize::from(waiter.is_some());
         self.done.extend(waiter);
         let member = match about {
-            Some(About::Topic(topic)) => return self.forget_change(topic, bytes.len()),
-            Some(About::Member(member)) => {
+            Some(Subject::Topic(topic)) => return self.forget_change(topic, bytes.len()),
+            Some(Subject::Member(member)) => {
                 self.about.remove(&member);
                 Some(member)
             }
@@ -333,7 +337,7 @@ impl Gossip {
 
     /// A round has been sent: when the next one leaves. A packet has room for a message of `message_max`.
     pub(crate) fn round_done(&mut self, cx: &mut Context, limits: Limits, message_max: usize) {
-        if cx.config.gossip.updates_per_packet != Some(0) && self.has_untold(message_max) {
+        if cx.config.gossip.updates_per_packet != Some(0) && self.has_unsent_that_fits(message_max) {
             self.pace.gap = cx.config.gossip.eager_gap;
         }
         let next = if self.is_empty() {
@@ -354,7 +358,7 @@ impl Gossip {
 
     /// Whether a message waits that nobody has been told, though a packet has room for it: those of the
     /// last round were full.
-    fn has_untold(&self, message_max: usize) -> bool {
+    fn has_unsent_that_fits(&self, message_max: usize) -> bool {
         let next = |class: &Class| self.queue(*class)?.fitting(message_max, 0);
         Class::ALL.iter().filter_map(next).any(|(rank, _)| rank.transmits == 0)
     }

@@ -11,7 +11,7 @@ use crate::command::{CommandError, JoinFailure};
 use crate::context::Context;
 use crate::input::ResolveId;
 use crate::output::Output;
-use crate::swim::joins::{Ended, JOINS_MAX, Join, JoinId, Todo, Wish};
+use crate::swim::joins::{JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep};
 use crate::swim::streams::Purpose;
 use crate::swim::{Notice, Swim};
 use crate::timers::Key;
@@ -29,7 +29,7 @@ impl Swim {
     pub(crate) fn join(
         &mut self,
         cx: &mut Context,
-        wish: Wish,
+        wish: JoinRequest,
         addresses: &[String],
     ) -> Result<(), CommandError> {
         if self.joins.joins.len() >= JOINS_MAX {
@@ -50,7 +50,7 @@ impl Swim {
         let mut dialled = Vec::new();
         for address in addresses {
             match parse(address, cx.config.default_port()) {
-                Ok(Todo::Dial(addr)) if wish.seeds => dialled.push(addr),
+                Ok(JoinStep::Dial(addr)) if wish.seeds => dialled.push(addr),
                 Ok(todo) => join.todo.push_back(todo),
                 Err(reason) => join.failures.push(JoinFailure { address: address.clone(), reason }),
             }
@@ -82,20 +82,20 @@ impl Swim {
             let Some(todo) = join.todo.pop_front() else { break };
             join.running += 1;
             match todo {
-                Todo::Dial(addr) => {
+                JoinStep::Dial(addr) => {
                     if let Err(reason) = self.dial(cx, addr, Purpose::Join { id }) {
                         self.join_failed(cx, id, addr.to_string(), reason.into());
                         return;
                     }
                 }
-                Todo::Resolve { host, port } => self.resolve(cx, id, host, port),
+                JoinStep::Resolve { host, port } => self.resolve(cx, id, host, port),
             }
         }
         if self.joins.joins.get(&id).is_some_and(|join| join.running == 0)
             && let Some(join) = self.joins.joins.remove(&id)
         {
             let Join { token, announce, seeds, contacted, itself, failures, .. } = join;
-            self.notices.push(Notice::JoinEnded(Ended {
+            self.notices.push(Notice::JoinEnded(JoinOutcome {
                 token,
                 announce,
                 seeds,
@@ -128,7 +128,7 @@ impl Swim {
         join.running -= 1;
         match result {
             Ok(addrs) if join.seeds => self.add_strangers(&mut join, addrs),
-            Ok(addrs) => join.todo.extend(addrs.into_iter().take(ADDRESSES_MAX).map(Todo::Dial)),
+            Ok(addrs) => join.todo.extend(addrs.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial)),
             Err(reason) => {
                 let reason = format!("Failed to resolve {host}: {reason}");
                 join.failures.push(JoinFailure { address: host, reason });
@@ -140,9 +140,9 @@ impl Swim {
 
     /// In a round of the search for the cluster, only those are asked who are not known.
     fn add_strangers(&self, join: &mut Join, addrs: Vec<SocketAddr>) {
-        let (strangers, itself) = self.strangers(addrs);
+        let (strangers, itself) = self.unknown_addresses(addrs);
         join.itself |= itself;
-        join.todo.extend(strangers.into_iter().take(ADDRESSES_MAX).map(Todo::Dial));
+        join.todo.extend(strangers.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
     }
 
     /// A look-up took too long.
@@ -180,26 +180,26 @@ impl Swim {
 }
 
 /// Reads an IPv6 address whose zone is an interface: only the system knows its number.
-fn with_zone(host_port: &str, bare: &str, default_port: u16) -> Option<Todo> {
+fn with_zone(host_port: &str, bare: &str, default_port: u16) -> Option<JoinStep> {
     let (host, port) = match host_port.strip_prefix('[').and_then(|rest| rest.rsplit_once("]:")) {
         Some((host, port)) => (host, port.parse().ok()?),
         None => (bare, default_port),
     };
     let (ip, zone) = host.split_once('%')?;
     let named = !zone.is_empty() && !zone.contains([':', '[', ']', ' ', '/']);
-    (named && ip.parse::<Ipv6Addr>().is_ok()).then(|| Todo::Resolve { host: host.to_string(), port })
+    (named && ip.parse::<Ipv6Addr>().is_ok()).then(|| JoinStep::Resolve { host: host.to_string(), port })
 }
 
 /// Reads `[node-name/]host[:port]`; IPv6 addresses with a port stand in brackets. The name is a
 /// remark: whoever answers at the address is joined, as in the original.
-fn parse(address: &str, default_port: u16) -> Result<Todo, String> {
+fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
     let host_port = address.split_once('/').map_or(address, |(_, rest)| rest);
     if let Ok(addr) = host_port.parse::<SocketAddr>() {
-        return Ok(Todo::Dial(addr));
+        return Ok(JoinStep::Dial(addr));
     }
     let bare = host_port.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host_port);
     if let Ok(ip) = bare.parse::<IpAddr>() {
-        return Ok(Todo::Dial(SocketAddr::new(ip, default_port)));
+        return Ok(JoinStep::Dial(SocketAddr::new(ip, default_port)));
     }
     if let Some(todo) = with_zone(host_port, bare, default_port) {
         return Ok(todo);
@@ -225,7 +225,7 @@ fn parse(address: &str, default_port: u16) -> Result<Todo, String> {
             "address {address}: '{host}' is no IP address; its numbers are decimal, from 0 to 255"
         ));
     }
-    Ok(Todo::Resolve { host: host.to_string(), port })
+    Ok(JoinStep::Resolve { host: host.to_string(), port })
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub(crate) struct JoinId(pub(super) u64);
 
 /// What is still to be tried.
 #[derive(Clone, Debug)]
-pub(super) enum Todo {
+pub(super) enum JoinStep {
     Dial(SocketAddr),
     Resolve { host: String, port: u16 },
 }
@@ -34,7 +34,7 @@ pub(super) struct Join {
     pub(super) announce: bool,
     /// It is a round of the search for the cluster: only where no member is known to be anybody is asked.
     pub(super) seeds: bool,
-    pub(super) todo: VecDeque<Todo>,
+    pub(super) todo: VecDeque<JoinStep>,
     pub(super) running: usize,
     pub(super) contacted: usize,
     /// This node itself has answered.
@@ -44,7 +44,7 @@ pub(super) struct Join {
 
 /// How a join went.
 #[derive(Clone, Debug)]
-pub(crate) struct Ended {
+pub(crate) struct JoinOutcome {
     pub(crate) token: Token,
     pub(crate) announce: bool,
     pub(crate) seeds: bool,
@@ -83,7 +83,7 @@ impl Joins {
 
 /// What a join asks for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wish {
+pub(crate) struct JoinRequest {
     pub(crate) token: Token,
     pub(crate) replay: bool,
     pub(crate) first_only: bool,

@@ -11,17 +11,17 @@ use crate::config::Config;
 
 /// The members that encrypt, and how they are written to.
 #[derive(Clone, Debug)]
-pub(crate) struct InKind {
+pub(crate) struct EncryptingPeers {
     members: BTreeSet<SocketAddr>,
     /// The node's configuration, but with encryption.
     sealing: Arc<Config>,
 }
 
-impl InKind {
+impl EncryptingPeers {
     pub(crate) fn new(config: &Config) -> Self {
         let mut sealing = config.clone();
         sealing.security.verify_outgoing = true;
-        InKind { members: BTreeSet::new(), sealing: Arc::new(sealing) }
+        EncryptingPeers { members: BTreeSet::new(), sealing: Arc::new(sealing) }
     }
 
     /// Takes in how a member sends. A recorded packet can be sent again from any address, so there is a bound.

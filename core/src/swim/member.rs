@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::hash;
 use crate::lamport::LamportTime;
-use crate::swim::meta::{has_fast_detection, is_marked, is_on_rings, is_without, takes_requests};
+use crate::swim::meta::{has_fast_detection, is_on_rings, is_without, keeps_registry, takes_requests};
 use crate::swim::tags::Tags;
 use crate::trie::Record;
 
@@ -57,7 +57,7 @@ impl Identity {
         for word in [high, low, scope, u64::from(addr.port()), small] {
             digest = hash::mix(digest, word);
         }
-        let (registry, rings) = (is_marked(&meta), is_on_rings(&meta));
+        let (registry, rings) = (keeps_registry(&meta), is_on_rings(&meta));
         let place = hash::bytes(2, name.as_bytes());
         let fast_detection = rings && has_fast_detection(&meta);
         Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, place }

@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use crate::context::give_back;
 use crate::rng::Rng;
 use crate::swim::member::{Identity, Member, State, Status};
-use crate::swim::rings::{Order, Successors, on_rings};
+use crate::swim::rings::{RingOrder, Successors, on_rings};
 use crate::time::Time;
 use crate::trie::{Pool, Record as _, Trie};
 use crate::view::View;
@@ -23,7 +23,7 @@ pub(crate) type Name = Arc<str>;
 
 /// What is remembered of a member that is dead, left or forgotten by SWIM.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Gone {
+pub(crate) struct Departed {
     /// Since when.
     pub(crate) since: Time,
     /// Its place among those still told (the recently dead), if it is one of them.
@@ -38,9 +38,9 @@ pub(crate) struct Members {
     known: usize,
     /// Members by status.
     statuses: [usize; 5],
-    gone: BTreeMap<Name, Gone>,
+    departed: BTreeMap<Name, Departed>,
     /// The recently dead, who are still told what is new.
-    told: Vec<Name>,
+    recently_dead: Vec<Name>,
     /// The next members on the rings: of all, and of those with a registry. `None` until somebody asks.
     successors: [Option<Arc<Successors>>; 2],
     /// The last result of [`ring_neighbour`](Self::ring_neighbour): all that an idle node needs of its successors.
@@ -55,7 +55,7 @@ pub(crate) struct Lent {
     /// So that equal views share their memory.
     pub(crate) pool: Pool<Member>,
     /// So that not each node looks for its place among all others.
-    order: Order,
+    order: RingOrder,
 }
 
 impl Members {
@@ -64,8 +64,8 @@ impl Members {
             view: View::new(hash_seed, me),
             known: 0,
             statuses: [0; 5],
-            gone: BTreeMap::new(),
-            told: Vec::new(),
+            departed: BTreeMap::new(),
+            recently_dead: Vec::new(),
             successors: [None, None],
             neighbour: None,
             lent: None,
@@ -75,8 +75,8 @@ impl Members {
     /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.successors = [None, None];
-        give_back(&mut self.gone);
-        self.told.shrink_to(0);
+        give_back(&mut self.departed);
+        self.recently_dead.shrink_to(0);
     }
 
     /// A table that starts from a view in which everybody is alive.
@@ -147,7 +147,7 @@ impl Members {
             self.forget_successors(|known| known.has(&old));
             self.uncount(&old);
         }
-        self.came_back(name);
+        self.clear_departed(name);
     }
 
     fn uncount(&mut self, old: &Member) {
@@ -156,42 +156,42 @@ impl Members {
     }
 
     /// Remembers that a member is gone; a dead one is still told what is new for a while.
-    pub(crate) fn went(&mut self, name: &Name, now: Time, tell: bool) {
-        self.came_back(name);
+    pub(crate) fn mark_departed(&mut self, name: &Name, now: Time, tell: bool) {
+        self.clear_departed(name);
         let told = tell.then(|| {
-            self.told.push(name.clone());
-            self.told.len() - 1
+            self.recently_dead.push(name.clone());
+            self.recently_dead.len() - 1
         });
-        self.gone.insert(name.clone(), Gone { since: now, told });
+        self.departed.insert(name.clone(), Departed { since: now, told });
     }
 
     /// Forgets that a member was gone.
-    pub(crate) fn came_back(&mut self, name: &str) {
-        self.tell_no_longer(name);
-        self.gone.remove(name);
+    pub(crate) fn clear_departed(&mut self, name: &str) {
+        self.stop_gossip_to(name);
+        self.departed.remove(name);
     }
 
     /// The member is dead for so long that it is told nothing more.
-    pub(crate) fn tell_no_longer(&mut self, name: &str) {
-        let Some(place) = self.gone.get_mut(name).and_then(|gone| gone.told.take()) else { return };
-        self.told.swap_remove(place);
-        let moved = self.told.get(place).and_then(|moved| self.gone.get_mut(moved));
+    pub(crate) fn stop_gossip_to(&mut self, name: &str) {
+        let Some(place) = self.departed.get_mut(name).and_then(|gone| gone.told.take()) else { return };
+        self.recently_dead.swap_remove(place);
+        let moved = self.recently_dead.get(place).and_then(|moved| self.departed.get_mut(moved));
         if let Some(gone) = moved {
             gone.told = Some(place);
         }
-        if self.told.is_empty() {
-            self.told = Vec::new();
+        if self.recently_dead.is_empty() {
+            self.recently_dead = Vec::new();
         }
     }
 
     /// Since when a member is gone.
-    pub(crate) fn gone(&self, name: &str) -> Option<Gone> {
-        self.gone.get(name).copied()
+    pub(crate) fn departed(&self, name: &str) -> Option<Departed> {
+        self.departed.get(name).copied()
     }
 
     /// Everyone who is gone, by name.
-    pub(crate) fn all_gone(&self) -> impl ExactSizeIterator<Item = (&Name, &Gone)> {
-        self.gone.iter()
+    pub(crate) fn all_gone(&self) -> impl ExactSizeIterator<Item = (&Name, &Departed)> {
+        self.departed.iter()
     }
 
     /// The next members on the rings.
@@ -209,7 +209,7 @@ impl Members {
         if self.neighbour.is_none() {
             let successors = self.successors();
             let is_alive = |name: &str| self.get(name).is_some_and(|member| member.state == State::Alive);
-            self.neighbour = successors.told().find(|next| is_alive(&next.name)).cloned();
+            self.neighbour = successors.targets().find(|next| is_alive(&next.name)).cloned();
         }
         self.get(&self.neighbour.as_ref()?.name).cloned()
     }
@@ -251,17 +251,18 @@ impl Members {
     /// The members that a round of `count` tells: live ones, and at most one that died recently, with a
     /// chance equal to the share of the dead. Drawn one by one like the living, the dead of a mass failure
     /// would take the copies that the survivors need.
-    pub(crate) fn audience(
+    pub(crate) fn gossip_targets(
         &self,
         rng: &mut Rng,
         count: usize,
         accept: impl FnMut(&Member) -> bool,
     ) -> SmallVec<[Member; 4]> {
         let live = self.trie().live();
-        let drawn = rng.index(live + self.told.len()).checked_sub(live);
+        let drawn = rng.index(live + self.recently_dead.len()).checked_sub(live);
         let few = live.saturating_sub(1) < count;
-        let place = if few { Some(rng.index(self.told.len())) } else { drawn };
-        let dead = place.and_then(|place| self.told.get(place)).and_then(|name| self.known(name)).cloned();
+        let place = if few { Some(rng.index(self.recently_dead.len())) } else { drawn };
+        let dead =
+            place.and_then(|place| self.recently_dead.get(place)).and_then(|name| self.known(name)).cloned();
         let count = count - usize::from(dead.is_some() && !few);
         let mut audience = self.random(rng, count, accept);
         audience.extend(dead);
@@ -270,15 +271,16 @@ impl Members {
 
     /// Members that died recently, drawn so that each gets as many copies as a living one gets by rounds that tell
     /// `count`: if one lives after all, it hears of its death.
-    pub(crate) fn dead_to_tell(&self, rng: &mut Rng, count: usize) -> SmallVec<[Member; 2]> {
+    pub(crate) fn dead_targets(&self, rng: &mut Rng, count: usize) -> SmallVec<[Member; 2]> {
         let mut dead: SmallVec<[Member; 2]> = SmallVec::new();
-        if self.told.is_empty() {
+        if self.recently_dead.is_empty() {
             return dead;
         }
         let live = self.trie().live();
         for _ in 0..count {
-            let place = rng.index(live + self.told.len()).checked_sub(live);
-            let drawn = place.and_then(|place| self.told.get(place)).and_then(|name| self.known(name));
+            let place = rng.index(live + self.recently_dead.len()).checked_sub(live);
+            let drawn =
+                place.and_then(|place| self.recently_dead.get(place)).and_then(|name| self.known(name));
             dead.extend(drawn.filter(|drawn| !dead.iter().any(|known| known.hash == drawn.hash)).cloned());
         }
         dead
@@ -347,7 +349,7 @@ impl Members {
 /// a pass is visited exactly once, whoever joins or leaves meanwhile; two visits are at most
 /// `2n - 1` steps apart. Nothing is stored but the cursor.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Walk {
+pub(crate) struct ProbeOrder {
     pass: Option<Pass>,
 }
 
@@ -360,7 +362,7 @@ struct Pass {
     wrapped: bool,
 }
 
-impl Walk {
+impl ProbeOrder {
     /// The next live member that is not `me`; `None` when there is no other.
     pub(crate) fn next(&mut self, members: &Members, rng: &mut Rng, me: &str) -> Option<Member> {
         // Oneself is one step; with somebody else alive a pass has another.

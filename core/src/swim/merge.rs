@@ -15,11 +15,11 @@ use crate::swim::gossip::Waiter;
 use crate::swim::member::{Incarnation, Member, State, Status};
 use crate::swim::members::Name;
 use crate::swim::meta::foreign_datacenter;
-use crate::swim::precedence::{Opinion, overrides, refutation};
+use crate::swim::precedence::{VersionedState, overrides, refutation};
 use crate::swim::probing::CRC_SINCE;
 use crate::swim::restart::{is_restarting, set_restarting};
 use crate::swim::suspicion::Suspicion;
-use crate::swim::takeover::Takeover;
+use crate::swim::takeover::AddressChange;
 use crate::swim::{Notice, Swim, belief};
 use crate::timers::Key;
 use crate::trace::{Cause, Decision};
@@ -29,11 +29,11 @@ impl Swim {
     /// A peer at `source` claims that a member is alive.
     pub(crate) fn apply_alive(&mut self, cx: &mut Context, source: SocketAddr, claim: &AliveClaim<'_>) {
         cx.metrics.alive_in += 1;
-        self.weigh_alive(cx, source, claim);
+        self.merge_alive(cx, source, claim);
     }
 
     /// Holds such a claim against what is known.
-    pub(super) fn weigh_alive(&mut self, cx: &mut Context, source: SocketAddr, claim: &AliveClaim<'_>) {
+    pub(super) fn merge_alive(&mut self, cx: &mut Context, source: SocketAddr, claim: &AliveClaim<'_>) {
         let about_us = *claim.name == *self.me;
         if about_us && self.leaving {
             return;
@@ -48,9 +48,9 @@ impl Swim {
         if let Some(member) = &known {
             if member.identity.addr != claim.addr {
                 match self.takeover(cx, member, claim) {
-                    Takeover::Valid => moved = true,
-                    Takeover::OldNews | Takeover::Undecided => return,
-                    Takeover::Conflict => {
+                    AddressChange::Valid => moved = true,
+                    AddressChange::Outdated | AddressChange::Pending => return,
+                    AddressChange::Conflict => {
                         cx.event(Event::Conflict { existing: member.clone(), addr: claim.addr });
                         if about_us {
                             self.notices.push(Notice::OwnNameClaimed);
@@ -67,11 +67,11 @@ impl Swim {
                 }
                 return;
             }
-            if !moved && !counts(cx, State::Alive, claim.incarnation, member) {
-                return self.tell_of_double(cx, member, claim);
+            if !moved && !overrides_held(cx, State::Alive, claim.incarnation, member) {
+                return self.request_refutation(cx, member, claim);
             }
             if moved && (claim.incarnation <= held || matches!(member.state, State::Alive | State::Suspect)) {
-                self.begins_anew(cx, member);
+                self.forbid_repeat(cx, member);
             }
         } else if claim.incarnation == 0 {
             // An unknown member starts at incarnation 0, which this does not exceed.
@@ -91,7 +91,7 @@ impl Swim {
     /// sends both to the member.
     ///
     /// A suspect is not told: it refutes the suspicion in any case, which replaces both.
-    fn tell_of_double(&mut self, cx: &mut Context, member: &Member, claim: &AliveClaim<'_>) {
+    fn request_refutation(&mut self, cx: &mut Context, member: &Member, claim: &AliveClaim<'_>) {
         // Most claims are old news in a datagram, and end here.
         if !matches!(cx.cause, Cause::Stream(_)) || member.state != State::Alive {
             return;
@@ -139,7 +139,7 @@ impl Swim {
     /// The incarnation that a claim about a member is taken for; refuses the claim if there is none.
     fn believed(&self, cx: &mut Context, name: &str, claimed: Incarnation) -> Option<Incarnation> {
         let held = || self.members.get(name).map_or(0, |member| member.incarnation);
-        let believed = belief::believed(held, claimed);
+        let believed = belief::accepted_incarnation(held, claimed);
         if let (None, Cause::Packet(source) | Cause::Stream(source)) = (believed, &cx.cause) {
             let source = *source;
             cx.refuse(source, Refusal::Other("an incarnation that cannot be true"));
@@ -169,8 +169,8 @@ impl Swim {
         self.gossip_alive(cx, &name, None);
         match before {
             None | Some(State::Dead | State::Left | State::Forgotten) => {
-                let gone_since = self.members.gone(&name).map(|gone| gone.since);
-                self.members.came_back(&name);
+                let gone_since = self.members.departed(&name).map(|gone| gone.since);
+                self.members.clear_departed(&name);
                 cx.timers.cancel(&Key::Forget(name.clone()));
                 self.notices.push(Notice::Alive { name, gone_since });
             }
@@ -188,9 +188,9 @@ impl Swim {
         if member.state == State::Suspect && accusation.incarnation >= member.incarnation {
             return self.confirm(cx, accusation);
         }
-        if !counts(cx, State::Suspect, accusation.incarnation, member) {
+        if !overrides_held(cx, State::Suspect, accusation.incarnation, member) {
             let held = member.incarnation;
-            return self.correct(cx, accusation, held);
+            return self.queue_refutation(cx, accusation, held);
         }
         let (member, name) = (member.clone(), member.identity.name.clone());
         if *name == *self.me {
@@ -263,9 +263,9 @@ impl Swim {
         let accusation = &Accusation { incarnation, ..*accusation };
         let Some(member) = self.members.known(accusation.node) else { return };
         let before = member.state;
-        if !counts(cx, State::Dead, accusation.incarnation, member) {
+        if !overrides_held(cx, State::Dead, accusation.incarnation, member) {
             let held = member.incarnation;
-            return self.correct(cx, accusation, held);
+            return self.queue_refutation(cx, accusation, held);
         }
         let (member, name) = (member.clone(), member.identity.name.clone());
         if *name == *self.me && !self.leaving {
@@ -281,7 +281,7 @@ impl Swim {
         let from = self.shared_name(accusation.from);
         let gone = Member { incarnation: accusation.incarnation, state, ..member };
         self.change(cx, gone, Some(before), &from);
-        self.members.went(&name, cx.now, state == State::Dead);
+        self.members.mark_departed(&name, cx.now, state == State::Dead);
         cx.timers.set(Key::Forget(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         self.gossip_accusation(cx, Accuse::Dead, accusation, waiter);
         self.notices.push(Notice::Gone(name));
@@ -315,7 +315,7 @@ impl Swim {
 
     /// A member is dead or left for so long that SWIM forgets it (the Serf layer may not).
     pub(crate) fn on_forget(&mut self, cx: &mut Context, name: &str) {
-        self.members.tell_no_longer(name);
+        self.members.stop_gossip_to(name);
         let Some(member) = self.members.known(name).cloned() else { return };
         if !matches!(member.state, State::Dead | State::Left) || *name == *self.me {
             return;
@@ -345,7 +345,7 @@ impl Swim {
             cx.notes.accused(cx.now, &accuser.identity.name);
         }
         self.notices.push(Notice::Refuted);
-        self.awareness.worse(cx, [None]);
+        self.awareness.on_missed(cx, [None]);
         let incarnation = self.incarnation;
         cx.trace(|| Decision::Refuted { from: from.into(), accusation, accused, incarnation });
         self.assert_self(cx, None);
@@ -394,7 +394,7 @@ impl Swim {
     fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
         let Some(member) = self.to_tell(name) else { return };
         let bytes = self.alive(cx, &member);
-        self.spread_member(cx, &member, name, bytes, waiter);
+        self.broadcast_member(cx, &member, name, bytes, waiter);
     }
 
     /// The alive message of a member.
@@ -436,14 +436,16 @@ impl Swim {
             }
             Accuse::Dead => Dead { node, from, incarnation }.encode(out),
         });
-        self.spread_member(cx, &member, from, bytes, waiter);
+        self.broadcast_member(cx, &member, from, bytes, waiter);
     }
 }
 
 /// Whether a claim about a member takes the place of what is held of it.
-fn counts(cx: &Context, state: State, incarnation: Incarnation, member: &Member) -> bool {
-    let (claim, held) =
-        (Opinion { state, incarnation }, Opinion { state: member.state, incarnation: member.incarnation });
+fn overrides_held(cx: &Context, state: State, incarnation: Incarnation, member: &Member) -> bool {
+    let (claim, held) = (
+        VersionedState { state, incarnation },
+        VersionedState { state: member.state, incarnation: member.incarnation },
+    );
     let accuses_the_left = (claim.state, held.state) == (State::Suspect, State::Left);
     overrides(claim, held)
         || claim.state != held.state && bug!(cx, IgnoresPrecedence)

@@ -69,7 +69,7 @@ fn marker(version: u8, datacenter: &str) -> Vec<u8> {
 }
 
 /// What stands behind the tags of a meta, if these bytes are in it.
-fn behind_tags(meta: &[u8], wanted: [u8; 2]) -> Option<&[u8]> {
+fn extension(meta: &[u8], wanted: [u8; 2]) -> Option<&[u8]> {
     // Nearly always answered by the first or the last bytes.
     let Some((&TAGS_MAGIC, map)) = meta.split_first() else { return None };
     if !map.windows(2).any(|pair| pair == wanted) {
@@ -82,7 +82,7 @@ fn behind_tags(meta: &[u8], wanted: [u8; 2]) -> Option<&[u8]> {
 
 /// What stands in the marker of a meta, from the version on.
 fn marked(meta: &[u8]) -> Option<&[u8]> {
-    behind_tags(meta, PREFIX)?.strip_prefix(&PREFIX)
+    extension(meta, PREFIX)?.strip_prefix(&PREFIX)
 }
 
 /// Whether the member with this meta is told on the rings.
@@ -99,7 +99,7 @@ pub(crate) fn has_fast_detection(meta: &[u8]) -> bool {
 fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
     // No text holds the first byte, so the marker is found without reading what stands before it.
     let is_marker = |bytes: &[u8]| bytes[..2] == [first, letter] && bytes[2] >= version;
-    behind_tags(meta, [first, letter]).is_some_and(|rest| rest.windows(3).any(is_marker))
+    extension(meta, [first, letter]).is_some_and(|rest| rest.windows(3).any(is_marker))
 }
 
 /// The data centre that a member with this meta names, if it is another one than `own`; `None` as well where
@@ -117,7 +117,7 @@ pub(crate) fn foreign_datacenter<'a>(meta: &'a [u8], own: &str) -> Option<&'a st
 }
 
 /// Whether the member with this meta keeps a registry whose messages this node understands.
-pub(crate) fn is_marked(meta: &[u8]) -> bool {
+pub(crate) fn keeps_registry(meta: &[u8]) -> bool {
     marked(meta).is_some_and(|rest| rest.first().is_some_and(|version| *version >= VERSION))
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn takes_requests(meta: &[u8]) -> bool {
 /// Whether the member with this meta certainly keeps no registry: there is no marker, though it has room.
 pub(crate) fn is_without(meta: &[u8]) -> bool {
     let room = META_MAX.saturating_sub(meta.len()) > PREFIX.len();
-    meta.first() == Some(&TAGS_MAGIC) && room && !is_marked(meta)
+    meta.first() == Some(&TAGS_MAGIC) && room && !keeps_registry(meta)
 }
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ mod tests {
         for (registry, marker) in [(true, &b"\xc1T\x01\xa3fra"[..]), (false, b"\xc1T\x00\xa3fra")] {
             let meta = named(registry, "fra");
             assert_eq!(meta, [&b"\xff\x81\xa1a\xa1b"[..], marker].concat());
-            assert_eq!((is_marked(&meta), is_without(&meta)), (registry, !registry));
+            assert_eq!((keeps_registry(&meta), is_without(&meta)), (registry, !registry));
             assert_eq!(Tags::decode(&meta), tags);
             for (own, foreign) in [("fra", None), ("ams", Some("fra")), ("", None), ("a", Some("fra"))] {
                 assert_eq!(foreign_datacenter(&meta, own), foreign, "seen from {own:?}");
@@ -196,7 +196,7 @@ mod tests {
             (b"", false),
         ];
         for (meta, marked) in table {
-            assert_eq!(is_marked(meta), marked, "{meta:x?}");
+            assert_eq!(keeps_registry(meta), marked, "{meta:x?}");
             assert_eq!(takes_requests(meta), meta == b"\xff\x80\xc1T\x02", "{meta:x?}");
         }
     }
@@ -207,7 +207,7 @@ mod tests {
             let tags: Tags = [("a", "x".repeat(len))].into_iter().collect();
             let meta = meta(&tags, 5, true);
             assert!(meta.len() <= META_MAX, "{} bytes", meta.len());
-            assert_eq!(is_marked(&meta), marked, "a value of {len} bytes");
+            assert_eq!(keeps_registry(&meta), marked, "a value of {len} bytes");
             assert_eq!(Tags::decode(&meta), tags);
         }
     }
@@ -216,6 +216,6 @@ mod tests {
     fn tags_are_read_as_without_it(tags: BTreeMap<String, String>) -> bool {
         let tags: Tags = tags.into_iter().collect();
         let (with, without) = (meta(&tags, 5, true), meta(&tags, 5, false));
-        Tags::decode(&with) == tags && !is_marked(&without) && is_marked(&with) == (with != without)
+        Tags::decode(&with) == tags && !keeps_registry(&without) && keeps_registry(&with) == (with != without)
     }
 }

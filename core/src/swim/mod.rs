@@ -54,19 +54,19 @@ use crate::error::ConfigError;
 use crate::input::StreamId;
 use crate::lamport::LamportTime;
 use crate::swim::awareness::Awareness;
-use crate::swim::checkup::Checkup;
+use crate::swim::checkup::DiagnosticProbe;
 use crate::swim::claims::Accusation;
-use crate::swim::contest::Contests;
-use crate::swim::gossip::{Class, Gossip, Limits, MESSAGE_OVERHEAD, Waiter};
-use crate::swim::joins::{Ended, Joins};
+use crate::swim::contest::AddressConflicts;
+use crate::swim::gossip::{BroadcastQueues, Class, Limits, MESSAGE_OVERHEAD, Waiter};
+use crate::swim::joins::{JoinOutcome, Joins};
 use crate::swim::limits::{change_limit, transmit_limit};
 use crate::swim::member::{Identity, Incarnation, Member, State, Status, Versions};
-use crate::swim::members::{Members, Name, Walk};
+use crate::swim::members::{Members, Name, ProbeOrder};
 use crate::swim::meta::encode_meta;
 use crate::swim::packets::Packets;
-use crate::swim::probing::{CRC_SINCE, Probing};
+use crate::swim::probing::{CRC_SINCE, ProbeState};
 use crate::swim::rings::Rings;
-use crate::swim::seeds::Search;
+use crate::swim::seeds::SeedSearch;
 use crate::swim::stall::Stall;
 use crate::swim::streams::Streams;
 use crate::swim::suspicions::Suspicions;
@@ -77,7 +77,7 @@ use crate::trie::Record as _;
 use crate::wire::limits::CRC_OVERHEAD;
 
 /// Members gossiped to last that the next round leaves out, at most.
-const TOLD_LATELY_MAX: usize = 12;
+const RECENT_TARGETS_MAX: usize = 12;
 
 /// What SWIM noticed, for the Serf layer to make sense of.
 #[derive(Clone, Debug)]
@@ -101,9 +101,9 @@ pub(crate) enum Notice {
     /// Another address claims the own name, and somebody is there.
     OwnNameClaimed,
     /// A name was claimed at two addresses, and it is known whose it is.
-    Settled(Name),
+    ConflictResolved(Name),
     /// A join has been answered, for better or worse.
-    JoinEnded(Ended),
+    JoinEnded(JoinOutcome),
     /// A stream of the registry has failed.
     SessionFailed { id: StreamId, peer: SocketAddr, reason: String },
     /// The stream of a request is gone.
@@ -119,7 +119,7 @@ pub(crate) struct Swim {
     pub(crate) addr: SocketAddr,
     pub(crate) tags: Tags,
     pub(crate) members: Members,
-    pub(crate) gossip: Gossip,
+    pub(crate) gossip: BroadcastQueues,
     pub(crate) rings: Rings,
     pub(crate) packets: Packets,
     pub(crate) awareness: Awareness,
@@ -128,20 +128,20 @@ pub(crate) struct Swim {
     /// This node has left, or is about to.
     pub(crate) leaving: bool,
     suspicions: Suspicions,
-    pub(crate) probing: Probing,
+    pub(crate) probing: ProbeState,
     pub(crate) stall: Stall,
     /// Members that are being tried, while somebody wants to know how they are reached.
-    pub(crate) checkup: Option<Box<Checkup>>,
-    walk: Walk,
+    pub(crate) checkup: Option<Box<DiagnosticProbe>>,
+    walk: ProbeOrder,
     /// Hashes of the members gossiped to last, oldest first.
-    told_lately: Vec<u64>,
+    recent_targets: Vec<u64>,
     pub(crate) streams: Streams,
     pub(crate) joins: Joins,
-    pub(crate) contests: Contests,
+    pub(crate) contests: AddressConflicts,
     /// The packet being read has said already what this node says of itself.
     pub(crate) own_claim_heard: bool,
     /// The search for the cluster, if there are seeds.
-    search: Option<Box<Search>>,
+    search: Option<Box<SeedSearch>>,
     pub(crate) name_vote_running: bool,
     pub(crate) notices: Vec<Notice>,
 }
@@ -155,21 +155,21 @@ impl Swim {
             addr: config.advertise,
             tags: config.tags.clone(),
             members: Members::new(hash_seed, me.clone()),
-            gossip: Gossip::new(cx),
+            gossip: BroadcastQueues::new(cx),
             rings: Rings::new(hash_seed),
             packets: Packets::new(&config)?,
             awareness: Awareness::default(),
             incarnation: 1,
             leaving: false,
             suspicions: Suspicions::new(hash_seed),
-            probing: Probing::default(),
+            probing: ProbeState::default(),
             stall: Stall::default(),
             checkup: None,
-            walk: Walk::default(),
-            told_lately: Vec::new(),
+            walk: ProbeOrder::default(),
+            recent_targets: Vec::new(),
             streams: Streams::default(),
             joins: Joins::default(),
-            contests: Contests::default(),
+            contests: AddressConflicts::default(),
             own_claim_heard: false,
             search: None,
             name_vote_running: false,
@@ -244,7 +244,7 @@ impl Swim {
 
     /// Some members are told what is new.
     pub(crate) fn on_gossip_tick(&mut self, cx: &mut Context) {
-        if self.leave_queue(cx) {
+        if self.retire_queue(cx) {
             return;
         }
         let targets = self.gossip_targets(cx);
@@ -255,17 +255,17 @@ impl Swim {
         }
         let limits = self.limits(cx);
         for target in &targets {
-            self.tell(cx, target, Class::understood(target.identity.keeps_registry()), limits);
+            self.send_gossip(cx, target, Class::understood(target.identity.keeps_registry()), limits);
         }
         for target in &marked {
-            self.tell(cx, target, Class::REGISTRY, limits);
+            self.send_gossip(cx, target, Class::REGISTRY, limits);
         }
         let message_max = self.message_max(cx);
         self.gossip.round_done(cx, limits, message_max);
     }
 
     /// Sends a packet of a round to one member, if the round has something for it.
-    fn tell(&mut self, cx: &mut Context, target: &Member, classes: &[Class], limits: Limits) {
+    fn send_gossip(&mut self, cx: &mut Context, target: &Member, classes: &[Class], limits: Limits) {
         if !self.gossip.is_round_due(cx, limits, classes) {
             return;
         }
@@ -313,12 +313,12 @@ impl Swim {
             return SmallVec::new();
         }
         let count = cx.config.gossip.nodes;
-        spare(&mut self.told_lately, self.members.trie().live(), count);
-        let (me, lately) = (self.me.clone(), &self.told_lately);
-        let targets = self
-            .members
-            .audience(&mut cx.rng, count, |member| *member.name() != *me && !lately.contains(&member.hash));
-        self.told_lately.extend(targets.iter().map(|target| target.hash));
+        trim_recent(&mut self.recent_targets, self.members.trie().live(), count);
+        let (me, lately) = (self.me.clone(), &self.recent_targets);
+        let targets = self.members.gossip_targets(&mut cx.rng, count, |member| {
+            *member.name() != *me && !lately.contains(&member.hash)
+        });
+        self.recent_targets.extend(targets.iter().map(|target| target.hash));
         targets
     }
 
@@ -339,7 +339,7 @@ impl Swim {
         let lately = self.gossip.registry_told_lately();
         debug_assert!(lately.is_some(), "there are changes to tell");
         let Some(lately) = lately else { return SmallVec::new() };
-        spare(lately, self.members.trie().marked(), nodes);
+        trim_recent(lately, self.members.trie().marked(), nodes);
         lately.extend(&told);
         let me = self.me.clone();
         let marked = self.members.random_marked(&mut cx.rng, nodes.saturating_sub(told.len()), |member| {
@@ -380,7 +380,7 @@ impl Swim {
         self.suspicions.release_memory();
         if self.gossip.is_empty() {
             // The next round is long after the last one.
-            self.told_lately = Vec::new();
+            self.recent_targets = Vec::new();
         }
         self.notices.shrink_to(0);
     }
@@ -393,14 +393,14 @@ impl Swim {
         let len = parts.encoded_len();
         // Mostly there is nothing to be told.
         if self.rings.has_news() || !self.gossip.is_empty() {
-            self.fill_up(cx, len, name);
+            self.piggyback(cx, len, name);
         }
         self.packets.finish(cx, to, false);
     }
 
     /// Puts what is new behind a message of `len` bytes to a member: digests if it is told on the rings, otherwise
     /// the updates themselves.
-    fn fill_up(&mut self, cx: &mut Context, len: usize, name: &str) {
+    fn piggyback(&mut self, cx: &mut Context, len: usize, name: &str) {
         let taken = len + 2 * MESSAGE_OVERHEAD + self.packets.overhead();
         let free = cx.config.packet.size.saturating_sub(taken);
         let known = self.members.known(name);
@@ -409,7 +409,7 @@ impl Swim {
         });
         let classes = Class::understood(keeps_registry);
         if on_rings {
-            self.remind_along(cx, classes, free);
+            self.piggyback_digest(cx, classes, free);
         } else if cx.config.gossip.piggyback {
             let limits = self.limits(cx);
             self.gossip.fill(cx, free, limits, classes, self.packets.parts());
@@ -418,8 +418,8 @@ impl Swim {
 }
 
 /// Forgets the first of those told lately, so that enough members are left to be told.
-fn spare(lately: &mut Vec<u64>, members: usize, count: usize) {
-    let spared = members.saturating_sub(1 + count).min(TOLD_LATELY_MAX);
+fn trim_recent(lately: &mut Vec<u64>, members: usize, count: usize) {
+    let spared = members.saturating_sub(1 + count).min(RECENT_TARGETS_MAX);
     let excess = lately.len().saturating_sub(spared);
     lately.drain(..excess);
 }

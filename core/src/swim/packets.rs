@@ -13,8 +13,8 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::error::ConfigError;
 use crate::rng::Rng;
-use crate::swim::corrections::Corrections;
-use crate::swim::kind::InKind;
+use crate::swim::corrections::PendingRefutations;
+use crate::swim::kind::EncryptingPeers;
 use crate::wire::Keyring;
 use crate::wire::compound::Compound;
 use crate::wire::frame::{self, Side};
@@ -36,7 +36,7 @@ pub(crate) struct Packets {
     config: Arc<Config>,
     keyring: Keyring,
     /// While this node has keys and does not encrypt: who does.
-    in_kind: Option<Box<InKind>>,
+    in_kind: Option<Box<EncryptingPeers>>,
     /// Made when it is needed. Nodes that share a process are lent one for the length of an input:
     /// it holds nothing that outlives it.
     scratch: Option<Box<Scratch>>,
@@ -51,7 +51,7 @@ pub(crate) struct Scratch {
     /// The packet being put together.
     pub(super) parts: Compound,
     /// The answer to the packet being read.
-    pub(super) corrections: Corrections,
+    pub(super) corrections: PendingRefutations,
     inner: Vec<u8>,
     closer: Closer,
     /// Packets handed out and not yet written are slices of this. Once they are dropped it is
@@ -68,7 +68,7 @@ impl Scratch {
             plain: Vec::new(),
             opener: Opener::new(),
             parts: Compound::new(),
-            corrections: Corrections::default(),
+            corrections: PendingRefutations::default(),
             inner: Vec::new(),
             closer: Closer::new(),
             out: BytesMut::new(),
@@ -124,9 +124,9 @@ impl Packets {
         }
     }
 
-    fn in_kind(&mut self) -> &mut InKind {
+    fn in_kind(&mut self) -> &mut EncryptingPeers {
         let config = &self.config;
-        self.in_kind.get_or_insert_with(|| Box::new(InKind::new(config)))
+        self.in_kind.get_or_insert_with(|| Box::new(EncryptingPeers::new(config)))
     }
 
     /// How many members are known to encrypt while this node does not.

@@ -13,13 +13,13 @@ use super::member::{Incarnation, State};
 
 /// What is said or held of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Opinion {
+pub(super) struct VersionedState {
     pub(super) state: State,
     pub(super) incarnation: Incarnation,
 }
 
 /// Whether a claim takes the place of what is held.
-pub(super) const fn overrides(claim: Opinion, held: Opinion) -> bool {
+pub(super) const fn overrides(claim: VersionedState, held: VersionedState) -> bool {
     let (i, j) = (claim.incarnation, held.incarnation);
     match claim.state {
         State::Alive => i > j,
@@ -39,7 +39,7 @@ pub(super) const fn refutation(own: Incarnation, accused: Incarnation) -> Incarn
 #[cfg(test)]
 mod tests {
     use super::State::{Alive, Dead, Forgotten, Left, Suspect};
-    use super::{Opinion, overrides, refutation};
+    use super::{VersionedState, overrides, refutation};
 
     /// For each claim and each state held: whether it counts at an older, the same and a newer incarnation.
     #[test]
@@ -67,7 +67,10 @@ mod tests {
             (Forgotten, Alive, NEVER),
         ] {
             let counts = [4, 5, 6].map(|incarnation| {
-                overrides(Opinion { state: claim, incarnation }, Opinion { state: held, incarnation: 5 })
+                overrides(
+                    VersionedState { state: claim, incarnation },
+                    VersionedState { state: held, incarnation: 5 },
+                )
             });
             assert_eq!(counts, expected, "{claim:?} against {held:?}");
         }

@@ -9,13 +9,13 @@ use smallvec::SmallVec;
 use crate::context::Context;
 use crate::diagnosis::StreamTrial;
 use crate::error::Refusal;
-use crate::notes::Answered;
+use crate::notes::ProbeOutcome;
 use crate::swim::Swim;
 use crate::swim::claims::Accusation;
 use crate::swim::member::{Incarnation, Member, State};
 use crate::swim::members::Name;
 use crate::swim::probing::{
-    CRC_SINCE, FORWARDS_MAX, Forward, NACK_SINCE, Probe, RoundTrip, STREAM_PING_SINCE,
+    CRC_SINCE, FORWARDS_MAX, ForwardedPing, NACK_SINCE, Probe, RoundTrip, STREAM_PING_SINCE,
 };
 use crate::swim::restart::is_restarting;
 use crate::timers::{Key, Tick};
@@ -23,9 +23,9 @@ use crate::trace::{Decision, ProbeResult};
 use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
 
 /// At which incarnation a member is suspect, and whether it understands checksums.
-type Doubt = (Incarnation, bool);
+type SuspectInfo = (Incarnation, bool);
 
-fn doubt(cx: &Context, member: &Member) -> Option<Doubt> {
+fn doubt(cx: &Context, member: &Member) -> Option<SuspectInfo> {
     let told = member.state == State::Suspect && cx.config.suspicion.buddy;
     told.then(|| (member.incarnation, member.identity.versions.protocol_max >= CRC_SINCE))
 }
@@ -63,9 +63,9 @@ impl Swim {
     }
 
     fn probe(&mut self, cx: &mut Context, target: &Member, is_extra: bool) {
-        let interval = self.awareness.stretch(cx.config.probe.interval);
+        let interval = self.awareness.scale(cx.config.probe.interval);
         let late = if cx.config.awareness.scale_timeout {
-            self.awareness.stretch(cx.config.probe.timeout)
+            self.awareness.scale(cx.config.probe.timeout)
         } else {
             cx.config.probe.timeout
         };
@@ -97,7 +97,7 @@ impl Swim {
 
     /// Sends a ping, for this node or for another. A suspect is told of the suspicion in the same packet,
     /// so that it can refute at once (Lifeguard's buddy system).
-    fn ping(&mut self, cx: &mut Context, to: SocketAddr, node: &str, seq: u32, doubted: Option<Doubt>) {
+    fn ping(&mut self, cx: &mut Context, to: SocketAddr, node: &str, seq: u32, doubted: Option<SuspectInfo>) {
         let me = self.me.clone();
         let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
         let Some((incarnation, crc)) = doubted else {
@@ -111,7 +111,7 @@ impl Swim {
     }
 
     /// Whether a member is suspect and to be told so with its ping.
-    pub(super) fn doubted(&self, cx: &Context, node: &str) -> Option<Doubt> {
+    pub(super) fn suspect_info(&self, cx: &Context, node: &str) -> Option<SuspectInfo> {
         doubt(cx, self.members.known(node)?)
     }
 
@@ -169,20 +169,21 @@ impl Swim {
         let Some(probe) = self.probing.current.take() else { return };
         if probe.acked_by_stream {
             cx.metrics.probes_by_stream += 1;
-            cx.notes.probed(cx.now, &probe.target.name, Answered::ByStream);
-            self.awareness.better(cx);
+            cx.notes.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
+            self.awareness.on_success(cx);
             return self.probe_ended(cx, probe, ProbeResult::AckedByStream);
         }
         cx.metrics.probes_failed += 1;
-        cx.notes.probed(cx.now, &probe.target.name, Answered::Never);
+        cx.notes.probed(cx.now, &probe.target.name, ProbeOutcome::Never);
         let (target, incarnation) = (probe.target.clone(), probe.incarnation);
         let (expected, silent) = (probe.nacks_expected, &probe.silent);
         let nacks = expected - silent.len() as u8;
         let missed = silent.iter().map(|(_, helper)| helper).chain((expected == 0).then_some(&target.name));
-        let missed: SmallVec<[Name; 3]> = missed.filter(|name| !self.others_miss(name)).cloned().collect();
+        let missed: SmallVec<[Name; 3]> =
+            missed.filter(|name| !self.is_suspected_by_others(name)).cloned().collect();
         // A refusal is an answer, and it came before the nacks were due.
         if !probe.is_refused {
-            self.awareness.worse(cx, missed.into_iter().map(Some));
+            self.awareness.on_missed(cx, missed.into_iter().map(Some));
         }
         let flag = probe.is_refused.then_some(Flag::Closed);
         self.probe_ended(cx, probe, ProbeResult::Failed { nacks, expected });
@@ -224,7 +225,7 @@ impl Swim {
         self.note_heard(cx, ping.source.node);
         let to = ping.source.socket().unwrap_or(from);
         let ack = Ack { seq: ping.seq, payload };
-        match self.buried(cx, ping.source.node) {
+        match self.dead_record(cx, ping.source.node) {
             None => self.send(cx, to, ping.source.node, |out| ack.encode(out)),
             Some(member) => {
                 let (node, incarnation) = (member.name(), member.incarnation);
@@ -250,11 +251,11 @@ impl Swim {
     /// once, as a suspect can that is pinged. A member that restarted without its old state needs that:
     /// those that hold a higher incarnation of it ignore its claims, and gossip does not go to members that
     /// left. (In the original it learns of it by a push/pull, in the end.)
-    fn buried(&self, cx: &Context, node: &str) -> Option<Member> {
+    fn dead_record(&self, cx: &Context, node: &str) -> Option<Member> {
         if !cx.config.suspicion.buddy {
             return None;
         }
-        self.members.gone(node)?;
+        self.members.departed(node)?;
         self.members.known(node).filter(|member| matches!(member.state, State::Dead | State::Left)).cloned()
     }
 
@@ -272,9 +273,9 @@ impl Swim {
         let port = if request.port == 0 { cx.config.default_port() } else { request.port };
         let seq = self.probing.seq();
         let until = cx.now + cx.config.probe.timeout;
-        self.probing.forwards.insert(seq, Forward { to, seq: request.seq, nack: request.nack, until });
+        self.probing.forwards.insert(seq, ForwardedPing { to, seq: request.seq, nack: request.nack, until });
         cx.timers.set(Key::Forward(seq), cx.now + cx.config.probe.nack_after());
-        let doubted = self.doubted(cx, request.node);
+        let doubted = self.suspect_info(cx, request.node);
         self.ping(cx, SocketAddr::new(request.target, port), request.node, seq, doubted);
     }
 
@@ -283,7 +284,7 @@ impl Swim {
         let forward = self.probing.forwards.get_mut(&seq);
         debug_assert!(forward.is_some(), "the deadline of a forwarded ping is cancelled with its ack");
         let Some(forward) = forward else { return };
-        let Forward { to, seq: asked, nack, until } = *forward;
+        let ForwardedPing { to, seq: asked, nack, until } = *forward;
         if until > cx.now {
             forward.nack = false;
             cx.timers.set(Key::Forward(seq), until);
@@ -299,11 +300,11 @@ impl Swim {
     /// where it was measured.
     pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
-            self.awareness.better(cx);
+            self.awareness.on_success(cx);
             let answered = match probe.late {
-                false => Answered::InTime,
-                true if from == probe.target.addr => Answered::Late,
-                true => Answered::ByHelper,
+                false => ProbeOutcome::InTime,
+                true if from == probe.target.addr => ProbeOutcome::Late,
+                true => ProbeOutcome::ByHelper,
             };
             cx.notes.probed(cx.now, &probe.target.name, answered);
             // Coordinates need samples of all members alike.

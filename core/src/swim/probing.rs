@@ -43,7 +43,7 @@ pub(crate) struct Probe {
 
 /// A ping sent on behalf of another member.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Forward {
+pub(super) struct ForwardedPing {
     /// The asker's address, and the number of its own probe.
     pub(super) to: SocketAddr,
     pub(super) seq: u32,
@@ -55,17 +55,17 @@ pub(super) struct Forward {
 
 /// Failure detection's own state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Probing {
+pub(crate) struct ProbeState {
     pub(crate) current: Option<Probe>,
     pub(super) next_seq: u32,
     /// With fast detection every other probe is for the ring neighbour: whether the last one was.
     pub(super) is_neighbours_turn: bool,
     /// Suspects that this node has to confirm.
     pub(super) suspects: Vec<Name>,
-    pub(super) forwards: HashMap<u32, Forward, foldhash::fast::FixedState>,
+    pub(super) forwards: HashMap<u32, ForwardedPing, foldhash::fast::FixedState>,
 }
 
-impl Probing {
+impl ProbeState {
     /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.forwards.shrink_to(0);

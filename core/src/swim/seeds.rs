@@ -15,7 +15,7 @@ use crate::command::{Seeds, Token};
 use crate::context::Context;
 use crate::event::{Event, SeedsTried};
 use crate::swim::Swim;
-use crate::swim::joins::{Ended, Wish};
+use crate::swim::joins::{JoinOutcome, JoinRequest};
 use crate::timers::Tick;
 use crate::trie::Record as _;
 
@@ -29,7 +29,7 @@ const INTERVALS_MAX: u32 = 4;
 
 /// The search as it stands.
 #[derive(Clone, Debug)]
-pub(crate) struct Search {
+pub(crate) struct SeedSearch {
     seeds: Seeds,
     /// Rounds that ended in company, in a row.
     rounds: u32,
@@ -53,14 +53,14 @@ const fn intervals(alone: bool, rounds: u32) -> u32 {
 
 impl Swim {
     /// Looks for the cluster at these addresses from now on; at none if there are none.
-    pub(crate) fn seek(&mut self, cx: &mut Context, seeds: Seeds) {
+    pub(crate) fn set_seeds(&mut self, cx: &mut Context, seeds: Seeds) {
         if seeds.addresses.is_empty() {
             self.search = None;
             return cx.timers.clear_tick(Tick::Seeds);
         }
         // The round that is under way ends by itself, and with it this flag.
         let running = self.search.as_ref().is_some_and(|search| search.running);
-        self.search = Some(Search { seeds, rounds: 0, failed: 0, running }.into());
+        self.search = Some(SeedSearch { seeds, rounds: 0, failed: 0, running }.into());
         cx.timers.set_tick(Tick::Seeds, cx.now);
     }
 
@@ -73,7 +73,8 @@ impl Swim {
         let addresses = search.seeds.addresses.clone();
         // Two parts that meet tell each other everything, as after a partition.
         let replay = search.seeds.replay || company;
-        let wish = Wish { token: Token(0), replay, first_only: false, announce: !company, seeds: true };
+        let wish =
+            JoinRequest { token: Token(0), replay, first_only: false, announce: !company, seeds: true };
         let running = self.join(cx, wish, &addresses).is_ok();
         if !running {
             // As many joins as there may be are under way.
@@ -85,11 +86,11 @@ impl Swim {
     }
 
     /// A round has ended.
-    pub(crate) fn on_seeds_tried(&mut self, cx: &mut Context, ended: Ended) {
+    pub(crate) fn on_seeds_tried(&mut self, cx: &mut Context, ended: JoinOutcome) {
         let Some(search) = &mut self.search else { return };
         search.running = false;
         let Some(next) = self.plan_round(cx) else { return };
-        let Ended { contacted, itself, failures, .. } = ended;
+        let JoinOutcome { contacted, itself, failures, .. } = ended;
         let alone = !self.others_alive();
         cx.event(Event::SeedsTried(SeedsTried { contacted, itself, failures, alone, next }));
     }
@@ -122,7 +123,7 @@ impl Swim {
 
     /// Of these addresses, those at which neither this node nor a member that is there is known to be; and whether
     /// this node is at one of them.
-    pub(super) fn strangers(&self, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
+    pub(super) fn unknown_addresses(&self, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
         // An address of IPv6 may have been given with its zone, which members do not tell.
         let place = |addr: SocketAddr| (addr.ip(), addr.port());
         let mut wanted: BTreeSet<_> = addrs.iter().copied().map(place).collect();

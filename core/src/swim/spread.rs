@@ -10,7 +10,7 @@ use crate::swim::Swim;
 use crate::swim::gossip::{Class, Waiter};
 use crate::swim::member::{Incarnation, Member, State};
 use crate::swim::members::Name;
-use crate::swim::rings::{Haste, Id, News, id_of_member, id_of_message, id_of_suspicion};
+use crate::swim::rings::{GossipUpdate, Id, Priority, id_of_member, id_of_message, id_of_suspicion};
 use crate::swim::suspicion::Suspicion;
 use crate::timers::Tick;
 use crate::trace::Cause;
@@ -47,7 +47,7 @@ impl Swim {
     }
 
     /// Tells everybody what `from` says about a member, given as it stands in the table by now.
-    pub(super) fn spread_member(
+    pub(super) fn broadcast_member(
         &mut self,
         cx: &mut Context,
         member: &Member,
@@ -57,23 +57,23 @@ impl Swim {
     ) {
         let Member { ref identity, state, incarnation, .. } = *member;
         let name = &identity.name;
-        let queued = !self.leave_queue(cx);
+        let queued = !self.retire_queue(cx);
         if cx.config.gossip.rings {
-            self.know_before(cx, name, state, incarnation);
+            self.supersede(cx, name, state, incarnation);
             let id = match state {
                 State::Suspect => id_of_suspicion(name, incarnation, from),
                 _ => id_of_member(name, state, incarnation),
             };
             let (topic, depth_max) = (Some(identity.place), cx.config.members.max);
             let since = self.suspicions.get(name).map(Suspicion::start);
-            let (first, haste) = (self.is_first(cx, member), self.haste(cx, member));
-            let news = News {
+            let (first, haste) = (self.is_origin(cx, member), self.priority(cx, member));
+            let news = GossipUpdate {
                 id,
                 class: Class::Member,
                 topic,
                 bytes: bytes.clone(),
-                first,
-                haste,
+                is_origin: first,
+                priority: haste,
                 since,
                 depth_max,
             };
@@ -85,25 +85,27 @@ impl Swim {
     }
 
     /// How long an update about a member may wait.
-    fn haste(&self, cx: &Context, member: &Member) -> Haste {
+    fn priority(&self, cx: &Context, member: &Member) -> Priority {
         let ends_soon = |suspicion: &Suspicion| suspicion.deadline() < cx.now + SOON;
         match member.state {
             // A suspicion runs out everywhere at the same time.
-            State::Dead => Haste::Never,
-            State::Left => Haste::Prompt,
-            State::Suspect if self.suspicions.get(member.name()).is_some_and(ends_soon) => Haste::Prompt,
-            State::Alive | State::Suspect | State::Forgotten => Haste::Late,
+            State::Dead => Priority::DigestOnly,
+            State::Left => Priority::Immediate,
+            State::Suspect if self.suspicions.get(member.name()).is_some_and(ends_soon) => {
+                Priority::Immediate
+            }
+            State::Alive | State::Suspect | State::Forgotten => Priority::Deferred,
         }
     }
 
     /// Whether this node is the first to say it: of itself, or of a member that did not answer it.
-    fn is_first(&self, cx: &Context, member: &Member) -> bool {
+    fn is_origin(&self, cx: &Context, member: &Member) -> bool {
         *member.name() == *self.me || member.state == State::Suspect && cx.cause == Cause::Timer
     }
 
     /// What need not be asked for any more: who learns of a death knows the suspicions as well; who learns that a
     /// member lives, what it refutes; and enough confirmations are enough.
-    fn know_before(&mut self, cx: &mut Context, name: &Name, state: State, incarnation: Incarnation) {
+    fn supersede(&mut self, cx: &mut Context, name: &Name, state: State, incarnation: Incarnation) {
         let (states, incarnation) = match state {
             State::Alive => (&[State::Suspect, State::Dead][..], incarnation.saturating_sub(1)),
             State::Dead | State::Left => (&[State::Suspect][..], incarnation),
@@ -113,12 +115,12 @@ impl Swim {
             State::Suspect | State::Forgotten => return,
         };
         for state in states {
-            self.rings.see(cx, id_of_member(name, *state, incarnation));
+            self.rings.mark_seen(cx, id_of_member(name, *state, incarnation));
         }
     }
 
     /// Tells everybody a message of the Serf layer.
-    pub(crate) fn spread(
+    pub(crate) fn broadcast(
         &mut self,
         cx: &mut Context,
         class: Class,
@@ -126,12 +128,21 @@ impl Swim {
         waiter: Option<Waiter>,
         depth_max: usize,
     ) {
-        let queued = !self.leave_queue(cx);
+        let queued = !self.retire_queue(cx);
         if cx.config.gossip.rings {
             let first = !matches!(cx.cause, Cause::Packet(_));
-            let (id, haste) = (id_of_message(&bytes), Haste::Prompt);
+            let (id, haste) = (id_of_message(&bytes), Priority::Immediate);
             let (topic, since) = (None, None);
-            let news = News { id, class, topic, bytes: bytes.clone(), first, haste, since, depth_max };
+            let news = GossipUpdate {
+                id,
+                class,
+                topic,
+                bytes: bytes.clone(),
+                is_origin: first,
+                priority: haste,
+                since,
+                depth_max,
+            };
             self.rings.add(cx, &news, waiter);
         }
         if queued {
@@ -150,17 +161,26 @@ impl Swim {
         first: bool,
     ) -> usize {
         if cx.config.gossip.rings {
-            let (class, topic, haste) = (Class::Registry, Some(topic), Haste::Prompt);
+            let (class, topic, haste) = (Class::Registry, Some(topic), Priority::Immediate);
             let (since, depth_max) = (None, cx.config.queues.depth_max);
-            let news = News { id, class, topic, bytes: bytes.clone(), first, haste, since, depth_max };
+            let news = GossipUpdate {
+                id,
+                class,
+                topic,
+                bytes: bytes.clone(),
+                is_origin: first,
+                priority: haste,
+                since,
+                depth_max,
+            };
             self.rings.add(cx, &news, None);
         }
-        if self.leave_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) }
+        if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) }
     }
 
     /// Whether everybody is told on the rings. What is queued is dropped then: it has been told there, too, and must
     /// not come after what is newer.
-    pub(super) fn leave_queue(&mut self, cx: &mut Context) -> bool {
+    pub(super) fn retire_queue(&mut self, cx: &mut Context) -> bool {
         let leaves = !self.needs_queue(cx);
         if leaves && !self.gossip.is_empty() {
             self.gossip.clear(cx);

@@ -95,7 +95,7 @@ impl Suspicion {
     /// An accusation has been on its way for so long: the suspicion began by then, but no more than a quarter of the
     /// shortest time-out before this node heard of it. So it runs out everywhere at the same time, and no forged age
     /// ends it early. Returns whether that is earlier than was known.
-    pub(crate) fn began(&mut self, now: Time, age: Duration) -> bool {
+    pub(crate) fn backdate(&mut self, now: Time, age: Duration) -> bool {
         let began = now.before(age.min(self.min / 4));
         let earlier = began < self.start;
         self.start = self.start.min(began);
@@ -157,7 +157,7 @@ impl Suspicion {
 
     /// Whether too few `members` are left to confirm it: then the shortest time-out counts, as it does for a
     /// suspicion that begins among so few.
-    pub(crate) fn is_hopeless(&self, config: &config::Suspicion, members: usize) -> bool {
+    pub(crate) fn lacks_confirmers(&self, config: &config::Suspicion, members: usize) -> bool {
         needed(config, members) == 0
     }
 }

@@ -53,7 +53,7 @@ impl Suspicions {
 
     /// An accusation is so old already; whether the suspicion began earlier than was known.
     pub(super) fn began(&mut self, name: &str, now: Time, age: Duration) -> bool {
-        self.by_name.get_mut(name).is_some_and(|suspicion| suspicion.began(now, age))
+        self.by_name.get_mut(name).is_some_and(|suspicion| suspicion.backdate(now, age))
     }
 
     /// Counts an accuser that [would count](Suspicion::would_confirm).
@@ -83,7 +83,7 @@ impl Suspicions {
 
 impl Swim {
     /// Whether a member is gone, or suspect by more than one word: then its silence says nothing about this node.
-    pub(super) fn others_miss(&self, name: &str) -> bool {
+    pub(super) fn is_suspected_by_others(&self, name: &str) -> bool {
         self.members.known(name).is_none_or(|member| match member.state {
             State::Alive => false,
             State::Suspect => self.suspicions.get(name).is_some_and(Suspicion::has_confirmation),
@@ -99,7 +99,7 @@ impl Swim {
         } else if self.has_fast_detection() {
             suspicion.shorten(&cx.config);
         }
-        suspicion.began(cx.now, self.rings.age(cx));
+        suspicion.backdate(cx.now, self.rings.age(cx));
         self.suspicions.begin(name.clone(), suspicion);
     }
 
@@ -149,7 +149,7 @@ impl Swim {
             // take that for a reason to be quick.
             let there =
                 self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
-            if !suspicion.is_hopeless(&cx.config.suspicion, there) {
+            if !suspicion.lacks_confirmers(&cx.config.suspicion, there) {
                 let next = (cx.now + cx.config.gossip.interval).min(suspicion.deadline());
                 return cx.timers.set(Key::Suspicion(name.clone()), next);
             }

@@ -18,13 +18,13 @@ use crate::timers::Key;
 
 /// What a claim of a member's name at another address comes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Takeover {
+pub(super) enum AddressChange {
     /// The name goes to the other address.
     Valid,
     /// The claim is older than another takeover of the name.
-    OldNews,
+    Outdated,
     /// The address that had the name is asked first.
-    Undecided,
+    Pending,
     /// The member has not given up its name.
     Conflict,
 }
@@ -32,21 +32,26 @@ pub(super) enum Takeover {
 impl Swim {
     /// Whether another address may take over a member's name. A claim to the own name is valid if nobody is at
     /// that address: then it only remains to refute it.
-    pub(super) fn takeover(&mut self, cx: &mut Context, member: &Member, claim: &AliveClaim<'_>) -> Takeover {
+    pub(super) fn takeover(
+        &mut self,
+        cx: &mut Context,
+        member: &Member,
+        claim: &AliveClaim<'_>,
+    ) -> AddressChange {
         let newer = claim.incarnation > member.incarnation;
         let about_us = *claim.name == *self.me;
         if !about_us && !newer && cx.timers.is_set(&taken_over(member)) {
-            return Takeover::OldNews;
+            return AddressChange::Outdated;
         }
         if self.is_free(cx, member) {
-            return Takeover::Valid;
+            return AddressChange::Valid;
         }
-        match self.ask_holder(cx, member, claim) {
-            Holder::Silent if newer || about_us => Takeover::Valid,
+        match self.ping_holder(cx, member, claim) {
+            Holder::Silent if newer || about_us => AddressChange::Valid,
             // The member will say more as soon as it knows what was said before.
-            Holder::Silent => Takeover::OldNews,
-            Holder::Asked => Takeover::Undecided,
-            Holder::Unknown => Takeover::Conflict,
+            Holder::Silent => AddressChange::Outdated,
+            Holder::Asked => AddressChange::Pending,
+            Holder::Unknown => AddressChange::Conflict,
         }
     }
 
@@ -56,7 +61,7 @@ impl Swim {
         match member.state {
             State::Left => true,
             State::Dead if !reclaim.is_zero() => {
-                self.members.gone(member.name()).is_some_and(|gone| cx.now.since(gone.since) > reclaim)
+                self.members.departed(member.name()).is_some_and(|gone| cx.now.since(gone.since) > reclaim)
             }
             _ => false,
         }
@@ -64,11 +69,11 @@ impl Swim {
 
     /// A name goes to another address: not again at an incarnation that is not higher, for as long as SWIM
     /// remembers members that are gone.
-    pub(super) fn begins_anew(&self, cx: &mut Context, member: &Member) {
+    pub(super) fn forbid_repeat(&self, cx: &mut Context, member: &Member) {
         cx.timers.set(taken_over(member), cx.now + cx.config.gossip.to_the_dead);
     }
 }
 
 fn taken_over(member: &Member) -> Key {
-    Key::TakenOver(member.identity.name.clone())
+    Key::AddressChanged(member.identity.name.clone())
 }

@@ -1,13 +1,13 @@
 //! How much a node holds of what others can make grow.
 
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::node::Node;
 use crate::time::Time;
 
 impl Node {
     /// How much the node holds of everything that can grow, beside how much it may. Counting costs
     /// nothing: each is known.
-    pub fn holdings(&self) -> impl Iterator<Item = Holding> + '_ {
+    pub fn holdings(&self) -> impl Iterator<Item = ResourceUsage> + '_ {
         let config = self.config();
         let layers = self.swim.holdings(config).into_iter().chain(self.serf.holdings(config));
         let layers = layers.chain(self.cx.notes.holdings());

@@ -12,7 +12,7 @@ use crate::input::Input;
 use crate::node::Node;
 use crate::output::Output;
 use crate::registry::record::Record;
-use crate::sent_states::SentStates;
+use crate::sent_states::StateCache;
 use crate::swim::members::Lent;
 use crate::swim::packets::Scratch;
 use crate::time::Time;
@@ -35,7 +35,7 @@ struct Shared {
     // Lent to a node for the length of one input. `None`, each of them, only meanwhile.
     members: Option<Box<Lent>>,
     records: Option<Pool<Record>>,
-    states: Option<Box<SentStates>>,
+    states: Option<Box<StateCache>>,
     scratch: Option<Box<Scratch>>,
 }
 

@@ -261,7 +261,7 @@ fn probes_are_asked_for_and_their_results_count() {
 
 /// The output that the catalog shows of a check.
 fn shown(agent: &Agent, status: Health) -> String {
-    let (_, check) = agent.catalog.checks_faring(status).next().expect("a check with this status");
+    let (_, check) = agent.catalog.checks_with_status(status).next().expect("a check with this status");
     check.record().check().unwrap().output.to_string()
 }
 

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use regex::Regex;
 use tidings_core::{Command, CommandError, Query, QueryId, Reply, Token};
 
-use super::place::Place;
+use super::place::CheckContext;
 use crate::host::Host;
 use crate::net::HostId;
 use crate::watch::Violation;
@@ -51,7 +51,12 @@ impl Audiences {
     }
 
     /// A host's application is asked.
-    pub(super) fn on_query<R>(&self, place: Place<'_>, host: &Host<R>, query: &Query) -> Option<Violation> {
+    pub(super) fn on_query<R>(
+        &self,
+        place: CheckContext<'_>,
+        host: &Host<R>,
+        query: &Query,
+    ) -> Option<Violation> {
         if self.asked.get(&query.id).is_none_or(|audience| audience.includes(host)) {
             return None;
         }

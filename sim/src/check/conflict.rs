@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use tidings_core::{Event, Node, Time};
 
 use super::bounds;
-use super::lies::Lies;
+use super::lies::TaintedMembers;
 use super::liveness::is_peace;
 use super::names::Names;
-use super::place::Place;
+use super::place::CheckContext;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
@@ -32,8 +32,8 @@ impl Conflicts {
     pub(super) fn see<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
-        (names, lies): (&mut Names, &Lies),
+        place: CheckContext<'_>,
+        (names, lies): (&mut Names, &TaintedMembers),
         observed: &Observation<'_>,
     ) -> Option<Violation> {
         match observed {
@@ -60,7 +60,12 @@ impl Conflicts {
         if lied { None } else { held_there(world, place, &name) }
     }
 
-    fn on_event<R: Rider>(&mut self, world: &World<R>, place: Place<'_>, event: &Event) -> Option<Violation> {
+    fn on_event<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        place: CheckContext<'_>,
+        event: &Event,
+    ) -> Option<Violation> {
         match event {
             Event::Conflict { existing, .. } => {
                 let config = world.host(place.host).config();
@@ -107,7 +112,7 @@ fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<It
 }
 
 /// M15 when the contest is over: at most one process has the name.
-fn at_most_one<R: Rider>(world: &World<R>, place: Place<'_>, name: &str) -> Option<Violation> {
+fn at_most_one<R: Rider>(world: &World<R>, place: CheckContext<'_>, name: &str) -> Option<Violation> {
     let mut left = running(world, name).map(|host| world.host(host).addr());
     let (one, other) = (left.next()?, left.next()?);
     place.violation(NAME, name, format!("it runs at {one} and at {other}"))
@@ -115,7 +120,7 @@ fn at_most_one<R: Rider>(world: &World<R>, place: Place<'_>, name: &str) -> Opti
 
 /// M15 some time later: all that hold the name hold it at the winner's address. A forged packet may have
 /// named an address where no host ever was.
-fn held_there<R: Rider>(world: &World<R>, place: Place<'_>, name: &str) -> Option<Violation> {
+fn held_there<R: Rider>(world: &World<R>, place: CheckContext<'_>, name: &str) -> Option<Violation> {
     let winner = world.host(running(world, name).next()?).addr();
     let elsewhere = world.hosts().iter().find(|host| {
         let held = host.node().and_then(|node| node.members().get(name).map(|member| member.addr()));

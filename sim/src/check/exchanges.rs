@@ -10,7 +10,7 @@ use tidings_core::{State, StreamEvent, StreamId};
 
 use super::claim::{Claim, Update};
 use super::names::Names;
-use super::place::Place;
+use super::place::CheckContext;
 use crate::decode::StreamDecoder;
 use crate::host::Host;
 use crate::net::HostId;
@@ -29,7 +29,7 @@ impl Exchanges {
     pub(super) fn opened<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         id: StreamId,
         side: Side,
         peer: SocketAddr,
@@ -47,7 +47,7 @@ impl Exchanges {
     /// What a host is about to read about itself in the peer's state.
     pub(super) fn on_event<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         names: &mut Names,
         id: StreamId,

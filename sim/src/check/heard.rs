@@ -9,8 +9,8 @@ use tidings_core::{Incarnation, Member, State, Time, View};
 
 use super::claim::{Claim, Update};
 use super::names::Names;
-use super::place::Place;
-use super::recent::Recent;
+use super::place::CheckContext;
+use super::recent::ExpiringMap;
 use super::transition::Turns;
 use crate::decode::Decoder;
 use crate::host::Host;
@@ -25,7 +25,7 @@ const CREDIBLE_MAX: Incarnation = 1 << 31;
 pub(super) struct SentPackets {
     decoder: Decoder,
     /// By the packets' hashes.
-    packets: Recent<u64, SentPacket>,
+    packets: ExpiringMap<u64, SentPacket>,
     /// Keys and labels that members have, and which of them each host has.
     securities: Vec<Security>,
     of_host: Vec<usize>,
@@ -51,7 +51,7 @@ pub(super) struct SentPacket {
 
 impl SentPackets {
     /// A host's process has started.
-    pub(super) fn started<R>(&mut self, place: Place<'_>, host: &Host<R>) {
+    pub(super) fn started<R>(&mut self, place: CheckContext<'_>, host: &Host<R>) {
         let security = &host.config().security;
         let known = self.securities.iter().position(|known| known == security);
         let security = known.unwrap_or_else(|| {
@@ -63,7 +63,7 @@ impl SentPackets {
     }
 
     /// A packet is sent that says this.
-    pub(super) fn on_sent(&mut self, place: Place<'_>, hash: u64, content: Content) {
+    pub(super) fn on_sent(&mut self, place: CheckContext<'_>, hash: u64, content: Content) {
         let security = self.of_host.get(place.host).copied().unwrap_or_default();
         *self.packets.put(hash, place.world_time) = SentPacket { content, sent: place.world_time, security };
     }
@@ -76,7 +76,7 @@ impl SentPackets {
     /// nothing that it understands.
     pub(super) fn on_arrival<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         payload: &[u8],
         hash: u64,
@@ -93,7 +93,7 @@ impl SentPackets {
 
 /// M3 and M6: the first of the claims handled in the last step that changed nothing and should have.
 pub(super) fn ignored<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     names: &Names,
     turns: &Turns,

@@ -9,16 +9,16 @@ use tidings_core::Config;
 use tidings_core::wire::message::Message;
 
 use super::names::{ByName, NameId, Names};
-use super::place::Place;
-use super::recent::Recent;
+use super::place::CheckContext;
+use super::recent::ExpiringMap;
 use crate::decode::Decoder;
-use crate::faults::Trouble;
+use crate::faults::FaultKind;
 use crate::rider::Rider;
 use crate::world::World;
 
 /// What was forged or damaged so far.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Lies {
+pub(super) struct TaintedMembers {
     /// A `hostile` fault has begun.
     forged: bool,
     /// A `corrupt` fault has begun.
@@ -27,19 +27,19 @@ pub(super) struct Lies {
     cut: bool,
     decoder: Decoder,
     /// Hashes of the packets sent since then: what arrives and is none of them, is damaged.
-    sent: Recent<u64>,
+    sent: ExpiringMap<u64>,
     named: ByName<()>,
     /// One of them brought a message of the Serf layer.
     serf: bool,
 }
 
-impl Lies {
+impl TaintedMembers {
     /// A fault begins or ends.
     pub(super) fn on_fault<R: Rider>(&mut self, world: &World<R>) {
         for trouble in world.faults_under_way() {
-            self.forged |= matches!(trouble, Trouble::Hostile { .. });
-            self.damaged |= matches!(trouble, Trouble::Corrupt { .. });
-            self.cut |= matches!(trouble, Trouble::Truncate { .. });
+            self.forged |= matches!(trouble, FaultKind::Hostile { .. });
+            self.damaged |= matches!(trouble, FaultKind::Corrupt { .. });
+            self.cut |= matches!(trouble, FaultKind::Truncate { .. });
         }
     }
 
@@ -58,7 +58,7 @@ impl Lies {
         self.damaged || self.cut
     }
 
-    pub(super) fn on_sent(&mut self, place: Place<'_>, hash: u64) {
+    pub(super) fn on_sent(&mut self, place: CheckContext<'_>, hash: u64) {
         self.sent.put(hash, place.world_time);
     }
 
@@ -67,7 +67,7 @@ impl Lies {
         if self.sent.contains(&hash) {
             return;
         }
-        let Lies { decoder, named, serf, .. } = self;
+        let TaintedMembers { decoder, named, serf, .. } = self;
         decoder.read(config, payload, |message| {
             let member = match message {
                 Ok(Message::Alive(alive)) => alive.node,

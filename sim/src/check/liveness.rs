@@ -17,14 +17,14 @@ use crate::watch::{Observation, Violation};
 use crate::world::World;
 
 /// A member as one host holds it.
-type Held = (HostId, Arc<str>);
+type HeldMember = (HostId, Arc<str>);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Liveness {
-    due: BTreeMap<(Time, u64), Promise>,
+    due: BTreeMap<(Time, u64), Obligation>,
     promised: u64,
     /// The members that each host holds suspect or dead, and since when.
-    doubted: BTreeMap<Held, Time>,
+    doubted: BTreeMap<HeldMember, Time>,
     /// When each host's process started.
     started: Vec<Time>,
     /// When the process ended of each host that does not run.
@@ -37,7 +37,7 @@ pub(super) struct Liveness {
 }
 
 #[derive(Clone, Debug)]
-struct Promise {
+struct Obligation {
     made: Time,
     what: Promised,
 }
@@ -105,7 +105,7 @@ impl Liveness {
 
     fn promise(&mut self, made: Time, due: Time, what: Promised) {
         self.promised += 1;
-        self.due.insert((due, self.promised), Promise { made, what });
+        self.due.insert((due, self.promised), Obligation { made, what });
     }
 
     fn on_command(&mut self, host: HostId, token: Token, command: &Command) {

@@ -7,9 +7,9 @@ use tidings_core::{
 };
 
 use super::claim::Claim;
-use super::lies::Lies;
+use super::lies::TaintedMembers;
 use super::names::{ByName, NameId, Names};
-use super::place::Place;
+use super::place::CheckContext;
 use super::suspicion::Suspicion;
 use super::transition::Turns;
 use crate::host::Host;
@@ -157,9 +157,9 @@ impl Membership {
     pub(super) fn says<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         names: &mut Names,
-        lies: &Lies,
+        lies: &TaintedMembers,
         claim: &Claim,
     ) -> Option<Violation> {
         let Claim { member, incarnation, .. } = *claim;
@@ -178,10 +178,10 @@ impl Membership {
     pub(super) fn changed<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         names: &mut Names,
         seen: &mut HostState,
-        lies: &Lies,
+        lies: &TaintedMembers,
         (old, new): (&Option<Member>, &Option<Member>),
     ) -> Option<Violation> {
         let Some(new) = new else {
@@ -235,7 +235,7 @@ impl Membership {
     fn tags<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         names: &mut Names,
         (id, held, new): (NameId, Option<&Member>, &Member),
     ) -> Option<Violation> {
@@ -266,7 +266,11 @@ impl Membership {
 const EVENTS: &str = "M16 events match state";
 
 /// M16: after everything was told, the application knows what the view holds.
-fn told_as_held(place: Place<'_>, seen: &HostState, (id, new): (NameId, &Member)) -> Option<Violation> {
+fn told_as_held(
+    place: CheckContext<'_>,
+    seen: &HostState,
+    (id, new): (NameId, &Member),
+) -> Option<Violation> {
     let name = new.name();
     let told = seen.told.get(id, name);
     let held = match new.status() {
@@ -290,7 +294,7 @@ fn told_as_held(place: Place<'_>, seen: &HostState, (id, new): (NameId, &Member)
 
 /// M16: each event is a change.
 pub(super) fn on_event(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     names: &mut Names,
     seen: &mut HostState,
     event: &Event,
@@ -330,7 +334,7 @@ pub(super) fn on_event(
 
 /// M3, M7 and M12: decisions as the node tells them.
 pub(super) fn on_trace<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
     seen: &mut HostState,

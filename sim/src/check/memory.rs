@@ -1,8 +1,8 @@
 //! L7: whatever comes in, nothing grows beyond what the configuration allows.
 
-use tidings_core::{Holding, Input};
+use tidings_core::{Input, ResourceUsage};
 
-use super::place::Place;
+use super::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
@@ -10,7 +10,7 @@ use crate::watch::Violation;
 /// datagrams fill empties with time, so time-outs are early enough.
 #[inline]
 pub(super) fn bounded<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     filled: &mut bool,
     input: &Input<'_>,
@@ -22,8 +22,11 @@ pub(super) fn bounded<R>(
 }
 
 /// The first of these that is too much.
-pub(super) fn over(place: Place<'_>, mut holdings: impl Iterator<Item = Holding>) -> Option<Violation> {
-    let found = holdings.find(Holding::is_over)?;
+pub(super) fn over(
+    place: CheckContext<'_>,
+    mut holdings: impl Iterator<Item = ResourceUsage>,
+) -> Option<Violation> {
+    let found = holdings.find(ResourceUsage::is_over)?;
     place.violation("L7 bounded memory", "", found.to_string())
 }
 
@@ -36,8 +39,8 @@ mod tests {
     #[test]
     fn what_is_more_than_allowed_is_found() {
         let name = &"n0".to_owned();
-        let place = Place { world_time: Time::ZERO, local: Time::ZERO, name, host: 0 };
-        let holding = |held| Holding { what: "event queue", held, most: 10 };
+        let place = CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host: 0 };
+        let holding = |held| ResourceUsage { what: "event queue", held, most: 10 };
         assert_eq!(over(place, [holding(0), holding(10)].into_iter()), None);
         let found = over(place, [holding(10), holding(11)].into_iter()).unwrap();
         assert_eq!((&*found.invariant, &*found.what), ("L7 bounded memory", "event queue: 11 of at most 10"));

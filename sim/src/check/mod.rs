@@ -92,7 +92,7 @@ mod updates;
 use tidings_core::wire::frame::Side;
 use tidings_core::{Command, Decision, Event, Input, Output, State, StreamAction, StreamEvent, Trace, View};
 
-use self::place::Place;
+use self::place::CheckContext;
 use crate::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -116,7 +116,7 @@ pub struct Checks {
     conflicts: conflict::Conflicts,
     audiences: audience::Audiences,
     exchanges: exchanges::Exchanges,
-    lies: lies::Lies,
+    lies: lies::TaintedMembers,
     /// Violations of others than this invariant are passed over.
     only: Option<&'static str>,
 }
@@ -146,7 +146,7 @@ impl Checks {
     }
 
     /// Looks at how a host's view has changed since it was looked at last.
-    fn look_at_view<R: Rider>(&mut self, world: &World<R>, place: Place<'_>) -> Option<Violation> {
+    fn look_at_view<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>) -> Option<Violation> {
         let host = &world.hosts()[place.host];
         let node = host.node()?;
         let seen = &mut self.hosts[place.host];
@@ -171,7 +171,7 @@ impl Checks {
     }
 
     /// Looks at what a host has made of its last input.
-    fn last_step<R: Rider>(&mut self, world: &World<R>, place: Place<'_>) -> Option<Violation> {
+    fn last_step<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>) -> Option<Violation> {
         let host = world.host(place.host);
         let Checks { hosts, names, packets, .. } = self;
         let seen = &mut hosts[place.host];
@@ -186,7 +186,7 @@ impl Checks {
     }
 
     /// A host is about to be handed this.
-    fn next_step<R: Rider>(&mut self, world: &World<R>, place: Place<'_>, input: &Input<'_>) {
+    fn next_step<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>, input: &Input<'_>) {
         let Checks { hosts, names, packets, audiences, exchanges, lies, .. } = self;
         let seen = &mut hosts[place.host];
         match input {
@@ -210,7 +210,12 @@ impl Checks {
         }
     }
 
-    fn on_trace<R: Rider>(&mut self, world: &World<R>, place: Place<'_>, trace: &Trace) -> Option<Violation> {
+    fn on_trace<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        place: CheckContext<'_>,
+        trace: &Trace,
+    ) -> Option<Violation> {
         let host = &world.hosts()[place.host];
         let (seen, names) = (&mut self.hosts[place.host], &mut self.names);
         seen.packets.updates.on_trace(names, trace);
@@ -264,7 +269,7 @@ impl Checks {
         }
         let local = machine.clock().local(world.now());
         let name = &machine.config().name;
-        let place = Place { world_time: world.now(), local, name, host };
+        let place = CheckContext { world_time: world.now(), local, name, host };
         if let Observation::Output(Output::Trace(trace)) = observed
             && routine::is_probe(&trace.decision)
         {
@@ -328,7 +333,7 @@ impl Checks {
     fn on_output<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         output: &Output,
     ) -> Option<Violation> {
         let (machine, host) = (world.host(place.host), place.host);

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::wire::message::Message;
 
-use super::place::Place;
-use super::recent::Recent;
+use super::place::CheckContext;
+use super::recent::ExpiringMap;
 use crate::decode::Decoder;
 use crate::host::Host;
 use crate::net::HostId;
@@ -30,7 +30,7 @@ type Request = (SocketAddr, u32);
 pub(super) struct Nacks {
     decoder: Decoder,
     /// What each helper did.
-    requests: Recent<Request, BTreeMap<HostId, Help>>,
+    requests: ExpiringMap<Request, BTreeMap<HostId, Help>>,
 }
 
 /// What a helper was asked, and did.
@@ -47,15 +47,15 @@ struct Help {
 
 /// The requests that a host has to answer, oldest first, each with the host's time at which it came.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Owed(VecDeque<(Time, Request)>);
+pub(super) struct PendingNacks(VecDeque<(Time, Request)>);
 
-impl Owed {
+impl PendingNacks {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// It has said that it refuses what it was asked just now.
-    pub(super) fn refused(&mut self, place: Place<'_>) {
+    pub(super) fn refused(&mut self, place: CheckContext<'_>) {
         self.0.retain(|(since, _)| *since != place.local);
     }
 }
@@ -65,16 +65,16 @@ impl Nacks {
     ///
     /// A process that starts anew counts from 1 again, while what its last life asked for may still be
     /// under way: the counts go on.
-    pub(super) fn asks<R>(&mut self, place: Place<'_>, host: &Host<R>, seq: u32) {
+    pub(super) fn asks<R>(&mut self, place: CheckContext<'_>, host: &Host<R>, seq: u32) {
         self.requests.put((host.addr(), seq), place.world_time);
     }
 
     /// A host is asked for help by a packet that it is about to handle.
     pub(super) fn on_arrival<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
-        owed: &mut Owed,
+        owed: &mut PendingNacks,
         (from, payload): (SocketAddr, &[u8]),
     ) {
         let config = host.config();
@@ -94,7 +94,7 @@ impl Nacks {
     }
 
     /// A host passes an ack on.
-    pub(super) fn acks(&mut self, place: Place<'_>, to: SocketAddr, seq: u32) {
+    pub(super) fn acks(&mut self, place: CheckContext<'_>, to: SocketAddr, seq: u32) {
         if let Some(helpers) = self.requests.get_mut(&(to, seq)) {
             helpers.entry(place.host).or_default().acks += 1;
         }
@@ -103,7 +103,7 @@ impl Nacks {
     /// A host says that it failed.
     pub(super) fn nacks<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         to: SocketAddr,
         seq: u32,
@@ -135,9 +135,9 @@ impl Nacks {
     #[inline]
     pub(super) fn overdue<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
-        owed: &mut Owed,
+        owed: &mut PendingNacks,
     ) -> Option<Violation> {
         let (since, request) = *owed.0.front()?;
         let passed = place.local.since(since);

@@ -10,14 +10,14 @@ use tidings_core::{Config, State, View};
 
 use super::claim::{Claim, Update};
 use super::heard::{Content, SentPackets};
-use super::lies::Lies;
+use super::lies::TaintedMembers;
 use super::membership::{self, Membership};
-use super::nacks::{Nacks, Owed};
+use super::nacks::{Nacks, PendingNacks};
 use super::names::{NameId, Names};
-use super::place::Place;
+use super::place::CheckContext;
 use super::rings::Rings;
 use super::updates::Updates;
-use crate::decode::{Decoder, Said, Told};
+use crate::decode::{AgedUpdate, Decoder, RingContent};
 use crate::hash::FastHasher;
 use crate::host::Host;
 use crate::rider::Rider;
@@ -41,13 +41,13 @@ pub(super) struct HostState {
     /// What it was told of members in the step under way.
     pub(super) heard: Option<Arc<[Claim]>>,
     /// The indirect probes that it was asked for.
-    pub(super) owed: Owed,
+    pub(super) owed: PendingNacks,
     pub(super) updates: Updates,
     /// Hash of the packet sent last, if it told of members and nothing else: the next target of a
     /// round mostly gets the same.
     told_last: Option<u64>,
     /// What it told on the rings in that packet.
-    round: SmallVec<[Told; 4]>,
+    round: SmallVec<[AgedUpdate; 4]>,
 }
 
 /// One message, as far as the checkers care.
@@ -63,11 +63,11 @@ impl Packets {
     pub(super) fn on_datagram<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         names: &mut Names,
         (seen, held, buddy): (&mut HostState, &membership::HostState, Option<NameId>),
         membership: &mut Membership,
-        lies: &mut Lies,
+        lies: &mut TaintedMembers,
         to: SocketAddr,
         payload: &[u8],
     ) -> Option<Violation> {
@@ -99,7 +99,7 @@ impl Packets {
         if seen.told_last == Some(hash) && buddy.is_none() {
             return self.rings.on_round(world, place, (&held.view, lies), to, &seen.round);
         }
-        let (mut said, mut updates) = (Vec::new(), Said::default());
+        let (mut said, mut updates) = (Vec::new(), RingContent::default());
         self.decoder.open(config, payload, |bytes| {
             let Ok(message) = Message::decode(bytes) else { return };
             updates.listen(place.name, bytes, &message);
@@ -171,10 +171,10 @@ impl Packets {
     pub(super) fn on_arrival<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         names: &mut Names,
         seen: &mut HostState,
-        lies: &mut Lies,
+        lies: &mut TaintedMembers,
         (from, payload): (SocketAddr, &[u8]),
     ) {
         let host = world.host(place.host);
@@ -202,7 +202,7 @@ impl Packets {
 /// M13: a ping without a suspicion goes to no member that is held suspect, neither in the host's own probe
 /// nor in one that it was asked for.
 fn unspoken<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     before: &View,
     to: SocketAddr,

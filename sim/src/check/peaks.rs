@@ -2,9 +2,9 @@
 
 /// Sizes in the order of their moments, without those that a later one reaches.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Peaks(Vec<(u32, usize)>);
+pub(super) struct SlidingMax(Vec<(u32, usize)>);
 
-impl Peaks {
+impl SlidingMax {
     /// The size at a moment that is later than all before.
     pub(super) fn put(&mut self, moment: u32, size: usize) {
         while self.0.last().is_some_and(|(_, known)| *known <= size) {
@@ -28,7 +28,7 @@ mod tests {
 
     #[quickcheck]
     fn it_agrees_with_a_search(sizes: Vec<u8>) -> bool {
-        let mut peaks = Peaks::default();
+        let mut peaks = SlidingMax::default();
         for (moment, size) in sizes.iter().enumerate() {
             peaks.put(moment as u32, usize::from(*size));
         }

@@ -9,7 +9,7 @@ use crate::net::HostId;
 use crate::watch::Violation;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place<'a> {
+pub(super) struct CheckContext<'a> {
     pub(super) world_time: Time,
     /// The time that the host's clock shows.
     pub(super) local: Time,
@@ -19,7 +19,7 @@ pub(super) struct Place<'a> {
     pub(super) host: HostId,
 }
 
-impl Place<'_> {
+impl CheckContext<'_> {
     /// Whether the host has been in time, and its clock right, for as long as that clock says.
     pub(super) fn was_on_time<R>(&self, host: &Host<R>, lately: Duration) -> bool {
         let nanos = u64::try_from(lately.as_nanos()).unwrap_or(u64::MAX);

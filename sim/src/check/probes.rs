@@ -7,8 +7,8 @@ use tidings_core::{Decision, Node, ProbeResult, State, Time, Trace};
 
 use super::membership;
 use super::names::{NameId, Names};
-use super::peaks::Peaks;
-use super::place::Place;
+use super::peaks::SlidingMax;
+use super::place::CheckContext;
 use crate::hash::{FastHasher, FastMap};
 use crate::host::Host;
 use crate::watch::Violation;
@@ -30,7 +30,7 @@ pub(super) struct HostState {
     /// Members that have joined or come back: each gets a turn that the bound of M9 does not count.
     came: u32,
     /// How many live members there were at each probe.
-    live: Peaks,
+    live: SlidingMax,
     /// The largest view since the host's queues were empty last.
     largest: usize,
     /// The probe begun in the input being handled, if its target was suspect: it must carry that.
@@ -59,7 +59,7 @@ impl HostState {
 }
 
 pub(super) fn on_trace<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
     (seen, membership): (&mut HostState, &membership::HostState),
@@ -124,7 +124,7 @@ pub(super) fn on_trace<R>(
 }
 
 fn started<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
     (seen, membership): (&mut HostState, &membership::HostState),
@@ -170,7 +170,7 @@ fn started<R>(
 
 /// M12: a time of a probe, which health stretches up to its bound and only a closed port makes shorter.
 fn stretched<R>(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     host: &Host<R>,
     target: &str,
     what: &str,

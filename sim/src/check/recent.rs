@@ -14,27 +14,27 @@ const FEW: usize = 4096;
 
 /// Values by key, each with the time at which it was put last.
 #[derive(Clone, Debug)]
-pub(super) struct Recent<K, V = ()> {
+pub(super) struct ExpiringMap<K, V = ()> {
     entries: FastMap<K, (Time, V)>,
     /// When it has grown to this, what is old goes.
     most: usize,
     kept: Duration,
 }
 
-impl<K, V> Default for Recent<K, V> {
+impl<K, V> Default for ExpiringMap<K, V> {
     fn default() -> Self {
-        Recent::keeping(KEPT)
+        ExpiringMap::keeping(KEPT)
     }
 }
 
-impl<K, V> Recent<K, V> {
+impl<K, V> ExpiringMap<K, V> {
     /// A table that forgets what has not been put for so long.
     pub(super) fn keeping(kept: Duration) -> Self {
-        Recent { entries: FastMap::default(), most: FEW, kept }
+        ExpiringMap { entries: FastMap::default(), most: FEW, kept }
     }
 }
 
-impl<K: Hash + Eq, V: Default> Recent<K, V> {
+impl<K: Hash + Eq, V: Default> ExpiringMap<K, V> {
     /// Puts an entry, or renews the time of the one that is there, and returns its value. Looking
     /// through the table costs each entry that was put about as much as putting it.
     pub(super) fn put(&mut self, key: K, now: Time) -> &mut V {
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn it_forgets_what_is_old_and_nothing_else() {
         let at = |seconds: u64| Time::ZERO + Duration::from_secs(seconds);
-        let mut recent: Recent<u64> = Recent::default();
+        let mut recent: ExpiringMap<u64> = ExpiringMap::default();
         for key in 0..FEW as u64 - 1 {
             recent.put(key, at(key % 2 * 50));
         }

@@ -8,11 +8,11 @@ use smallvec::SmallVec;
 use tidings_core::{Member, State, Time, View};
 
 use super::heard::SentPacket;
-use super::lies::Lies;
+use super::lies::TaintedMembers;
 use super::liveness::is_peace;
-use super::place::Place;
-use super::recent::Recent;
-use crate::decode::{Said, Told};
+use super::place::CheckContext;
+use super::recent::ExpiringMap;
+use crate::decode::{AgedUpdate, RingContent};
 use crate::hash::FastHasher;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -42,13 +42,13 @@ struct Copies {
 
 #[derive(Clone, Debug)]
 pub(super) struct Rings {
-    told: Recent<(HostId, u64), Copies>,
+    told: ExpiringMap<(HostId, u64), Copies>,
     /// When the last fault began or ended: what had waited arrives then.
     fault: Option<Time>,
     /// When each host's process started.
     started: Vec<Time>,
     /// When a host held a member alive again that was gone, or forgot it: by the host and the hash of the name.
-    anew: Recent<(HostId, u64), Time>,
+    anew: ExpiringMap<(HostId, u64), Time>,
     /// Updates that hosts were reminded of and did not have, by the time at which they must.
     missed: BTreeMap<(Time, HostId, u64), HostId>,
 }
@@ -56,10 +56,10 @@ pub(super) struct Rings {
 impl Default for Rings {
     fn default() -> Self {
         Rings {
-            told: Recent::keeping(ONCE),
+            told: ExpiringMap::keeping(ONCE),
             fault: None,
             started: Vec::new(),
-            anew: Recent::keeping(ONCE),
+            anew: ExpiringMap::keeping(ONCE),
             missed: BTreeMap::new(),
         }
     }
@@ -89,10 +89,10 @@ impl Rings {
     pub(super) fn on_round<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
-        (before, lies): (&View, &Lies),
+        place: CheckContext<'_>,
+        (before, lies): (&View, &TaintedMembers),
         to: SocketAddr,
-        round: &[Told],
+        round: &[AgedUpdate],
     ) -> Option<Violation> {
         if lies.any() {
             // Of two claims that both seem to be the member's own, each is news after the other.
@@ -144,10 +144,10 @@ impl Rings {
     pub(super) fn on_said<R: Rider>(
         &self,
         world: &World<R>,
-        place: Place<'_>,
-        lies: &Lies,
+        place: CheckContext<'_>,
+        lies: &TaintedMembers,
         to: SocketAddr,
-        said: &Said,
+        said: &RingContent,
     ) -> Option<Violation> {
         // Whoever answers a damaged ping may take its sender for somebody else.
         if !said.any || lies.any() {
@@ -172,7 +172,7 @@ impl Rings {
     pub(super) fn on_reminded<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         from: SocketAddr,
         packet: &SentPacket,
     ) {

@@ -3,11 +3,11 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use tidings_core::serf::told::Told;
+use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{AnswerKind, Command, CommandError, Event, Input, QueryId, Reply, Restored, Time, Token};
 
-use super::lies::Lies;
-use super::place::Place;
+use super::lies::TaintedMembers;
+use super::place::CheckContext;
 use crate::digest::Digest;
 use crate::host::Host;
 use crate::watch::Violation;
@@ -29,7 +29,7 @@ pub(super) struct HostState {
     /// The time of the last user event that an earlier life heard, as it found it on its disk.
     past: u64,
     /// Which events its earlier lives have told, if it notes that.
-    told: Told,
+    told: DeliveredEvents,
     /// User events delivered in this life. One that finds nothing on its disk has heard nothing.
     delivered: HashSet<u64>,
     /// The latest time of an event delivered.
@@ -61,7 +61,7 @@ fn event_key(ltime: u64, name: &str, payload: &[u8]) -> u64 {
 impl Serf {
     pub(super) fn on_input<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         seen: &mut HostState,
         input: &Input<'_>,
@@ -111,10 +111,10 @@ impl Serf {
 
     pub(super) fn on_event<R>(
         &self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         seen: &mut HostState,
-        lies: &Lies,
+        lies: &TaintedMembers,
         event: &Event,
     ) -> Option<Violation> {
         match event {
@@ -174,7 +174,7 @@ impl Serf {
 
     pub(super) fn on_reply(
         &self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         seen: &mut HostState,
         token: Token,
         result: &Result<Reply, CommandError>,
@@ -193,7 +193,7 @@ impl Serf {
 }
 
 /// S1: a process that finds its past on its disk starts with clocks above what is written there.
-pub(super) fn started<R>(place: Place<'_>, host: &Host<R>, seen: &mut HostState) -> Option<Violation> {
+pub(super) fn started<R>(place: CheckContext<'_>, host: &Host<R>, seen: &mut HostState) -> Option<Violation> {
     if !host.restored {
         return None;
     }
@@ -202,7 +202,7 @@ pub(super) fn started<R>(place: Place<'_>, host: &Host<R>, seen: &mut HostState)
     if config.events.order_within.is_zero() {
         seen.past = past.event_clock.0;
     } else {
-        seen.told = Told::read(host.disk.snapshot(), config.rejoin_after_leave);
+        seen.told = DeliveredEvents::read(host.disk.snapshot(), config.rejoin_after_leave);
     }
     let (was, is) = ([past.clock.0, past.event_clock.0, past.query_clock.0], host.node()?.clocks());
     if was.iter().zip(&is).all(|(was, is)| *was == 0 || is > was) {
@@ -212,7 +212,7 @@ pub(super) fn started<R>(place: Place<'_>, host: &Host<R>, seen: &mut HostState)
 }
 
 /// S5: an intent for somebody unknown is kept for its bounded time, and until the reaper comes by.
-fn old_intent<R>(place: Place<'_>, host: &Host<R>) -> Option<Violation> {
+fn old_intent<R>(place: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     let since = host.node()?.oldest_intent()?;
     let members = &host.config().members;
     let most = members.recent_intent_timeout + members.reap_interval + Duration::from_secs(1);
@@ -225,7 +225,11 @@ fn old_intent<R>(place: Place<'_>, host: &Host<R>) -> Option<Violation> {
 }
 
 /// S4: one ack and one answer of each, none after the end.
-fn answered(place: Place<'_>, seen: &mut HostState, answer: &tidings_core::Answer) -> Option<Violation> {
+fn answered(
+    place: CheckContext<'_>,
+    seen: &mut HostState,
+    answer: &tidings_core::Answer,
+) -> Option<Violation> {
     const NAME: &str = "S4 query";
     let id = answer.query;
     if seen.over.contains(&id) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::{Config, Time};
 
 use super::names::NameId;
-use super::place::Place;
+use super::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
@@ -34,7 +34,7 @@ impl Suspicion {
     /// An accuser counts once, and the time-out never grows by it.
     pub(super) fn on_confirmed(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         member: &str,
         (from_id, from): (NameId, &str),
         confirmations: u32,
@@ -68,7 +68,12 @@ impl Suspicion {
     }
 
     /// A death by the host's own timer comes neither too soon nor, timers being on time, too late.
-    pub(super) fn on_timeout<R>(&self, place: Place<'_>, host: &Host<R>, member: &str) -> Option<Violation> {
+    pub(super) fn on_timeout<R>(
+        &self,
+        place: CheckContext<'_>,
+        host: &Host<R>,
+        member: &str,
+    ) -> Option<Violation> {
         let (config, took) = (host.config(), place.local.since(self.since));
         // It began where it was raised, up to a quarter before it was received, and goes by the members that are left.
         let members = if self.is_fast { 1 } else { self.members.min(host.node()?.members().all().live()) };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tidings_core::{Decision, Member, State, Status, Time};
 
 use super::names::{ByName, NameId, Names};
-use super::place::Place;
+use super::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 use crate::world::told_tags;
@@ -40,7 +40,7 @@ struct Return {
 impl Turns {
     pub(super) fn on_decision<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         names: &mut Names,
         decision: &Decision,
@@ -91,7 +91,7 @@ impl Turns {
     /// One member, before and after.
     pub(super) fn step<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         id: NameId,
         (old, new): (&Member, &Member),
@@ -113,7 +113,7 @@ impl Turns {
     /// remembers who is gone. Any other member must have been asked, and the incarnation be higher.
     fn elsewhere<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         id: NameId,
         (old, new): (&Member, &Member),
@@ -147,7 +147,7 @@ impl Turns {
     }
 
     /// M5: who left has not failed, unless it was back in between.
-    fn stays_left(&self, place: Place<'_>, old: &Member, new: &Member) -> Option<Violation> {
+    fn stays_left(&self, place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
         let state = old.state() == State::Left && new.state() == State::Dead;
         let status = old.status() == Status::Left && new.status() == Status::Failed;
         if !(state || status) || self.was_back(new.name()) {
@@ -162,7 +162,7 @@ impl Turns {
     }
 
     /// S5: intents count if they are newer than the status, and nothing makes it older.
-    fn status(&self, place: Place<'_>, old: &Member, new: &Member) -> Option<Violation> {
+    fn status(&self, place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
         let name = new.name();
         // Of a member that was pruned, the Serf layer has forgotten everything.
         if new.status() == Status::None || self.erased.iter().any(|known| **known == *name) {
@@ -189,7 +189,7 @@ const fn live(state: State) -> bool {
 
 /// M1, M3, M4: where a member stays, only a higher incarnation clears it, changes its description or
 /// brings it back.
-fn in_place(place: Place<'_>, old: &Member, new: &Member) -> Option<Violation> {
+fn in_place(place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
     let (name, before, after) = (new.name(), old.incarnation(), new.incarnation());
     if after < before {
         return place.violation(

@@ -4,7 +4,7 @@ use tidings_core::{Decision, Incarnation, State, Trace};
 
 use super::claim::{Claim, Update};
 use super::names::{ByName, Names};
-use super::place::Place;
+use super::place::CheckContext;
 use crate::watch::Violation;
 
 /// The newest that a host has told of a member.
@@ -46,7 +46,12 @@ impl Updates {
 
     /// A host tells an update in a datagram. Suspicions do not replace each other: each tells of
     /// another accuser.
-    pub(super) fn on_told(&mut self, place: Place<'_>, names: &Names, claim: &Claim) -> Option<Violation> {
+    pub(super) fn on_told(
+        &mut self,
+        place: CheckContext<'_>,
+        names: &Names,
+        claim: &Claim,
+    ) -> Option<Violation> {
         let Claim { member: id, incarnation, update } = *claim;
         let dead = matches!(update, Update::Dead);
         if let Some(known) = self.newest.get(&id)

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::{Failure, Voice, describe, is_printed, junit, pages, read, run_again, say, write};
+use super::{Failure, Printer, describe, is_printed, junit, pages, read, run_again, say, write};
 use crate::report::Recording;
 use crate::run::{Outcome, run};
 use crate::script::Script;
@@ -64,7 +64,7 @@ impl Check {
             return Err("--budget 0s: no run would begin; allowed is more, as in `60s`".to_owned().into());
         }
         let files = self.json.iter().chain(&self.junit).chain(&self.stats);
-        let voice = Voice::beside(files.clone())?;
+        let voice = Printer::beside(files.clone())?;
         for path in files.filter(|path| !is_printed(path)) {
             // Better now than after an hour.
             write(path, "")?;
@@ -92,7 +92,7 @@ impl Check {
     }
 
     /// Threads take seed after seed; what each does depends on its seed alone.
-    fn run_all(&self, script: &Script, wall: Instant, voice: Voice) -> (Vec<Outcome>, Statistics) {
+    fn run_all(&self, script: &Script, wall: Instant, voice: Printer) -> (Vec<Outcome>, Statistics) {
         let (from, to) = self.seeds;
         let next = AtomicU64::new(from);
         let stop = AtomicBool::new(false);

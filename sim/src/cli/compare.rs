@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use clap::Args;
 use indicatif::ProgressBar;
 
-use super::{Failure, Voice, is_printed, read, write};
+use super::{Failure, Printer, is_printed, read, write};
 use crate::compare::{Comparison, measure};
 use crate::script::Script;
 
@@ -33,7 +33,7 @@ pub(super) struct Compare {
 impl Compare {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let scripts = [read(&self.a)?, read(&self.b)?];
-        let voice = Voice::beside(&self.csv)?;
+        let voice = Printer::beside(&self.csv)?;
         if let Some(path) = self.csv.as_ref().filter(|path| !is_printed(path)) {
             // Better now than after an hour.
             write(path, "")?;

@@ -33,13 +33,13 @@ use crate::shrink::shrink_watched;
 /// The simulator of Tidings clusters: thousands of real nodes, one seed.
 #[derive(Debug, Parser)]
 #[command(name = "tidings-sim", version = env!("CARGO_PKG_VERSION"))]
-struct Line {
+struct CommandLine {
     #[command(subcommand)]
-    command: Ask,
+    command: Action,
 }
 
 #[derive(Debug, Subcommand)]
-enum Ask {
+enum Action {
     /// Run a script once, all of it or up to a moment.
     #[command(visible_alias = "replay")]
     Run {
@@ -117,7 +117,7 @@ impl From<String> for Failure {
 /// hold; 2: the request is wrong.
 #[must_use]
 pub fn main() -> ExitCode {
-    let line = match Line::try_parse() {
+    let line = match CommandLine::try_parse() {
         Ok(line) => line,
         Err(asked) if asked.kind() == ErrorKind::DisplayVersion => {
             say(format_args!("tidings-sim {}", crate::build::id()));
@@ -126,28 +126,28 @@ pub fn main() -> ExitCode {
         Err(wrong) => wrong.exit(),
     };
     let done = match line.command {
-        Ask::Run { script, seed, stop_at: Some(at), .. } => stop::stop(&script, seed, at),
-        Ask::Run { script, seed, twice, json, report, csv, .. } => {
+        Action::Run { script, seed, stop_at: Some(at), .. } => stop::stop(&script, seed, at),
+        Action::Run { script, seed, twice, json, report, csv, .. } => {
             let files = Files { json, report, csv };
             run_one(&script, seed, twice, &files)
         }
-        Ask::Check(check) => check.run(),
-        Ask::Expand { script, seed } => {
+        Action::Check(check) => check.run(),
+        Action::Expand { script, seed } => {
             let text = read(&script).map(|script| script.expand(seed).to_text());
             text.map(|text| say(text.trim_end())).map_err(Failure::from)
         }
-        Ask::Paper(paper) => paper.run(),
-        Ask::Spread(spread) => spread.run(),
-        Ask::Detect(detect) => {
+        Action::Paper(paper) => paper.run(),
+        Action::Spread(spread) => spread.run(),
+        Action::Detect(detect) => {
             detect.run();
             Ok(())
         }
-        Ask::Trace(trace) => trace.run(),
-        Ask::Explain(explain) => explain.run(),
-        Ask::Compare(compare) => compare.run(),
-        Ask::Bench(bench) => bench.run(),
-        Ask::Registry(registry) => registry.run(),
-        Ask::Shrink { script, seed, runs } => shrink(&script, seed, runs),
+        Action::Trace(trace) => trace.run(),
+        Action::Explain(explain) => explain.run(),
+        Action::Compare(compare) => compare.run(),
+        Action::Bench(bench) => bench.run(),
+        Action::Registry(registry) => registry.run(),
+        Action::Shrink { script, seed, runs } => shrink(&script, seed, runs),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -176,13 +176,13 @@ fn say(text: impl std::fmt::Display) {
 /// Tells people how it went: on the standard output, unless a document is printed there, which
 /// programs read.
 #[derive(Clone, Copy, Debug)]
-struct Voice {
+struct Printer {
     aside: bool,
 }
 
-impl Voice {
+impl Printer {
     /// Beside these files, of which each is to hold something else.
-    fn beside<'f>(files: impl IntoIterator<Item = &'f PathBuf>) -> Result<Voice, String> {
+    fn beside<'f>(files: impl IntoIterator<Item = &'f PathBuf>) -> Result<Printer, String> {
         let (printed, mut written): (Vec<_>, Vec<_>) = files.into_iter().partition(|path| is_printed(path));
         written.sort();
         if let Some(twice) = written.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -192,7 +192,7 @@ impl Voice {
             ));
         }
         match printed.len() {
-            printed @ 0..=1 => Ok(Voice { aside: printed == 1 }),
+            printed @ 0..=1 => Ok(Printer { aside: printed == 1 }),
             printed => {
                 Err(format!("{printed} files are `-`: allowed is one, or nobody could tell them apart"))
             }
@@ -312,7 +312,7 @@ fn run_one(path: &Path, seed: u64, twice: bool, files: &Files) -> Result<(), Fai
     let script = read(path)?;
     pages::enlarge(script.members);
     files.check()?;
-    let voice = Voice::beside(files.json.iter().chain(&files.report))?;
+    let voice = Printer::beside(files.json.iter().chain(&files.report))?;
     let mut outcome = files.run(path, &script, seed)?;
     if twice && outcome.violation.is_none() {
         run_again(&script, &mut outcome);
@@ -366,8 +366,9 @@ mod tests {
 
     #[test]
     fn a_seed_that_cannot_be_is_told_what_can() {
-        let wrong =
-            Line::try_parse_from(["tidings-sim", "run", "x.toml", "--seed", "-1"]).unwrap_err().to_string();
+        let wrong = CommandLine::try_parse_from(["tidings-sim", "run", "x.toml", "--seed", "-1"])
+            .unwrap_err()
+            .to_string();
         assert!(wrong.contains("allowed are 0 to 18446744073709551615"), "{wrong}");
     }
 }

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use super::{Failure, Voice, is_printed, write};
+use super::{Failure, Printer, is_printed, write};
 use crate::paper::table::Verdict;
-use crate::paper::{self, Pool, Record, Scale, Table, Told};
+use crate::paper::{self, Dissemination, Pool, Record, Scale, Table};
 
 /// An experiment of the literature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -57,7 +57,7 @@ pub(super) struct Paper {
 impl Paper {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let files = self.json.iter().chain(&self.csv);
-        let voice = Voice::beside(files.clone())?;
+        let voice = Printer::beside(files.clone())?;
         for path in files.filter(|path| !is_printed(path)) {
             // Better now than after hours.
             write(path, "")?;
@@ -100,7 +100,7 @@ impl Paper {
         Ok(match self.experiment {
             Experiment::Swim => paper::swim_tables::tables(scale, self.seed, &pool),
             Experiment::Lifeguard => {
-                let told = if self.rings { Told::OnRings } else { Told::AtRandom };
+                let told = if self.rings { Dissemination::OnRings } else { Dissemination::AtRandom };
                 paper::lifeguard_tables::tables_told(told, scale, self.seed, &pool, record.as_ref())
             }
             Experiment::Epidemic => paper::epidemic::tables(scale, self.seed, &pool),

@@ -13,7 +13,7 @@ use tidings_core::wire::packet::Opener;
 use tidings_core::wire::serf_message::SerfType;
 use tidings_core::{Config, Incarnation, Refusal};
 
-pub(crate) use self::said::{Said, Told};
+pub(crate) use self::said::{AgedUpdate, RingContent};
 pub(crate) use self::words::{frame_in_full, in_full};
 
 /// Reads datagrams, reusing its memory from one to the next.

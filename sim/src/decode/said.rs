@@ -12,7 +12,7 @@ use crate::hash::FastHasher;
 
 /// An update whose age stands before it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Told {
+pub(crate) struct AgedUpdate {
     /// The hash of its bytes.
     pub(crate) id: u64,
     /// The hash of the member's name that SWIM makes a claim about.
@@ -26,10 +26,10 @@ pub(crate) struct Told {
 
 /// What a datagram says of updates.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Said {
+pub(crate) struct RingContent {
     ages: VecDeque<u8>,
     /// The updates in it.
-    pub(crate) told: SmallVec<[Told; 4]>,
+    pub(crate) told: SmallVec<[AgedUpdate; 4]>,
     /// They were asked for.
     pub(crate) given: bool,
     /// IDs of updates that the sender has.
@@ -38,7 +38,7 @@ pub(crate) struct Said {
     pub(crate) any: bool,
 }
 
-impl Said {
+impl RingContent {
     /// The next message of a datagram of `sender`, as it is and as it is read.
     pub(crate) fn listen(&mut self, sender: &str, bytes: &[u8], message: &Message<'_>) {
         let digest = digest_in(message);
@@ -55,7 +55,13 @@ impl Said {
                     matches!(message, Message::User([kind, ..]) if *kind == SerfType::Registry as u8);
                 let is_suspicion = matches!(message, Message::Suspect(_));
                 let about = subject(message).map(|name| FastHasher::of(name.as_bytes()));
-                self.told.push(Told { id: FastHasher::of(bytes), about, hops, is_change, is_suspicion });
+                self.told.push(AgedUpdate {
+                    id: FastHasher::of(bytes),
+                    about,
+                    hops,
+                    is_change,
+                    is_suspicion,
+                });
             }
         }
     }

@@ -2,12 +2,12 @@
 
 use tidings_core::{ProbeResult, State, Time};
 
-use super::record::{Change, ChangeKind, Chronicle, Origin, PacketFate};
+use super::record::{Change, ChangeKind, MemberHistory, Origin, PacketFate};
 use super::{Step, probe, word};
 use crate::net::HostId;
 
 /// The steps from a change back to its origin.
-pub(super) fn walk(chronicle: &Chronicle, last: usize) -> Vec<Step> {
+pub(super) fn walk(chronicle: &MemberHistory, last: usize) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut next = Some(last);
     while let Some(place) = next {
@@ -34,7 +34,7 @@ pub(super) fn walk(chronicle: &Chronicle, last: usize) -> Vec<Step> {
     steps
 }
 
-fn what(chronicle: &Chronicle, change: &Change) -> String {
+fn what(chronicle: &MemberHistory, change: &Change) -> String {
     let about = &chronicle.about;
     match &change.what {
         ChangeKind::Started { held: Some(held) } => format!("starts and holds {about} {}", word(*held)),
@@ -60,7 +60,7 @@ fn what(chronicle: &Chronicle, change: &Change) -> String {
 }
 
 /// Whether a member was declared failed because a suspicion ran out here; confirmations it had.
-fn ran_out(chronicle: &Chronicle, change: &Change) -> Option<u32> {
+fn ran_out(chronicle: &MemberHistory, change: &Change) -> Option<u32> {
     let ChangeKind::State { after: State::Dead, .. } = change.what else { return None };
     let over = chronicle.overs.iter().find(|(at, host, _)| *at == change.at && *host == change.host);
     over.map(|(_, _, confirmations)| *confirmations)
@@ -68,7 +68,7 @@ fn ran_out(chronicle: &Chronicle, change: &Change) -> Option<u32> {
 
 /// The last change at a host before a place that fits.
 fn before(
-    chronicle: &Chronicle,
+    chronicle: &MemberHistory,
     place: usize,
     host: HostId,
     not_after: Time,
@@ -80,7 +80,7 @@ fn before(
 }
 
 /// The change at the sender that agrees with what it sent: where the news came from.
-fn at_teller(chronicle: &Chronicle, place: usize, teller: HostId, sent: Time) -> Option<usize> {
+fn at_teller(chronicle: &MemberHistory, place: usize, teller: HostId, sent: Time) -> Option<usize> {
     let told = &chronicle.changes[place].what;
     let find = |fits: &dyn Fn(&ChangeKind) -> bool| before(chronicle, place, teller, sent, fits);
     match told {
@@ -113,7 +113,7 @@ fn at_teller(chronicle: &Chronicle, place: usize, teller: HostId, sent: Time) ->
     }
 }
 
-fn by_packet(chronicle: &Chronicle, place: usize, step: &mut Step) -> Option<usize> {
+fn by_packet(chronicle: &MemberHistory, place: usize, step: &mut Step) -> Option<usize> {
     let Origin::Packet(teller, packet) = chronicle.changes[place].cause else { return None };
     let Some(packet) = packet.map(|packet| &chronicle.packets[packet]) else {
         let teller = teller.map_or("an address nobody has", |teller| chronicle.name(teller));
@@ -135,7 +135,12 @@ fn by_packet(chronicle: &Chronicle, place: usize, step: &mut Step) -> Option<usi
     next
 }
 
-fn by_stream(chronicle: &Chronicle, place: usize, peer: Option<HostId>, step: &mut Step) -> Option<usize> {
+fn by_stream(
+    chronicle: &MemberHistory,
+    place: usize,
+    peer: Option<HostId>,
+    step: &mut Step,
+) -> Option<usize> {
     let change = &chronicle.changes[place];
     let Some(peer) = peer else {
         step.details.push("learned in a push/pull with somebody".into());
@@ -154,7 +159,7 @@ fn by_stream(chronicle: &Chronicle, place: usize, peer: Option<HostId>, step: &m
     next
 }
 
-fn by_itself(chronicle: &Chronicle, place: usize, step: &mut Step) -> Option<usize> {
+fn by_itself(chronicle: &MemberHistory, place: usize, step: &mut Step) -> Option<usize> {
     let change = &chronicle.changes[place];
     if let Some(confirmations) = ran_out(chronicle, change) {
         step.details

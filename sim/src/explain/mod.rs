@@ -30,7 +30,7 @@ use crate::run::run_once;
 use crate::script::Script;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
-use record::{Change, ChangeKind, Chronicle};
+use record::{Change, ChangeKind, MemberHistory};
 
 /// The invariant that stops a run at the moment in question.
 const THERE: &str = "there";
@@ -85,7 +85,7 @@ pub fn explain(
     if member == about {
         return Err(format!("{member} always holds itself alive; ask another about it"));
     }
-    let chronicle = Rc::new(RefCell::new(Chronicle::new(about)));
+    let chronicle = Rc::new(RefCell::new(MemberHistory::new(about)));
     let watching = chronicle.clone();
     let mut end = Time::ZERO;
     // How the run ends does not matter here: a violation later than the moment is not reached.

@@ -2,13 +2,13 @@
 
 use tidings_core::Time;
 
-use super::record::{Chronicle, Packet, PacketFate, Probe};
+use super::record::{MemberHistory, Packet, PacketFate, Probe};
 use crate::decode::Decoded;
 use crate::net::HostId;
 use crate::trace::probe_result;
 
 /// A probe, packet by packet, in the order of time.
-pub(super) fn story(chronicle: &Chronicle, probe: &Probe) -> Vec<String> {
+pub(super) fn story(chronicle: &MemberHistory, probe: &Probe) -> Vec<String> {
     let mut lines: Vec<(Time, String)> = Vec::new();
     let ended = probe.ended.map_or(Time::MAX, |(at, _)| at);
     let helpers = helpers(chronicle, probe);
@@ -57,7 +57,7 @@ struct Helper {
     seq: Option<u32>,
 }
 
-fn helpers(chronicle: &Chronicle, probe: &Probe) -> Vec<Helper> {
+fn helpers(chronicle: &MemberHistory, probe: &Probe) -> Vec<Helper> {
     let request = Decoded::IndirectPing { seq: probe.seq, target: chronicle.about.clone() };
     let asks = |packet: &&Packet| {
         packet.from == probe.host && packet.at >= probe.started && packet.messages.contains(&request)
@@ -73,7 +73,7 @@ fn helpers(chronicle: &Chronicle, probe: &Probe) -> Vec<Helper> {
 }
 
 /// The number of the ping to the member in a packet.
-fn number(chronicle: &Chronicle, packet: &Packet) -> Option<u32> {
+fn number(chronicle: &MemberHistory, packet: &Packet) -> Option<u32> {
     packet.messages.iter().find_map(|message| match message {
         Decoded::Ping { seq, target } if *target == chronicle.about => Some(*seq),
         _ => None,
@@ -81,7 +81,12 @@ fn number(chronicle: &Chronicle, packet: &Packet) -> Option<u32> {
 }
 
 /// What a packet is for a probe; `None`: nothing.
-fn role(chronicle: &Chronicle, probe: &Probe, helpers: &[Helper], packet: &Packet) -> Option<&'static str> {
+fn role(
+    chronicle: &MemberHistory,
+    probe: &Probe,
+    helpers: &[Helper],
+    packet: &Packet,
+) -> Option<&'static str> {
     let from_target = chronicle.host(&chronicle.about).ok() == Some(packet.from);
     let to_prober = packet.to == Some(probe.host);
     let helps = |host: Option<HostId>, seq: u32| {

@@ -16,7 +16,7 @@ use crate::world::World;
 
 /// Everything about one member, at all hosts.
 #[derive(Debug, Default)]
-pub(super) struct Chronicle {
+pub(super) struct MemberHistory {
     pub(super) about: String,
     pub(super) changes: Vec<Change>,
     pub(super) probes: Vec<Probe>,
@@ -73,7 +73,7 @@ pub(super) enum Origin {
     /// The host itself: a timer, or its start.
     Own,
     Command,
-    /// A packet from a host, by its place in [`Chronicle::packets`] if it was seen when it was sent.
+    /// A packet from a host, by its place in [`MemberHistory::packets`] if it was seen when it was sent.
     Packet(Option<HostId>, Option<usize>),
     Stream(Option<HostId>),
 }
@@ -139,9 +139,9 @@ fn hash(payload: &[u8]) -> u64 {
     digest.get()
 }
 
-impl Chronicle {
+impl MemberHistory {
     pub(super) fn new(about: &str) -> Self {
-        Chronicle { about: about.to_owned(), ..Chronicle::default() }
+        MemberHistory { about: about.to_owned(), ..MemberHistory::default() }
     }
 
     /// The host that bore a name last.

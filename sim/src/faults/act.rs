@@ -12,12 +12,12 @@ use tidings_core::{StreamId, Time};
 
 use super::plan::{Faults, Planned, Undo};
 use super::sort::sort;
-use super::{LinkPick, Pick, Trouble};
-use crate::draw::Draw;
+use super::{FaultKind, LinkPick, Pick};
+use crate::draw::SeededRng;
 use crate::host::{Host, HostInput};
 use crate::net::condition::Change;
 use crate::net::stream::Part;
-use crate::net::{Condition, ConditionId, HostId, Latency, Links, Net};
+use crate::net::{ConditionId, HostId, Latency, LinkFault, Links, Net};
 
 /// Part of a fault's stream: what its conditions do.
 const PACKETS: u64 = 1;
@@ -84,7 +84,7 @@ impl<'a, R> Injector<'a, R> {
     }
 
     /// The stream of the fault.
-    pub(super) fn draw(&self) -> Draw {
+    pub(super) fn draw(&self) -> SeededRng {
         self.faults.draw(self.number)
     }
 
@@ -99,38 +99,38 @@ impl<'a, R> Injector<'a, R> {
             return self.impose(links, change);
         }
         match &what {
-            Trouble::Partition { shape } | Trouble::Flap { shape, .. } => {
+            FaultKind::Partition { shape } | FaultKind::Flap { shape, .. } => {
                 let links = shape.links(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
                 self.impose(links, Change::Block { datagrams: true, streams: true });
-                if let Trouble::Flap { every, .. } = what {
+                if let FaultKind::Flap { every, .. } = what {
                     self.step_later(every, 1);
                 }
             }
-            Trouble::Mend { .. } => self.step(0),
-            Trouble::ResetStreams { members, rate } => {
+            FaultKind::Mend { .. } => self.step(0),
+            FaultKind::ResetStreams { members, rate } => {
                 let hosts = self.pick(members);
                 self.impose(Links::Touching(hosts.iter().copied().collect()), Change::Reset(*rate));
                 self.effects.extend(hosts.into_iter().map(Effect::ResetStreams));
             }
-            Trouble::SwizzleClog { members, .. }
-            | Trouble::Pauses { members, .. }
-            | Trouble::Hostile { members, .. }
-            | Trouble::Crash { members, rolling: true, .. } => {
+            FaultKind::SwizzleClog { members, .. }
+            | FaultKind::Pauses { members, .. }
+            | FaultKind::Hostile { members, .. }
+            | FaultKind::Crash { members, rolling: true, .. } => {
                 self.planned().hosts = self.pick(members);
                 self.step(0);
             }
-            Trouble::Naps { members, .. } => self.start_naps(members),
-            Trouble::CrashAt { members, moment, .. } | Trouble::FreezeAt { members, moment } => {
+            FaultKind::Naps { members, .. } => self.start_naps(members),
+            FaultKind::CrashAt { members, moment, .. } | FaultKind::FreezeAt { members, moment } => {
                 let hosts = self.pick(members);
                 self.faults.doom(self.number, &hosts, *moment);
                 self.planned().hosts = hosts;
             }
-            Trouble::Crash { members, comes_back, .. } => {
+            FaultKind::Crash { members, comes_back, .. } => {
                 for host in self.pick(members) {
                     self.crash(host, *comes_back, true);
                 }
             }
-            Trouble::PowerLoss { members, comes_back } => {
+            FaultKind::PowerLoss { members, comes_back } => {
                 for host in self.pick(members) {
                     self.crash(host, *comes_back, false);
                 }
@@ -140,18 +140,18 @@ impl<'a, R> Injector<'a, R> {
     }
 
     /// Faults that make machines worse without ending their processes.
-    fn hamper(&mut self, trouble: &Trouble) {
+    fn hamper(&mut self, trouble: &FaultKind) {
         let now = self.now;
-        let (Trouble::Freeze { members }
-        | Trouble::BlockIo { members }
-        | Trouble::SlowCpu { members, .. }
-        | Trouble::ClockJump { members, .. }
-        | Trouble::ClockBack { members, .. }
-        | Trouble::ClockDrift { members, .. }
-        | Trouble::CoarseTimers { members, .. }
-        | Trouble::LateTimers { members, .. }
-        | Trouble::Suspend { members }
-        | Trouble::FullDisk { members }) = trouble
+        let (FaultKind::Freeze { members }
+        | FaultKind::BlockIo { members }
+        | FaultKind::SlowCpu { members, .. }
+        | FaultKind::ClockJump { members, .. }
+        | FaultKind::ClockBack { members, .. }
+        | FaultKind::ClockDrift { members, .. }
+        | FaultKind::CoarseTimers { members, .. }
+        | FaultKind::LateTimers { members, .. }
+        | FaultKind::Suspend { members }
+        | FaultKind::FullDisk { members }) = trouble
         else {
             return;
         };
@@ -159,16 +159,16 @@ impl<'a, R> Injector<'a, R> {
         for host in self.pick(members) {
             let machine = &mut self.hosts[host];
             let undo = match trouble {
-                Trouble::Freeze { .. } => {
+                FaultKind::Freeze { .. } => {
                     machine.frozen += 1;
                     Undo::Thaw(host)
                 }
-                Trouble::BlockIo { .. } => {
+                FaultKind::BlockIo { .. } => {
                     machine.blocked += 1;
                     self.effects.push(Effect::Input(host, HostInput::Stalled(true)));
                     Undo::UnblockIo(host)
                 }
-                Trouble::SlowCpu { service, queue_bytes, .. } => {
+                FaultKind::SlowCpu { service, queue_bytes, .. } => {
                     if let Some(bytes) = queue_bytes {
                         machine.cramped.push(*bytes);
                         self.faults.planned[self.number].undo.push(Undo::Queue(host, *bytes));
@@ -176,37 +176,37 @@ impl<'a, R> Injector<'a, R> {
                     machine.machine.service += *service;
                     Undo::Service(host, *service)
                 }
-                Trouble::ClockDrift { ppm, .. } => {
+                FaultKind::ClockDrift { ppm, .. } => {
                     machine.clock.drift(now, *ppm);
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::Drift(host, *ppm)
                 }
-                Trouble::CoarseTimers { grain, .. } => {
+                FaultKind::CoarseTimers { grain, .. } => {
                     machine.clock.coarsen(*grain);
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::Grain(host, *grain)
                 }
-                Trouble::LateTimers { by, .. } => {
+                FaultKind::LateTimers { by, .. } => {
                     let late = (timers.part(host as u64), *by);
                     machine.clock.delay_timers(Some(late.clone()));
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::Lateness(host, late)
                 }
-                Trouble::ClockBack { by, .. } => {
+                FaultKind::ClockBack { by, .. } => {
                     machine.clock.set_back(now, *by);
                     machine.clock_wrong_until = Some(Time::MAX);
                     Undo::SetBack(host)
                 }
-                Trouble::Suspend { .. } => {
+                FaultKind::Suspend { .. } => {
                     machine.frozen += 1;
                     machine.clock.stop(now, true);
                     Undo::ResumeClock(host)
                 }
-                Trouble::FullDisk { .. } => {
+                FaultKind::FullDisk { .. } => {
                     machine.disk.set_full(true);
                     Undo::DiskSpace(host)
                 }
-                Trouble::ClockJump { by, .. } => {
+                FaultKind::ClockJump { by, .. } => {
                     machine.clock.jump(now, *by);
                     machine.clock_wrong_until = machine.clock_wrong_until.max(Some(now));
                     self.effects.push(Effect::Rearm(host));
@@ -220,33 +220,33 @@ impl<'a, R> Injector<'a, R> {
     }
 
     /// The links and the change of a fault that is about packets and links.
-    fn change(&self, trouble: &Trouble) -> Option<(Links, Change)> {
+    fn change(&self, trouble: &FaultKind) -> Option<(Links, Change)> {
         let (links, change): (&LinkPick, Change) = match trouble {
-            Trouble::Loss { rate, links } => (links, Change::Loss(*rate)),
-            Trouble::Burst { enter, leave, rate, links } => {
+            FaultKind::Loss { rate, links } => (links, Change::Loss(*rate)),
+            FaultKind::Burst { enter, leave, rate, links } => {
                 (links, Change::Burst { enter: *enter, leave: *leave, loss: *rate })
             }
-            Trouble::Duplicate { rate, later, links } => (links, Change::Duplicate(*rate, *later)),
-            Trouble::Reorder { rate, later, links } => (links, Change::Reorder(*rate, *later)),
-            Trouble::Replay { rate, after, until, links } => (links, Change::Replay(*rate, *after, *until)),
-            Trouble::Corrupt { rate, links } => (links, Change::Corrupt(*rate)),
-            Trouble::Truncate { rate, links } => (links, Change::Truncate(*rate)),
-            Trouble::DropType { message, links } => (links, Change::Drop(sort(message)?)),
-            Trouble::DropNth { nth, links } => (links, Change::DropNth(*nth)),
-            Trouble::Delay { min, mean, links } => {
+            FaultKind::Duplicate { rate, later, links } => (links, Change::Duplicate(*rate, *later)),
+            FaultKind::Reorder { rate, later, links } => (links, Change::Reorder(*rate, *later)),
+            FaultKind::Replay { rate, after, until, links } => (links, Change::Replay(*rate, *after, *until)),
+            FaultKind::Corrupt { rate, links } => (links, Change::Corrupt(*rate)),
+            FaultKind::Truncate { rate, links } => (links, Change::Truncate(*rate)),
+            FaultKind::DropType { message, links } => (links, Change::Drop(sort(message)?)),
+            FaultKind::DropNth { nth, links } => (links, Change::DropNth(*nth)),
+            FaultKind::Delay { min, mean, links } => {
                 (links, Change::Delay(Latency::Exponential { min: *min, mean: *mean }))
             }
-            Trouble::Rate { bytes_per_second, queue_bytes, links } => {
+            FaultKind::Rate { bytes_per_second, queue_bytes, links } => {
                 (links, Change::Rate { bytes_per_second: *bytes_per_second, queue_bytes: *queue_bytes })
             }
-            Trouble::Mtu { bytes, links } => (links, Change::Mtu(*bytes)),
-            Trouble::Block { datagrams, streams, links } => {
+            FaultKind::Mtu { bytes, links } => (links, Change::Mtu(*bytes)),
+            FaultKind::Block { datagrams, streams, links } => {
                 (links, Change::Block { datagrams: *datagrams, streams: *streams })
             }
-            Trouble::SlowStreams { bytes_per_second, links } => {
+            FaultKind::SlowStreams { bytes_per_second, links } => {
                 (links, Change::StreamRate(*bytes_per_second))
             }
-            Trouble::Clog { links } => (links, Change::Hold),
+            FaultKind::Clog { links } => (links, Change::Hold),
             _ => return None,
         };
         let mut draw = self.faults.picks(self.number);
@@ -255,7 +255,7 @@ impl<'a, R> Injector<'a, R> {
 
     pub(super) fn impose(&mut self, links: Links, change: Change) {
         let draw = self.draw().part(PACKETS);
-        let condition = self.net.impose(Condition::new(links, change, draw));
+        let condition = self.net.impose(LinkFault::new(links, change, draw));
         self.planned().undo.push(Undo::Lift(condition));
     }
 

@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LinkPick, Pick, Return, Trouble};
-use crate::draw::{Draw, Purpose};
+use super::{FaultKind, LinkPick, Pick, RestartMode};
+use crate::draw::{Purpose, SeededRng};
 use crate::net::{HostId, Net};
 
 /// The stream that the core is drawn from: no fault has this number.
@@ -43,8 +43,8 @@ pub enum Fate {
 }
 
 impl Core {
-    fn draw(seed: u64) -> Draw {
-        Draw::of(seed, Purpose::Fault, STREAM)
+    fn draw(seed: u64) -> SeededRng {
+        SeededRng::of(seed, Purpose::Fault, STREAM)
     }
 
     /// The members of the core among `n` hosts, and the rest.
@@ -56,7 +56,7 @@ impl Core {
     }
 
     /// The troubles that part these others from the core for good.
-    pub(crate) fn partings(&self, core: &[HostId], mut others: Vec<HostId>, seed: u64) -> Vec<Trouble> {
+    pub(crate) fn partings(&self, core: &[HostId], mut others: Vec<HostId>, seed: u64) -> Vec<FaultKind> {
         let mut draw = Self::draw(seed).part(1);
         let mut dead = Vec::new();
         let mut fate = self.others;
@@ -69,7 +69,8 @@ impl Core {
         }
         let mut troubles = Vec::new();
         if !dead.is_empty() {
-            troubles.push(Trouble::PowerLoss { members: Pick::These(dead), comes_back: Return::Never });
+            troubles
+                .push(FaultKind::PowerLoss { members: Pick::These(dead), comes_back: RestartMode::Never });
         }
         if others.is_empty() || core.is_empty() {
             return troubles;
@@ -80,7 +81,7 @@ impl Core {
             Fate::Mute => LinkPick { from: others, to: core, both: false },
             Fate::CutOff | Fate::Dead | Fate::Mixed => LinkPick { from: core, to: others, both: true },
         };
-        troubles.push(Trouble::Block { datagrams: true, streams: true, links });
+        troubles.push(FaultKind::Block { datagrams: true, streams: true, links });
         troubles
     }
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{LinkPick, Moment, Pick, Return, Shape, Trouble};
-use crate::draw::Draw;
+use super::{CrashPoint, FaultKind, LinkPick, Pick, RestartMode, Shape};
+use crate::draw::SeededRng;
 
 /// Faults of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -72,7 +72,7 @@ impl Group {
     }
 
     /// A fault of this group.
-    pub(crate) fn trouble(self, luck: &mut Draw, n: usize) -> Trouble {
+    pub(crate) fn trouble(self, luck: &mut SeededRng, n: usize) -> FaultKind {
         match self {
             Self::Packets => packets(luck),
             Self::Delay => delay(luck),
@@ -81,14 +81,14 @@ impl Group {
             Self::Process => process(luck),
             Self::Slowness => slowness(luck),
             Self::Clocks => clock(luck),
-            Self::Resources => Trouble::FullDisk { members: members(luck) },
+            Self::Resources => FaultKind::FullDisk { members: members(luck) },
             Self::Damage => damage(luck),
             Self::Hostile => hostile(luck, n),
         }
     }
 }
 
-impl Trouble {
+impl FaultKind {
     /// The group it belongs to.
     #[must_use]
     pub const fn group(&self) -> Group {
@@ -132,7 +132,7 @@ const fn ms(n: u64) -> Duration {
 }
 
 /// Some members: mostly one or two.
-pub(crate) fn members(luck: &mut Draw) -> Pick {
+pub(crate) fn members(luck: &mut SeededRng) -> Pick {
     match luck.below(4) {
         0 => Pick::Share(0.5),
         1 => Pick::Share(0.25),
@@ -140,7 +140,7 @@ pub(crate) fn members(luck: &mut Draw) -> Pick {
     }
 }
 
-fn links(luck: &mut Draw) -> LinkPick {
+fn links(luck: &mut SeededRng) -> LinkPick {
     match luck.below(4) {
         0 => LinkPick { from: members(luck), to: Pick::All, both: luck.chance(0.5) },
         1 => LinkPick { from: members(luck), to: members(luck), both: luck.chance(0.5) },
@@ -148,7 +148,7 @@ fn links(luck: &mut Draw) -> LinkPick {
     }
 }
 
-fn shape(luck: &mut Draw) -> Shape {
+fn shape(luck: &mut SeededRng) -> Shape {
     match luck.below(10) {
         0 => Shape::Halves,
         1 => Shape::Thirds,
@@ -163,131 +163,131 @@ fn shape(luck: &mut Draw) -> Shape {
     }
 }
 
-fn comes_back(luck: &mut Draw) -> Return {
+fn comes_back(luck: &mut SeededRng) -> RestartMode {
     match luck.below(6) {
-        0 => Return::Afresh,
-        1 => Return::OldState,
-        2 => Return::NewName,
-        3 => Return::NewAddress,
-        4 => Return::Never,
-        _ => Return::WithState,
+        0 => RestartMode::Afresh,
+        1 => RestartMode::OldState,
+        2 => RestartMode::NewName,
+        3 => RestartMode::NewAddress,
+        4 => RestartMode::Never,
+        _ => RestartMode::WithState,
     }
 }
 
-fn packets(luck: &mut Draw) -> Trouble {
+fn packets(luck: &mut SeededRng) -> FaultKind {
     let rate = luck.unit() * 0.3;
     match luck.below(7) {
-        0 => Trouble::Loss { rate, links: links(luck) },
-        1 => Trouble::Burst { enter: 0.1 * luck.unit(), leave: 0.5, rate: 1.0, links: links(luck) },
-        2 => Trouble::Duplicate { rate, later: ms(luck.below(500)), links: links(luck) },
-        3 => Trouble::Reorder { rate, later: ms(luck.below(500)), links: links(luck) },
+        0 => FaultKind::Loss { rate, links: links(luck) },
+        1 => FaultKind::Burst { enter: 0.1 * luck.unit(), leave: 0.5, rate: 1.0, links: links(luck) },
+        2 => FaultKind::Duplicate { rate, later: ms(luck.below(500)), links: links(luck) },
+        3 => FaultKind::Reorder { rate, later: ms(luck.below(500)), links: links(luck) },
         4 => {
             let until = [ms(1000), ms(30_000), ms(300_000)][luck.index(3)];
-            Trouble::Replay { rate: 0.1 * rate, after: ms(100), until, links: links(luck) }
+            FaultKind::Replay { rate: 0.1 * rate, after: ms(100), until, links: links(luck) }
         }
-        5 => Trouble::DropNth { nth: 1 + luck.below(200), links: links(luck) },
+        5 => FaultKind::DropNth { nth: 1 + luck.below(200), links: links(luck) },
         _ => {
             let message = super::SORT_NAMES[luck.index(super::SORT_NAMES.len())].to_owned();
-            Trouble::DropType { message, links: links(luck) }
+            FaultKind::DropType { message, links: links(luck) }
         }
     }
 }
 
-fn delay(luck: &mut Draw) -> Trouble {
+fn delay(luck: &mut SeededRng) -> FaultKind {
     match luck.below(3) {
-        0 => Trouble::Delay { min: ms(luck.below(50)), mean: ms(luck.below(400)), links: links(luck) },
-        1 => Trouble::Rate {
+        0 => FaultKind::Delay { min: ms(luck.below(50)), mean: ms(luck.below(400)), links: links(luck) },
+        1 => FaultKind::Rate {
             bytes_per_second: 500 + luck.below(20_000),
             queue_bytes: 2000 + luck.below(20_000),
             links: links(luck),
         },
-        _ => Trouble::Mtu { bytes: 128 + luck.index(1300), links: links(luck) },
+        _ => FaultKind::Mtu { bytes: 128 + luck.index(1300), links: links(luck) },
     }
 }
 
-fn link(luck: &mut Draw) -> Trouble {
+fn link(luck: &mut SeededRng) -> FaultKind {
     match luck.below(6) {
-        0 => Trouble::Block { datagrams: true, streams: false, links: links(luck) },
-        1 => Trouble::Block { datagrams: false, streams: true, links: links(luck) },
-        2 => Trouble::Clog { links: links(luck) },
-        3 => Trouble::SwizzleClog { members: members(luck), over: ms(1000 + luck.below(20_000)) },
-        4 => Trouble::SlowStreams { bytes_per_second: 100 + luck.below(10_000), links: links(luck) },
-        _ => Trouble::ResetStreams { members: members(luck), rate: 0.3 * luck.unit() },
+        0 => FaultKind::Block { datagrams: true, streams: false, links: links(luck) },
+        1 => FaultKind::Block { datagrams: false, streams: true, links: links(luck) },
+        2 => FaultKind::Clog { links: links(luck) },
+        3 => FaultKind::SwizzleClog { members: members(luck), over: ms(1000 + luck.below(20_000)) },
+        4 => FaultKind::SlowStreams { bytes_per_second: 100 + luck.below(10_000), links: links(luck) },
+        _ => FaultKind::ResetStreams { members: members(luck), rate: 0.3 * luck.unit() },
     }
 }
 
-fn partition(luck: &mut Draw) -> Trouble {
+fn partition(luck: &mut SeededRng) -> FaultKind {
     if luck.chance(0.3) {
-        return Trouble::Flap { shape: shape(luck), every: ms(500 + luck.below(8000)) };
+        return FaultKind::Flap { shape: shape(luck), every: ms(500 + luck.below(8000)) };
     }
     if luck.chance(0.3) {
-        return Trouble::Mend { shape: shape(luck), stages: 2 + luck.below(4) as u32 };
+        return FaultKind::Mend { shape: shape(luck), stages: 2 + luck.below(4) as u32 };
     }
-    Trouble::Partition { shape: shape(luck) }
+    FaultKind::Partition { shape: shape(luck) }
 }
 
-fn process(luck: &mut Draw) -> Trouble {
+fn process(luck: &mut SeededRng) -> FaultKind {
     let (members, comes_back) = (members(luck), comes_back(luck));
     if luck.chance(0.4) {
-        return Trouble::PowerLoss { members, comes_back };
+        return FaultKind::PowerLoss { members, comes_back };
     }
     if luck.chance(0.3) {
-        let moment = Moment::ALL[luck.index(Moment::ALL.len())];
-        return Trouble::CrashAt { members, moment, comes_back };
+        let moment = CrashPoint::ALL[luck.index(CrashPoint::ALL.len())];
+        return FaultKind::CrashAt { members, moment, comes_back };
     }
-    Trouble::Crash { members, comes_back, rolling: luck.chance(0.3) }
+    FaultKind::Crash { members, comes_back, rolling: luck.chance(0.3) }
 }
 
-fn slowness(luck: &mut Draw) -> Trouble {
+fn slowness(luck: &mut SeededRng) -> FaultKind {
     match luck.below(6) {
-        0 => Trouble::Freeze { members: members(luck) },
-        1 => Trouble::BlockIo { members: members(luck) },
+        0 => FaultKind::Freeze { members: members(luck) },
+        1 => FaultKind::BlockIo { members: members(luck) },
         2 => {
             let (on, off) = (ms(100 + luck.below(5000)), ms(1 + luck.below(5000)));
-            Trouble::Pauses { members: members(luck), on, off }
+            FaultKind::Pauses { members: members(luck), on, off }
         }
         3 => {
             let (on, off) = (ms(100 + luck.below(5000)), ms(100 + luck.below(10_000)));
-            Trouble::Naps { members: members(luck), on, off }
+            FaultKind::Naps { members: members(luck), on, off }
         }
         4 => {
-            let moment = Moment::ALL[luck.index(Moment::ALL.len())];
-            Trouble::FreezeAt { members: members(luck), moment }
+            let moment = CrashPoint::ALL[luck.index(CrashPoint::ALL.len())];
+            FaultKind::FreezeAt { members: members(luck), moment }
         }
         _ => {
             let (members, service) = (members(luck), ms(1 + luck.below(60)));
             let queue_bytes = luck.chance(0.5).then(|| 2000 + luck.index(50_000));
-            Trouble::SlowCpu { members, service, queue_bytes }
+            FaultKind::SlowCpu { members, service, queue_bytes }
         }
     }
 }
 
-fn clock(luck: &mut Draw) -> Trouble {
+fn clock(luck: &mut SeededRng) -> FaultKind {
     match luck.below(6) {
-        0 => Trouble::ClockJump { members: members(luck), by: ms(1 + luck.below(120_000)) },
-        1 => Trouble::ClockDrift { members: members(luck), ppm: luck.below(200_000) as i64 - 100_000 },
-        2 => Trouble::CoarseTimers { members: members(luck), grain: ms(1 + luck.below(200)) },
-        3 => Trouble::ClockBack { members: members(luck), by: ms(1 + luck.below(120_000)) },
-        4 => Trouble::LateTimers { members: members(luck), by: ms(1 + luck.below(500)) },
-        _ => Trouble::Suspend { members: members(luck) },
+        0 => FaultKind::ClockJump { members: members(luck), by: ms(1 + luck.below(120_000)) },
+        1 => FaultKind::ClockDrift { members: members(luck), ppm: luck.below(200_000) as i64 - 100_000 },
+        2 => FaultKind::CoarseTimers { members: members(luck), grain: ms(1 + luck.below(200)) },
+        3 => FaultKind::ClockBack { members: members(luck), by: ms(1 + luck.below(120_000)) },
+        4 => FaultKind::LateTimers { members: members(luck), by: ms(1 + luck.below(500)) },
+        _ => FaultKind::Suspend { members: members(luck) },
     }
 }
 
-fn damage(luck: &mut Draw) -> Trouble {
+fn damage(luck: &mut SeededRng) -> FaultKind {
     let rate = luck.unit() * 0.3;
     if luck.chance(0.5) {
-        return Trouble::Corrupt { rate, links: links(luck) };
+        return FaultKind::Corrupt { rate, links: links(luck) };
     }
-    Trouble::Truncate { rate, links: links(luck) }
+    FaultKind::Truncate { rate, links: links(luck) }
 }
 
-fn hostile(luck: &mut Draw, n: usize) -> Trouble {
+fn hostile(luck: &mut SeededRng, n: usize) -> FaultKind {
     let members = Pick::Random(1 + luck.index((n / 10).max(1)));
     let every = ms(100 + luck.below(3000));
-    let mut lies = super::Lie::ALL.to_vec();
+    let mut lies = super::ForgedMessage::ALL.to_vec();
     lies.retain(|_| luck.chance(0.6));
     if lies.is_empty() {
-        lies.push(super::Lie::ALL[luck.index(super::Lie::ALL.len())]);
+        lies.push(super::ForgedMessage::ALL[luck.index(super::ForgedMessage::ALL.len())]);
     }
-    Trouble::Hostile { members, every, lies }
+    FaultKind::Hostile { members, every, lies }
 }

@@ -13,10 +13,10 @@ use tidings_core::wire::serf_message::{Join, Leave, UserEvent};
 use tidings_core::{LamportTime, Member, State, StreamId};
 
 use super::act::{Effect, Injector};
-use super::lie::Lie;
-use crate::draw::Draw;
+use super::lie::ForgedMessage;
+use crate::draw::SeededRng;
 use crate::net::stream::Part;
-use crate::net::{Carriage, HostId, Parcel};
+use crate::net::{HostId, Parcel, Transport};
 
 /// Part of a fault's stream: what the liars say.
 const LIES: u64 = 1 << 33;
@@ -46,7 +46,7 @@ impl Victim {
     }
 
     /// An incarnation that others may believe: the one they hold, a higher one, or one at an end.
-    fn incarnation(&self, luck: &mut Draw) -> u32 {
+    fn incarnation(&self, luck: &mut SeededRng) -> u32 {
         let held = self.member.as_ref().map_or(0, Member::incarnation);
         match luck.below(12) {
             0..6 => held,
@@ -58,7 +58,7 @@ impl Victim {
 }
 
 /// A time near the one the liar's clock shows, far ahead of it, or at an end.
-fn ltime(now: LamportTime, luck: &mut Draw) -> LamportTime {
+fn ltime(now: LamportTime, luck: &mut SeededRng) -> LamportTime {
     LamportTime(match luck.below(12) {
         0..8 => now.0.saturating_add(luck.below(4)),
         8..10 => now.0.saturating_add(luck.below(10_000)),
@@ -69,7 +69,7 @@ fn ltime(now: LamportTime, luck: &mut Draw) -> LamportTime {
 
 impl<R> Injector<'_, R> {
     /// A hostile host tells one other host its next lie.
-    pub(super) fn lie(&mut self, liar: HostId, step: u32, lies: &[Lie]) {
+    pub(super) fn lie(&mut self, liar: HostId, step: u32, lies: &[ForgedMessage]) {
         if self.hosts[liar].node.is_none() || self.hosts[liar].is_hampered() || lies.is_empty() {
             return;
         }
@@ -81,8 +81,8 @@ impl<R> Injector<'_, R> {
         }
         let stream = self.faults.stream(self.number);
         match lie {
-            Lie::State | Lie::Counts => self.forge_state(liar, to, lie, &mut luck),
-            Lie::Garbage => {
+            ForgedMessage::State | ForgedMessage::Counts => self.forge_state(liar, to, lie, &mut luck),
+            ForgedMessage::Garbage => {
                 let bytes = garbage(&mut luck);
                 self.forge(liar, to, bytes, FORGED | stream << 32 | u64::from(step));
             }
@@ -95,13 +95,13 @@ impl<R> Injector<'_, R> {
     }
 
     /// The message of a lie, type byte first.
-    fn forged(&self, lie: Lie, liar: HostId, luck: &mut Draw) -> Vec<u8> {
+    fn forged(&self, lie: ForgedMessage, liar: HostId, luck: &mut SeededRng) -> Vec<u8> {
         let victim = self.victim(liar, lie, luck);
         let (node, from) = (victim.name.as_str(), self.hosts[luck.index(self.hosts.len())].name());
         let incarnation = victim.incarnation(luck);
         let mut out = Vec::new();
         match lie {
-            Lie::Alive | Lie::Phantom => {
+            ForgedMessage::Alive | ForgedMessage::Phantom => {
                 let elsewhere = luck.chance(0.2);
                 let addr = if elsewhere { phantom_address(luck) } else { victim.addr };
                 let meta =
@@ -112,17 +112,17 @@ impl<R> Injector<'_, R> {
                 let (addr, port) = (addr.ip(), addr.port());
                 Message::Alive(Alive { node, addr, port, meta, incarnation, versions }).encode(&mut out);
             }
-            Lie::Suspect => Message::Suspect(Suspect { incarnation, node, from }).encode(&mut out),
-            Lie::Dead | Lie::Foreign => {
+            ForgedMessage::Suspect => Message::Suspect(Suspect { incarnation, node, from }).encode(&mut out),
+            ForgedMessage::Dead | ForgedMessage::Foreign => {
                 let from = if from == node { self.hosts[liar].name() } else { from };
                 Message::Dead(Dead { incarnation, node, from }).encode(&mut out);
             }
-            Lie::Left => Message::Dead(Dead { incarnation, node, from: node }).encode(&mut out),
-            Lie::Intent | Lie::Event => {
+            ForgedMessage::Left => Message::Dead(Dead { incarnation, node, from: node }).encode(&mut out),
+            ForgedMessage::Intent | ForgedMessage::Event => {
                 let body = self.serf_lie(lie, liar, node, luck);
                 Message::User(&body).encode(&mut out);
             }
-            Lie::Ack | Lie::State | Lie::Counts | Lie::Garbage => {
+            ForgedMessage::Ack | ForgedMessage::State | ForgedMessage::Counts | ForgedMessage::Garbage => {
                 let seq = 1 + luck.below(200) as u32;
                 Message::Ack(Ack { seq, payload: &[] }).encode(&mut out);
             }
@@ -130,11 +130,11 @@ impl<R> Injector<'_, R> {
         out
     }
 
-    fn serf_lie(&self, lie: Lie, liar: HostId, node: &str, luck: &mut Draw) -> Vec<u8> {
+    fn serf_lie(&self, lie: ForgedMessage, liar: HostId, node: &str, luck: &mut SeededRng) -> Vec<u8> {
         let clocks = self.hosts[liar].node().map(tidings_core::Node::stats);
         let (members, events) = clocks.map_or((0, 0), |stats| (stats.member_time, stats.event_time));
         let mut body = Vec::new();
-        if lie == Lie::Event {
+        if lie == ForgedMessage::Event {
             let ltime = ltime(LamportTime(events), luck);
             UserEvent { ltime, name: "lie", payload: b"nobody said this", coalesce: false }.encode(&mut body);
             return body;
@@ -148,8 +148,8 @@ impl<R> Injector<'_, R> {
         body
     }
 
-    fn victim(&self, liar: HostId, lie: Lie, luck: &mut Draw) -> Victim {
-        if lie == Lie::Phantom {
+    fn victim(&self, liar: HostId, lie: ForgedMessage, luck: &mut SeededRng) -> Victim {
+        if lie == ForgedMessage::Phantom {
             let name = format!("phantom{}", luck.below(PHANTOMS));
             let addr = phantom_address(luck);
             return Victim { member: self.held(liar, &name), name, addr };
@@ -164,9 +164,9 @@ impl<R> Injector<'_, R> {
     }
 
     /// A datagram as an honest node on the liar's host would close it, or one of another cluster.
-    fn sealed(&self, liar: HostId, lie: Lie, message: &[u8], luck: &mut Draw) -> Bytes {
+    fn sealed(&self, liar: HostId, lie: ForgedMessage, message: &[u8], luck: &mut SeededRng) -> Bytes {
         let mut config = Cow::Borrowed(self.hosts[liar].config());
-        if lie == Lie::Foreign {
+        if lie == ForgedMessage::Foreign {
             let security = &mut config.to_mut().security;
             if luck.chance(0.5) {
                 security.label = "elsewhere".into();
@@ -186,7 +186,7 @@ impl<R> Injector<'_, R> {
             return;
         }
         let contents = self.net.contents(&payload, self.hosts[from].config());
-        let parcel = Parcel { from, to, carriage: Carriage::Datagram, number, payload: &payload, contents };
+        let parcel = Parcel { from, to, carriage: Transport::Datagram, number, payload: &payload, contents };
         for copy in self.net.carry(self.now, &parcel) {
             let (after, payload) = (copy.delay, payload.clone());
             self.effects.push(Effect::Datagram { from, to, after, payload });
@@ -194,8 +194,8 @@ impl<R> Injector<'_, R> {
     }
 
     /// Dials a host and pushes a state at it; what it answers, nobody reads.
-    fn forge_state(&mut self, liar: HostId, to: HostId, lie: Lie, luck: &mut Draw) {
-        if !self.net.passes(liar, to, Carriage::Stream) || self.net.held_by(liar, to).is_some() {
+    fn forge_state(&mut self, liar: HostId, to: HostId, lie: ForgedMessage, luck: &mut SeededRng) {
+        if !self.net.passes(liar, to, Transport::Stream) || self.net.held_by(liar, to).is_some() {
             return;
         }
         let mut at = self.now;
@@ -207,7 +207,7 @@ impl<R> Injector<'_, R> {
         self.effects.push(Effect::Stream { from: liar, to, id, parts });
     }
 
-    fn forged_state(&self, liar: HostId, lie: Lie, luck: &mut Draw) -> Bytes {
+    fn forged_state(&self, liar: HostId, lie: ForgedMessage, luck: &mut SeededRng) -> Bytes {
         let config = self.hosts[liar].config();
         let Ok(keyring) = Keyring::new(&config.security.keys) else { return Bytes::new() };
         let view = self.hosts[liar].node().map(tidings_core::Node::view);
@@ -235,9 +235,9 @@ impl<R> Injector<'_, R> {
             .collect();
         let (mut message, mut out) = (Vec::new(), BytesMut::new());
         let join = luck.chance(0.3);
-        if lie == Lie::Counts {
+        if lie == ForgedMessage::Counts {
             let absurd =
-                |luck: &mut Draw| nodes.len() + [1, 1 << 20, 1 << 40, usize::MAX >> 1][luck.index(4)];
+                |luck: &mut SeededRng| nodes.len() + [1, 1 << 20, 1 << 40, usize::MAX >> 1][luck.index(4)];
             let header = PushPullHeader { nodes: absurd(luck), user_state_len: absurd(luck), join };
             header.encode(&mut message);
             nodes.iter().for_each(|node| node.encode(&mut message));
@@ -249,11 +249,11 @@ impl<R> Injector<'_, R> {
     }
 }
 
-fn phantom_address(luck: &mut Draw) -> SocketAddr {
+fn phantom_address(luck: &mut SeededRng) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::new(10, 99, 0, 1 + luck.below(200) as u8), 7946))
 }
 
-fn nonce(luck: &mut Draw) -> [u8; 12] {
+fn nonce(luck: &mut SeededRng) -> [u8; 12] {
     let mut nonce = [0; 12];
     nonce[..8].copy_from_slice(&luck.u64().to_le_bytes());
     nonce[8..].copy_from_slice(&luck.u64().to_le_bytes()[..4]);
@@ -261,7 +261,7 @@ fn nonce(luck: &mut Draw) -> [u8; 12] {
 }
 
 /// Random bytes, half of them behind the type byte of a message.
-fn garbage(luck: &mut Draw) -> Bytes {
+fn garbage(luck: &mut SeededRng) -> Bytes {
     let length = luck.index(GARBAGE_MAX);
     let mut bytes: Vec<u8> = (0..length).map(|_| luck.u64() as u8).collect();
     if let (Some(first), true) = (bytes.first_mut(), luck.chance(0.5)) {

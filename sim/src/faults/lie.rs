@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// What a hostile host says of others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Lie {
+pub enum ForgedMessage {
     /// A member is alive: at a higher incarnation, at another address, with other tags.
     Alive,
     /// Somebody is alive who never was.
@@ -32,9 +32,12 @@ pub enum Lie {
     Garbage,
 }
 
-impl Lie {
+#[doc(hidden)]
+pub use self::ForgedMessage as Lie;
+
+impl ForgedMessage {
     /// All there are.
-    pub const ALL: [Lie; 12] = [
+    pub const ALL: [ForgedMessage; 12] = [
         Self::Alive,
         Self::Phantom,
         Self::Suspect,
@@ -51,10 +54,10 @@ impl Lie {
 }
 
 /// All of them: what a script means that names none.
-pub(super) fn all() -> Vec<Lie> {
-    Lie::ALL.to_vec()
+pub(super) fn all() -> Vec<ForgedMessage> {
+    ForgedMessage::ALL.to_vec()
 }
 
-pub(super) fn is_all(lies: &[Lie]) -> bool {
-    *lies == Lie::ALL
+pub(super) fn is_all(lies: &[ForgedMessage]) -> bool {
+    *lies == ForgedMessage::ALL
 }

@@ -26,7 +26,11 @@ pub(crate) use self::act::{Effect, Injector};
 pub use self::core::{Core, Fate};
 pub use self::draw::Group;
 pub(crate) use self::draw::members as draw_members;
+pub use self::lie::ForgedMessage;
+#[doc(hidden)]
 pub use self::lie::Lie;
+pub use self::moment::CrashPoint;
+#[doc(hidden)]
 pub use self::moment::Moment;
 pub use self::pick::{LinkPick, Pick};
 pub(crate) use self::plan::Faults;
@@ -49,13 +53,13 @@ pub struct Fault {
     pub stream: Option<u64>,
     /// The trouble that the fault makes.
     #[serde(rename = "do")]
-    pub what: Trouble,
+    pub what: FaultKind,
 }
 
 impl Fault {
     /// A fault that begins at `at`.
     #[must_use]
-    pub const fn new(at: Duration, lasts: Duration, what: Trouble) -> Self {
+    pub const fn new(at: Duration, lasts: Duration, what: FaultKind) -> Self {
         Fault { at, lasts: Some(lasts), stream: None, what }
     }
 }
@@ -63,7 +67,7 @@ impl Fault {
 /// How a process that ended comes back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Return {
+pub enum RestartMode {
     /// With what is on its disk (which needs `snapshot` in the configuration), else afresh.
     #[default]
     WithState,
@@ -78,6 +82,9 @@ pub enum Return {
     /// Never.
     Never,
 }
+
+#[doc(hidden)]
+pub use self::RestartMode as Return;
 
 fn always() -> f64 {
     1.0
@@ -95,7 +102,7 @@ fn yes() -> bool {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
-pub enum Trouble {
+pub enum FaultKind {
     /// A share of the packets is lost.
     Loss {
         rate: f64,
@@ -235,22 +242,22 @@ pub enum Trouble {
     Crash {
         members: Pick,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
-        comes_back: Return,
+        comes_back: RestartMode,
         #[serde(default, skip_serializing_if = "is_default")]
         rolling: bool,
     },
     /// Each of these processes ends as soon as its moment comes, and comes back when the fault ends.
     CrashAt {
         members: Pick,
-        moment: Moment,
+        moment: CrashPoint,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
-        comes_back: Return,
+        comes_back: RestartMode,
     },
     /// Machines lose their power: unflushed writes tear, and nobody resets their streams.
     PowerLoss {
         members: Pick,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
-        comes_back: Return,
+        comes_back: RestartMode,
     },
     /// Processes stand still: nothing runs, timers are late; received datagrams wait in the
     /// socket's buffer.
@@ -275,7 +282,7 @@ pub enum Trouble {
         off: Duration,
     },
     /// Each of these processes freezes as soon as its moment comes, until the fault ends.
-    FreezeAt { members: Pick, moment: Moment },
+    FreezeAt { members: Pick, moment: CrashPoint },
     /// Each input takes this much time. `queue_bytes`: so much of what is received may wait, and more is
     /// lost.
     SlowCpu {
@@ -323,6 +330,9 @@ pub enum Trouble {
         #[serde(with = "crate::span")]
         every: Duration,
         #[serde(default = "lie::all", skip_serializing_if = "lie::is_all")]
-        lies: Vec<Lie>,
+        lies: Vec<ForgedMessage>,
     },
 }
+
+#[doc(hidden)]
+pub use self::FaultKind as Trouble;

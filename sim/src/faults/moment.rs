@@ -8,7 +8,7 @@ use crate::net::HostId;
 /// What a process is doing when it ends, or freezes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Moment {
+pub enum CrashPoint {
     /// It has begun to tell somebody its whole state, as whoever joins does, too.
     State,
     /// It has just contradicted an accusation.
@@ -19,9 +19,12 @@ pub enum Moment {
     Event,
 }
 
-impl Moment {
+#[doc(hidden)]
+pub use self::CrashPoint as Moment;
+
+impl CrashPoint {
     /// All there are.
-    pub const ALL: [Moment; 4] = [Self::State, Self::Refutation, Self::Leave, Self::Event];
+    pub const ALL: [CrashPoint; 4] = [Self::State, Self::Refutation, Self::Leave, Self::Event];
 
     /// Whether it has come for the member of this name.
     pub(super) fn has_come(self, name: &str, output: &Output) -> bool {
@@ -41,7 +44,7 @@ impl Moment {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Doomed {
     pub(super) host: HostId,
-    pub(super) moment: Moment,
+    pub(super) moment: CrashPoint,
     pub(super) fault: usize,
     /// The host's place among those that the fault strikes.
     pub(super) place: u32,

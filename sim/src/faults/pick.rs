@@ -7,7 +7,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::defaults::{is_default, is_yes};
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 use crate::net::{HostId, Links, Net};
 
 /// Some of the cluster's hosts.
@@ -31,7 +31,7 @@ pub enum Pick {
 impl Pick {
     /// The hosts picked among `n`.
     #[must_use]
-    pub fn of(&self, n: usize, net: &Net, draw: &mut Draw) -> Vec<HostId> {
+    pub fn of(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Vec<HostId> {
         match self {
             Self::All => (0..n).collect(),
             Self::These(hosts) => hosts.iter().copied().filter(|host| *host < n).collect(),
@@ -119,7 +119,7 @@ impl Default for LinkPick {
 impl LinkPick {
     /// The links picked.
     #[must_use]
-    pub fn of(&self, n: usize, net: &Net, draw: &mut Draw) -> Links {
+    pub fn of(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Links {
         let set = |hosts: Vec<HostId>| hosts.into_iter().collect::<BTreeSet<_>>();
         match (&self.from, &self.to) {
             (Pick::All, Pick::All) => Links::All,
@@ -141,7 +141,7 @@ mod tests {
     fn picks_pick() {
         let mut net = Net::new(1);
         net.zone_of = vec![0, 1, 1, 0];
-        let mut draw = Draw::of(1, Purpose::Fault, 0);
+        let mut draw = SeededRng::of(1, Purpose::Fault, 0);
         let mut pick = |text: &str| Pick::parse(text).map(|pick| pick.of(4, &net, &mut draw));
         assert_eq!(pick("all"), Some(vec![0, 1, 2, 3]));
         assert_eq!(pick("zone 1"), Some(vec![1, 2]));

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tidings_core::{Output, Time};
 
-use super::moment::{Doomed, Moment};
-use super::{Fault, Return, Trouble};
-use crate::draw::{Draw, Purpose};
+use super::moment::{CrashPoint, Doomed};
+use super::{Fault, FaultKind, RestartMode};
+use crate::draw::{Purpose, SeededRng};
 use crate::net::{ConditionId, HostId, Net};
 use crate::streams;
 
@@ -17,14 +17,14 @@ const PICKS: u64 = 0;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Undo {
     Lift(ConditionId),
-    Restart { host: HostId, comes_back: Return, contacts: Vec<HostId> },
+    Restart { host: HostId, comes_back: RestartMode, contacts: Vec<HostId> },
     Thaw(HostId),
     UnblockIo(HostId),
     Service(HostId, Duration),
     Queue(HostId, usize),
     Drift(HostId, i64),
     Grain(HostId, Duration),
-    Lateness(HostId, (Draw, Duration)),
+    Lateness(HostId, (SeededRng, Duration)),
     SetBack(HostId),
     ResumeClock(HostId),
     DiskSpace(HostId),
@@ -58,7 +58,7 @@ pub(super) struct Planned {
     stream: u64,
     pub(super) undo: Vec<Undo>,
     /// The same trouble with those named whom it picked when it began.
-    struck: Trouble,
+    struck: FaultKind,
     begun: bool,
     pub(super) over: bool,
     /// Hosts it steps through, in order.
@@ -113,7 +113,7 @@ impl Faults {
     }
 
     /// Those under way, with those named whom they have picked.
-    pub(crate) fn under_way(&self) -> impl Iterator<Item = &Trouble> {
+    pub(crate) fn under_way(&self) -> impl Iterator<Item = &FaultKind> {
         let planned = self.planned.iter().filter(|planned| planned.begun && !planned.over);
         planned.map(|planned| &planned.struck)
     }
@@ -123,12 +123,12 @@ impl Faults {
         self.planned[number].stream
     }
 
-    pub(super) fn draw(&self, number: usize) -> Draw {
-        Draw::of(self.seed, Purpose::Fault, self.planned[number].stream)
+    pub(super) fn draw(&self, number: usize) -> SeededRng {
+        SeededRng::of(self.seed, Purpose::Fault, self.planned[number].stream)
     }
 
     /// The part of it that says whom the fault strikes.
-    pub(super) fn picks(&self, number: usize) -> Draw {
+    pub(super) fn picks(&self, number: usize) -> SeededRng {
         self.draw(number).part(PICKS)
     }
 
@@ -139,7 +139,7 @@ impl Faults {
         number: usize,
         n: usize,
         net: &Net,
-    ) -> Option<(Trouble, Option<Duration>)> {
+    ) -> Option<(FaultKind, Option<Duration>)> {
         let mut picks = self.picks(number);
         let planned = &mut self.planned[number];
         if planned.over {
@@ -152,7 +152,7 @@ impl Faults {
     }
 
     /// A fault ends, or will never begin, unless it is over already: what it did.
-    pub(crate) fn end(&mut self, number: usize, now: Time) -> Option<Trouble> {
+    pub(crate) fn end(&mut self, number: usize, now: Time) -> Option<FaultKind> {
         let planned = &mut self.planned[number];
         if planned.over {
             return None;
@@ -168,7 +168,7 @@ impl Faults {
     }
 
     /// These hosts' processes will end or freeze, each when its moment comes.
-    pub(super) fn doom(&mut self, fault: usize, hosts: &[HostId], moment: Moment) {
+    pub(super) fn doom(&mut self, fault: usize, hosts: &[HostId], moment: CrashPoint) {
         let doomed = hosts.iter().zip(0..).map(|(host, place)| Doomed { host: *host, moment, fault, place });
         self.doomed.extend(doomed);
     }

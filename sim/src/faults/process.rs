@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::Return;
+use super::RestartMode;
 use super::act::{Effect, Injector};
 use super::plan::Undo;
 use crate::net::HostId;
@@ -15,7 +15,7 @@ const CONTACT_PICKS: u64 = 1 << 32;
 
 impl<R> Injector<'_, R> {
     /// A process ends (or its machine loses power), to come back when the fault ends.
-    pub(super) fn crash(&mut self, host: HostId, comes_back: Return, powered: bool) {
+    pub(super) fn crash(&mut self, host: HostId, comes_back: RestartMode, powered: bool) {
         if self.hosts[host].node.is_none() || self.stops(host) {
             return;
         }
@@ -23,7 +23,7 @@ impl<R> Injector<'_, R> {
         let mut contacts = draw.choose(self.hosts.len(), CONTACTS + 1);
         contacts.retain(|contact| *contact != host);
         let disk = &mut self.hosts[host].disk;
-        if comes_back == Return::OldState {
+        if comes_back == RestartMode::OldState {
             disk.put_aside();
         }
         if !powered {
@@ -39,24 +39,24 @@ impl<R> Injector<'_, R> {
     }
 
     /// A host whose fault is over comes back, if it is to.
-    pub(super) fn bring_back(&mut self, host: HostId, comes_back: Return, contacts: Vec<HostId>) {
+    pub(super) fn bring_back(&mut self, host: HostId, comes_back: RestartMode, contacts: Vec<HostId>) {
         let machine = &mut self.hosts[host];
         if machine.node.is_some() {
             return;
         }
         match comes_back {
-            Return::Never => return,
-            Return::WithState => {}
-            Return::Afresh => machine.disk.wipe(),
-            Return::OldState => machine.disk.bring_back(),
-            Return::NewAddress => {
+            RestartMode::Never => return,
+            RestartMode::WithState => {}
+            RestartMode::Afresh => machine.disk.wipe(),
+            RestartMode::OldState => machine.disk.bring_back(),
+            RestartMode::NewAddress => {
                 machine.disk.wipe();
                 let old = machine.config.advertise;
                 let moved = SocketAddr::new(old.ip(), old.port().wrapping_add(1).max(1));
                 Arc::make_mut(&mut machine.config).advertise = moved;
                 self.net.addresses.remove(&old);
             }
-            Return::NewName => {
+            RestartMode::NewName => {
                 machine.disk.wipe();
                 let life = machine.life;
                 let config = Arc::make_mut(&mut machine.config);

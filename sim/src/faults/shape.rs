@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Pick;
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 use crate::net::{HostId, Links, Net};
 
 /// How a network falls apart.
@@ -39,7 +39,7 @@ pub enum Shape {
 impl Shape {
     /// The links that are cut.
     #[must_use]
-    pub fn links(&self, n: usize, net: &Net, draw: &mut Draw) -> Links {
+    pub fn links(&self, n: usize, net: &Net, draw: &mut SeededRng) -> Links {
         let all: Vec<HostId> = draw.choose(n, n);
         let split = |at: usize| Links::Across(all.iter().take(at).map(|host| (*host, 1)).collect());
         match self {
@@ -106,7 +106,7 @@ mod tests {
     fn cut(shape: &Shape, n: usize) -> usize {
         let mut net = Net::new(1);
         net.zone_of = (0..n as u32).map(|host| host % 2).collect();
-        let links = shape.links(n, &net, &mut Draw::of(3, Purpose::Fault, 1));
+        let links = shape.links(n, &net, &mut SeededRng::of(3, Purpose::Fault, 1));
         let pairs = (0..n).flat_map(|a| (0..n).map(move |b| (a, b))).filter(|(a, b)| a != b);
         pairs.filter(|(a, b)| links.contain(*a, *b)).count()
     }

@@ -6,7 +6,7 @@ use tidings_core::Time;
 
 use super::act::Injector;
 use super::plan::Undo;
-use super::{Pick, Shape, Trouble};
+use super::{FaultKind, Pick, Shape};
 use crate::net::condition::Change;
 use crate::net::{HostId, Latency, Links};
 
@@ -29,7 +29,7 @@ impl<R> Injector<'_, R> {
         let lasts = planned.fault.lasts.unwrap_or_else(to_the_end);
         let next = step + 1;
         match what {
-            Trouble::Flap { shape, every } => {
+            FaultKind::Flap { shape, every } => {
                 if step % 2 == 1 {
                     self.undo_all();
                 } else {
@@ -39,7 +39,7 @@ impl<R> Injector<'_, R> {
                 }
                 self.step_later(every, next);
             }
-            Trouble::Pauses { on, off, .. } => {
+            FaultKind::Pauses { on, off, .. } => {
                 if step % 2 == 1 {
                     self.undo_all();
                 } else {
@@ -49,26 +49,26 @@ impl<R> Injector<'_, R> {
                 }
                 self.step_later(if step % 2 == 1 { off } else { on }, next);
             }
-            Trouble::Naps { on, off, .. } => self.nap(&hosts, (on, off), step),
-            Trouble::Mend { shape, stages } => self.mend(&shape, (step, stages), lasts),
-            Trouble::SwizzleClog { over, .. } => self.swizzle(&hosts, over, step),
-            Trouble::Hostile { every, lies, .. } => {
+            FaultKind::Naps { on, off, .. } => self.nap(&hosts, (on, off), step),
+            FaultKind::Mend { shape, stages } => self.mend(&shape, (step, stages), lasts),
+            FaultKind::SwizzleClog { over, .. } => self.swizzle(&hosts, over, step),
+            FaultKind::Hostile { every, lies, .. } => {
                 for host in hosts {
                     self.lie(host, step, &lies);
                 }
                 self.step_later(every, next);
             }
-            Trouble::CrashAt { comes_back, .. } => {
+            FaultKind::CrashAt { comes_back, .. } => {
                 if let Some(host) = hosts.get(step as usize) {
                     self.crash(*host, comes_back, true);
                 }
             }
-            Trouble::FreezeAt { .. } => {
+            FaultKind::FreezeAt { .. } => {
                 if let Some(host) = hosts.get(step as usize) {
                     self.freeze(*host);
                 }
             }
-            Trouble::Crash { comes_back, .. } => {
+            FaultKind::Crash { comes_back, .. } => {
                 // One after the other: the last is down when the next goes.
                 self.undo_all();
                 if let Some(host) = hosts.get(step as usize) {

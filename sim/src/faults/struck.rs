@@ -1,10 +1,10 @@
 //! Whom a fault strikes, by number: what a script leaves to chance tells nobody who froze.
 
-use super::{LinkPick, Pick, Shape, Trouble};
-use crate::draw::Draw;
+use super::{FaultKind, LinkPick, Pick, Shape};
+use crate::draw::SeededRng;
 use crate::net::{HostId, Links, Net};
 
-impl Trouble {
+impl FaultKind {
     pub(crate) fn picks(&mut self) -> Vec<&mut Pick> {
         match self {
             Self::Loss { links, .. }
@@ -69,7 +69,7 @@ impl Trouble {
 
     /// What it does at this moment among `n` hosts, in the words of a script that leaves nobody to chance:
     /// `picks` says whom chance picks.
-    pub(super) fn struck(&self, n: usize, net: &Net, picks: &mut Draw) -> Trouble {
+    pub(super) fn struck(&self, n: usize, net: &Net, picks: &mut SeededRng) -> FaultKind {
         let mut trouble = self.clone();
         if let Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } = &mut trouble
         {

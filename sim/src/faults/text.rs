@@ -4,9 +4,9 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::Trouble;
+use super::FaultKind;
 
-impl fmt::Display for Trouble {
+impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match serde_json::to_value(self) {
             Ok(Value::Object(trouble)) => {
@@ -77,27 +77,27 @@ fn hosts(numbers: impl Iterator<Item = u64>) -> String {
 mod tests {
     use std::time::Duration;
 
-    use super::super::{LinkPick, Pick, Return, Shape};
+    use super::super::{LinkPick, Pick, RestartMode, Shape};
     use super::*;
 
     #[test]
     fn faults_are_told_in_a_script_s_words() {
         let one_way = LinkPick { from: Pick::These(vec![3]), to: Pick::All, both: false };
         for (trouble, text) in [
-            (Trouble::Loss { rate: 0.25, links: LinkPick::default() }, "loss rate 0.25"),
-            (Trouble::Loss { rate: 1.0, links: one_way }, "loss n3 → all rate 1.0"),
-            (Trouble::Freeze { members: Pick::These(vec![1, 4]) }, "freeze n1, n4"),
+            (FaultKind::Loss { rate: 0.25, links: LinkPick::default() }, "loss rate 0.25"),
+            (FaultKind::Loss { rate: 1.0, links: one_way }, "loss n3 → all rate 1.0"),
+            (FaultKind::Freeze { members: Pick::These(vec![1, 4]) }, "freeze n1, n4"),
             (
-                Trouble::Freeze { members: Pick::These((0..50).map(|host| 2 * host).collect()) },
+                FaultKind::Freeze { members: Pick::These((0..50).map(|host| 2 * host).collect()) },
                 "freeze n0, n2, n4, n6, n8, n10, n12, n14, n16, n18, n20, n22, n24, n26, n28, n30, n32, n34, n36, \
                  n38, 30 more",
             ),
             (
-                Trouble::Crash { members: Pick::Random(2), comes_back: Return::Never, rolling: false },
+                FaultKind::Crash { members: Pick::Random(2), comes_back: RestartMode::Never, rolling: false },
                 "crash random 2 return never",
             ),
             (
-                Trouble::Flap {
+                FaultKind::Flap {
                     shape: Shape::Apart(Pick::These(vec![2, 3, 4, 5])),
                     every: Duration::from_secs(5),
                 },

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::wire::message::MessageType;
 
-use super::{Carriage, Contents, Copies, Copy, Damage, HEADER_BYTES, HostId, LostTo, Parcel};
-use crate::draw::{Draw, unit};
+use super::{Arrival, Arrivals, Contents, Damage, HEADER_BYTES, HostId, LostTo, Parcel, Transport};
+use crate::draw::{SeededRng, unit};
 
 /// Names a condition in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -139,10 +139,10 @@ impl Sort {
 
 /// A change to some links, while it lasts.
 #[derive(Clone, Debug)]
-pub struct Condition {
+pub struct LinkFault {
     links: Links,
     change: Change,
-    draw: Draw,
+    draw: SeededRng,
     seen: u64,
     /// Senders within a burst.
     bursts: BTreeSet<(HostId, HostId)>,
@@ -150,21 +150,25 @@ pub struct Condition {
     busy_until: BTreeMap<(HostId, HostId), Time>,
 }
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `LinkFault`")]
+pub type Condition = LinkFault;
+
 /// How long a stream waits before it sends a lost part again.
 const RETRANSMIT: Duration = Duration::from_millis(200);
 
-impl Condition {
+impl LinkFault {
     /// A change to these links, with a stream of numbers of its own.
     #[must_use]
-    pub fn new(links: Links, change: Change, draw: Draw) -> Self {
-        Condition { links, change, draw, seen: 0, bursts: BTreeSet::new(), busy_until: BTreeMap::new() }
+    pub fn new(links: Links, change: Change, draw: SeededRng) -> Self {
+        LinkFault { links, change, draw, seen: 0, bursts: BTreeSet::new(), busy_until: BTreeMap::new() }
     }
 
-    pub(super) fn blocks(&self, from: HostId, to: HostId, carriage: Carriage) -> bool {
+    pub(super) fn blocks(&self, from: HostId, to: HostId, carriage: Transport) -> bool {
         let Change::Block { datagrams, streams } = self.change else { return false };
         let concerned = match carriage {
-            Carriage::Datagram => datagrams,
-            Carriage::Stream => streams,
+            Transport::Datagram => datagrams,
+            Transport::Stream => streams,
         };
         concerned && from != to && self.links.contain(from, to)
     }
@@ -191,19 +195,25 @@ impl Condition {
     }
 
     /// What this condition makes of the copies under way; none left: the parcel is lost.
-    pub(super) fn apply(&mut self, now: Time, parcel: &Parcel<'_>, copies: &mut Copies) {
+    pub(super) fn apply(&mut self, now: Time, parcel: &Parcel<'_>, copies: &mut Arrivals) {
         if !self.links.contain(parcel.from, parcel.to) {
             return;
         }
         let sender = self.draw.part(parcel.from as u64);
         let mut luck = sender.part(parcel.number);
         match parcel.carriage {
-            Carriage::Datagram => self.apply_to_datagram(now, parcel, &mut luck, copies),
-            Carriage::Stream => self.apply_to_stream(now, parcel, &mut luck, copies),
+            Transport::Datagram => self.apply_to_datagram(now, parcel, &mut luck, copies),
+            Transport::Stream => self.apply_to_stream(now, parcel, &mut luck, copies),
         }
     }
 
-    fn apply_to_datagram(&mut self, now: Time, parcel: &Parcel<'_>, luck: &mut Draw, copies: &mut Copies) {
+    fn apply_to_datagram(
+        &mut self,
+        now: Time,
+        parcel: &Parcel<'_>,
+        luck: &mut SeededRng,
+        copies: &mut Arrivals,
+    ) {
         let size = parcel.payload.len();
         match &self.change {
             Change::Block { datagrams, .. } if *datagrams => copies.clear(),
@@ -224,14 +234,15 @@ impl Condition {
                 if luck.chance(*share)
                     && let Some(first) = copies.first().cloned()
                 {
-                    copies.push(Copy { delay: first.delay + luck.between(Duration::ZERO, *later), ..first });
+                    copies
+                        .push(Arrival { delay: first.delay + luck.between(Duration::ZERO, *later), ..first });
                 }
             }
             Change::Replay(share, soon, late) => {
                 if luck.chance(*share)
                     && let Some(first) = copies.first().cloned()
                 {
-                    copies.push(Copy { delay: first.delay + luck.between(*soon, *late), ..first });
+                    copies.push(Arrival { delay: first.delay + luck.between(*soon, *late), ..first });
                 }
             }
             Change::Reorder(share, later) => {
@@ -270,7 +281,13 @@ impl Condition {
     }
 
     /// Streams hide loss behind delay; damage and repetition do not get past their checksums.
-    fn apply_to_stream(&mut self, now: Time, parcel: &Parcel<'_>, luck: &mut Draw, copies: &mut Copies) {
+    fn apply_to_stream(
+        &mut self,
+        now: Time,
+        parcel: &Parcel<'_>,
+        luck: &mut SeededRng,
+        copies: &mut Arrivals,
+    ) {
         match &self.change {
             Change::Loss(share) => {
                 let mut wait = RETRANSMIT;
@@ -289,7 +306,7 @@ impl Condition {
         }
     }
 
-    fn queue_up(&mut self, now: Time, parcel: &Parcel<'_>, rate: u64, queue: u64, copies: &mut Copies) {
+    fn queue_up(&mut self, now: Time, parcel: &Parcel<'_>, rate: u64, queue: u64, copies: &mut Arrivals) {
         let nanos = |bytes: u64| bytes.saturating_mul(1_000_000_000) / rate.max(1);
         let busy = self.busy_until.entry((parcel.from, parcel.to)).or_insert(now);
         let waiting = busy.since(now);
@@ -302,7 +319,7 @@ impl Condition {
     }
 }
 
-fn delay_all(copies: &mut Copies, by: Duration) {
+fn delay_all(copies: &mut Arrivals, by: Duration) {
     for copy in copies {
         copy.delay += by;
     }
@@ -323,19 +340,19 @@ mod tests {
         let mut net = Net::new(1);
         net.latency = Latency::Constant(MS);
         for (stream, change) in changes {
-            net.impose(Condition::new(Links::All, change.clone(), Draw::of(5, Purpose::Fault, *stream)));
+            net.impose(LinkFault::new(Links::All, change.clone(), SeededRng::of(5, Purpose::Fault, *stream)));
         }
         net
     }
 
-    fn send(net: &mut Net, number: u64, carriage: Carriage) -> Copies {
+    fn send(net: &mut Net, number: u64, carriage: Transport) -> Arrivals {
         let contents = Contents::of(&PING, &Config::lan("n0", crate::address(0)));
         let parcel = Parcel { from: 0, to: 1, carriage, number, payload: &PING, contents };
         net.carry(Time::from_nanos(number * 1_000_000), &parcel)
     }
 
     fn arrived(net: &mut Net, n: u64) -> u64 {
-        (0..n).map(|number| send(net, number, Carriage::Datagram).len() as u64).sum()
+        (0..n).map(|number| send(net, number, Transport::Datagram).len() as u64).sum()
     }
 
     #[test]
@@ -368,8 +385,8 @@ mod tests {
         let mut alone = net(std::slice::from_ref(&loss));
         let mut beside = net(&[(3, Change::Duplicate(0.5, MS)), loss]);
         for number in 0..1000 {
-            let alone = !send(&mut alone, number, Carriage::Datagram).is_empty();
-            let copies = send(&mut beside, number, Carriage::Datagram);
+            let alone = !send(&mut alone, number, Transport::Datagram).is_empty();
+            let copies = send(&mut beside, number, Transport::Datagram);
             assert!(!alone || !copies.is_empty(), "packet {number} was not lost before");
         }
     }
@@ -377,7 +394,7 @@ mod tests {
     #[test]
     fn a_slow_link_delays_and_then_drops() {
         let mut net = net(&[(0, Change::Rate { bytes_per_second: 128_000, queue_bytes: 1280 })]);
-        let (carriage, contents) = (Carriage::Datagram, Contents::default());
+        let (carriage, contents) = (Transport::Datagram, Contents::default());
         let parcel = Parcel { from: 0, to: 1, carriage, number: 0, payload: &PING, contents };
         let delays: Vec<_> =
             (0..20).filter_map(|_| net.carry(Time::ZERO, &parcel).first().map(|copy| copy.delay)).collect();
@@ -390,7 +407,7 @@ mod tests {
         let mut net = net(&[(0, Change::Loss(0.5)), (1, Change::Corrupt(1.0))]);
         let mut late = 0;
         for number in 0..1000 {
-            let copies = send(&mut net, number, Carriage::Stream);
+            let copies = send(&mut net, number, Transport::Stream);
             assert_eq!(copies.len(), 1);
             assert_eq!(copies[0].damage, Damage::None);
             late += u32::from(copies[0].delay > MS);
@@ -401,15 +418,15 @@ mod tests {
     #[test]
     fn streams_are_slow_while_datagrams_are_not() {
         let mut net = net(&[(0, Change::StreamRate(128_000))]);
-        assert_eq!(send(&mut net, 0, Carriage::Datagram)[0].delay, MS);
-        assert_eq!(send(&mut net, 0, Carriage::Stream)[0].delay, 2 * MS);
-        assert_eq!(send(&mut net, 0, Carriage::Stream)[0].delay, 3 * MS, "one behind the other");
+        assert_eq!(send(&mut net, 0, Transport::Datagram)[0].delay, MS);
+        assert_eq!(send(&mut net, 0, Transport::Stream)[0].delay, 2 * MS);
+        assert_eq!(send(&mut net, 0, Transport::Stream)[0].delay, 3 * MS, "one behind the other");
     }
 
     #[test]
     fn a_share_of_the_parts_of_streams_are_their_last() {
         let mut net = net(&[(0, Change::Reset(0.1))]);
-        let last = (0..1000).filter(|number| send(&mut net, *number, Carriage::Stream).is_empty()).count();
+        let last = (0..1000).filter(|number| send(&mut net, *number, Transport::Stream).is_empty()).count();
         assert!((70..130).contains(&last), "{last}");
         assert_eq!(net.lost, 0, "no datagram");
     }

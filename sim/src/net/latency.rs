@@ -127,12 +127,12 @@ fn polynomial(coefficients: &[f64], x: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::{Draw, Purpose};
+    use crate::draw::{Purpose, SeededRng};
 
     const MS: Duration = Duration::from_millis(1);
 
     fn quantiles(latency: &Latency) -> [f64; 3] {
-        let mut draw = Draw::of(1, Purpose::Latency, 0);
+        let mut draw = SeededRng::of(1, Purpose::Latency, 0);
         let mut delays: Vec<Duration> = (0..20_001).map(|_| latency.delay(draw.u64())).collect();
         delays.sort();
         [0, 10_000, 19_800].map(|rank: usize| delays[rank].as_secs_f64() * 1e3)

@@ -17,9 +17,12 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tidings_core::{Config, Time};
 
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::hash::FastHasher;
-pub use condition::{Condition, ConditionId, Links, Sort};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use condition::Condition;
+pub use condition::{ConditionId, LinkFault, Links, Sort};
 pub use contents::Contents;
 pub use latency::Latency;
 pub use lost::LostTo;
@@ -41,12 +44,15 @@ pub fn address(host: HostId) -> SocketAddr {
 
 /// What travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Carriage {
+pub enum Transport {
     /// A datagram: it may be lost.
     Datagram,
     /// Part of a stream: what does not get through is tried again.
     Stream,
 }
+
+#[doc(hidden)]
+pub use self::Transport as Carriage;
 
 /// A message on its way.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +62,7 @@ pub struct Parcel<'a> {
     /// The host that it is for.
     pub to: HostId,
     /// How it travels.
-    pub carriage: Carriage,
+    pub carriage: Transport,
     /// How many the sender has sent before.
     pub number: u64,
     /// The bytes as they were sent.
@@ -67,12 +73,16 @@ pub struct Parcel<'a> {
 
 /// A copy of a message that arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Copy {
+pub struct Arrival {
     /// Time from sending to arrival.
     pub delay: Duration,
     /// What was done to its bytes.
     pub damage: Damage,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `Arrival`")]
+pub type Copy = Arrival;
 
 /// What may happen to a message's bytes on the way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +96,11 @@ pub enum Damage {
 }
 
 /// The copies of a message that arrive: mostly one.
-pub type Copies = SmallVec<[Copy; 1]>;
+pub type Arrivals = SmallVec<[Arrival; 1]>;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `Arrivals`")]
+pub type Copies = Arrivals;
 
 /// The network between the hosts.
 #[derive(Clone, Debug)]
@@ -101,7 +115,7 @@ pub struct Net {
     pub addresses: Addresses,
     /// The addresses that each name resolves to.
     pub names: HashMap<String, Vec<IpAddr>>,
-    conditions: Vec<(ConditionId, Condition)>,
+    conditions: Vec<(ConditionId, LinkFault)>,
     /// Hosts between which no condition is in force.
     spared: BTreeSet<HostId>,
     next_condition: u64,
@@ -147,7 +161,7 @@ impl Net {
     }
 
     /// Puts a condition in force.
-    pub fn impose(&mut self, condition: Condition) -> ConditionId {
+    pub fn impose(&mut self, condition: LinkFault) -> ConditionId {
         let id = ConditionId(self.next_condition);
         self.next_condition += 1;
         self.conditions.push((id, condition));
@@ -155,7 +169,7 @@ impl Net {
     }
 
     /// Ends a condition; returns it.
-    pub fn lift(&mut self, id: ConditionId) -> Option<Condition> {
+    pub fn lift(&mut self, id: ConditionId) -> Option<LinkFault> {
         let place = self.conditions.iter().position(|(known, _)| *known == id)?;
         Some(self.conditions.remove(place).1)
     }
@@ -182,7 +196,7 @@ impl Net {
 
     /// Whether anything can get from one host to another now.
     #[must_use]
-    pub fn passes(&self, from: HostId, to: HostId, carriage: Carriage) -> bool {
+    pub fn passes(&self, from: HostId, to: HostId, carriage: Transport) -> bool {
         self.is_spared(from, to)
             || self.conditions.iter().all(|(_, condition)| !condition.blocks(from, to, carriage))
     }
@@ -193,7 +207,7 @@ impl Net {
         if self.is_spared(from, to) {
             return None;
         }
-        let holds = |(_, condition): &&(ConditionId, Condition)| condition.holds(from, to);
+        let holds = |(_, condition): &&(ConditionId, LinkFault)| condition.holds(from, to);
         self.conditions.iter().find(holds).map(|(id, _)| *id)
     }
 
@@ -210,16 +224,16 @@ impl Net {
 
     /// Decides what becomes of a parcel sent at `now`: which copies of it arrive, and when. None of a
     /// part of a stream: the stream ends there.
-    pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Copies {
+    pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Arrivals {
         let base = self.base_delay(parcel.from, parcel.to, parcel.number);
-        let mut copies: Copies = smallvec::smallvec![Copy { delay: base, damage: Damage::None }];
+        let mut copies: Arrivals = smallvec::smallvec![Arrival { delay: base, damage: Damage::None }];
         if parcel.from == parcel.to || self.is_spared(parcel.from, parcel.to) {
             return copies;
         }
         for (_, condition) in &mut self.conditions {
             condition.apply(now, parcel, &mut copies);
             if copies.is_empty() {
-                self.lost += u64::from(parcel.carriage == Carriage::Datagram);
+                self.lost += u64::from(parcel.carriage == Transport::Datagram);
                 self.lost_to = condition.loses_by();
                 break;
             }
@@ -244,7 +258,7 @@ impl Net {
         match latency {
             Latency::Constant(delay) => *delay,
             other => {
-                let sender = Draw::of(self.seed, Purpose::Latency, from as u64);
+                let sender = SeededRng::of(self.seed, Purpose::Latency, from as u64);
                 other.delay(sender.nth(number))
             }
         }

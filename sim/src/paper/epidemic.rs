@@ -5,7 +5,7 @@ use super::Scale;
 use super::pool::Pool;
 use super::stats::{self, Estimate};
 use super::table::{Band, Row, Stated, Table};
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 
 /// Sites of the published rumour tables.
 const SITES: usize = 1000;
@@ -44,7 +44,7 @@ struct Rumours {
 /// Spreads one rumour among 1000 sites.
 #[must_use]
 pub fn spread(rumour: Rumour, seed: u64) -> Spread {
-    let mut draw = Draw::of(seed, Purpose::Work, 1);
+    let mut draw = SeededRng::of(seed, Purpose::Work, 1);
     let mut state = Rumours { heard: vec![None; SITES], counter: vec![0; SITES], hot: vec![0], sent: 0 };
     state.heard[0] = Some(0);
     let mut cycle = 0;
@@ -71,7 +71,7 @@ pub fn spread(rumour: Rumour, seed: u64) -> Spread {
 }
 
 /// Somebody else than `site`, uniformly.
-fn other(site: usize, n: usize, draw: &mut Draw) -> usize {
+fn other(site: usize, n: usize, draw: &mut SeededRng) -> usize {
     let choice = draw.index(n - 1);
     choice + usize::from(choice >= site)
 }
@@ -80,8 +80,8 @@ impl Rumours {
     fn push(
         &mut self,
         cycle: u32,
-        draw: &mut Draw,
-        mut stops: impl FnMut(&mut u32, bool, &mut Draw) -> bool,
+        draw: &mut SeededRng,
+        mut stops: impl FnMut(&mut u32, bool, &mut SeededRng) -> bool,
     ) {
         for site in std::mem::take(&mut self.hot) {
             let to = other(site, SITES, draw);
@@ -98,7 +98,7 @@ impl Rumours {
         }
     }
 
-    fn pull(&mut self, cycle: u32, k: u32, draw: &mut Draw) {
+    fn pull(&mut self, cycle: u32, k: u32, draw: &mut SeededRng) {
         let hot = std::mem::take(&mut self.hot);
         let mut asked = vec![None; SITES];
         for site in &hot {
@@ -134,7 +134,7 @@ impl Rumours {
 /// `4 * ceil(log10(n + 1))` copies each.
 #[must_use]
 pub fn gossip(n: usize, loss: f64, seed: u64) -> [Option<f64>; 4] {
-    let mut draw = Draw::of(seed, Purpose::Work, 2);
+    let mut draw = SeededRng::of(seed, Purpose::Work, 2);
     let limit = 4 * ((n + 1) as f64).log10().ceil() as u32;
     let goals = [n.div_ceil(2), (0.9 * n as f64).ceil() as usize, (0.99 * n as f64).ceil() as usize, n];
     let (mut knows, mut sent, mut hot) = (vec![false; n], vec![0; n], vec![0]);

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Config, Event, MemberEventKind, Time};
 
-use super::Told;
-use crate::draw::{Draw, Purpose};
-use crate::faults::{Fault, Pick, Trouble};
+use super::Dissemination;
+use crate::draw::{Purpose, SeededRng};
+use crate::faults::{Fault, FaultKind, Pick};
 use crate::net::{HostId, Latency};
 use crate::{Cluster, Machine, Plan};
 
@@ -140,17 +140,17 @@ pub struct Outcome {
 /// Runs one anomaly, or a series of them, against a cluster.
 #[must_use]
 pub fn run(setup: &Setup, anomaly: &Anomaly) -> Outcome {
-    run_told(setup, Told::AtRandom, anomaly)
+    run_told(setup, Dissemination::AtRandom, anomaly)
 }
 
 /// As [`run`], with either way of telling.
-pub(super) fn run_told(setup: &Setup, told: Told, anomaly: &Anomaly) -> Outcome {
+pub(super) fn run_told(setup: &Setup, told: Dissemination, anomaly: &Anomaly) -> Outcome {
     let mut cluster = setup.plan(anomaly.seed).configure(|_, config| told.configure(config)).start();
-    let mut draw = Draw::of(anomaly.seed, Purpose::Work, 0);
+    let mut draw = SeededRng::of(anomaly.seed, Purpose::Work, 0);
     let mut anomalous = draw.choose(AGENTS, anomaly.members);
     anomalous.sort_unstable();
     let block = |cluster: &mut Cluster, at: Duration| {
-        let what = Trouble::BlockIo { members: Pick::These(anomalous.clone()) };
+        let what = FaultKind::BlockIo { members: Pick::These(anomalous.clone()) };
         cluster.fault(Fault::new(at, anomaly.lasts, what));
     };
     block(&mut cluster, QUIET);

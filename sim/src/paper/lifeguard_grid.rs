@@ -6,8 +6,8 @@ use super::lifeguard::{Anomaly, Outcome, Setup, run_told};
 use super::lifeguard_published::TUNINGS;
 use super::pool::Pool;
 use super::record::Record;
-use super::{Scale, Told};
-use crate::draw::{Draw, Purpose};
+use super::{Dissemination, Scale};
+use crate::draw::{Purpose, SeededRng};
 
 /// A configuration with its runs of both experiments.
 #[derive(Clone, Debug)]
@@ -23,12 +23,12 @@ pub struct Ran {
 }
 
 /// A configuration to run, and whether the interval experiment belongs to it.
-type Wanted = (String, Setup, bool);
+type GridRun = (String, Setup, bool);
 
 /// The five configurations, then the tunings of full Lifeguard that are not among them.
-fn wanted(scale: Scale) -> Vec<Wanted> {
+fn wanted(scale: Scale) -> Vec<GridRun> {
     let full = matches!(scale, Scale::Full { .. });
-    let mut wanted: Vec<Wanted> =
+    let mut wanted: Vec<GridRun> =
         Setup::ALL.iter().map(|(name, setup)| ((*name).to_owned(), *setup, true)).collect();
     for tuning in &TUNINGS {
         let setup = Setup::tuned(tuning.alpha, tuning.beta);
@@ -86,12 +86,12 @@ fn grid(members: &[usize], lasts: &[u64], pauses: &[Option<u64>], times: u64, se
 /// Runs everything, in mixed order so that the time left can be told from the time spent.
 #[must_use]
 pub fn ran(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec<Ran> {
-    ran_told(Told::AtRandom, scale, seed, pool, record)
+    ran_told(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
 /// As [`ran`], with either way of telling.
 pub(super) fn ran_told(
-    told: Told,
+    told: Dissemination,
     scale: Scale,
     seed: u64,
     pool: &Pool,
@@ -104,14 +104,14 @@ pub(super) fn ran_told(
         jobs.extend(thresholds.iter().map(|anomaly| (place, anomaly)));
         jobs.extend(intervals.iter().filter(|_| *load).map(|anomaly| (place, anomaly)));
     }
-    let order = Draw::of(seed, Purpose::Work, 4).choose(jobs.len(), jobs.len());
+    let order = SeededRng::of(seed, Purpose::Work, 4).choose(jobs.len(), jobs.len());
     let outcomes = pool.map("Lifeguard", &order, |job| {
         let (place, anomaly) = jobs[*job];
         let setup = &wanted[place].1;
         let Some(record) = record else { return run_told(setup, told, anomaly) };
         let key = match told {
-            Told::AtRandom => format!("{setup:?} {anomaly:?}"),
-            Told::OnRings => format!("{setup:?} {anomaly:?} on rings"),
+            Dissemination::AtRandom => format!("{setup:?} {anomaly:?}"),
+            Dissemination::OnRings => format!("{setup:?} {anomaly:?} on rings"),
         };
         record.get(&key).cloned().unwrap_or_else(|| {
             let outcome = run_told(setup, told, anomaly);

@@ -12,7 +12,7 @@ use super::pool::Pool;
 use super::record::Record;
 use super::stats::{self, Estimate};
 use super::table::{Band, Row, Table};
-use super::{Scale, Told};
+use super::{Dissemination, Scale};
 
 /// Shares of the detections, and how near their times have to come.
 const SHARES: [(&str, f64, f64); 3] = [("median", 0.5, 0.03), ("99 %", 0.99, 0.10), ("99.9 %", 0.999, 0.15)];
@@ -23,12 +23,18 @@ const BURSTS_MIN: usize = 20;
 /// Runs the grid and compares.
 #[must_use]
 pub fn tables(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec<Table> {
-    tables_told(Told::AtRandom, scale, seed, pool, record)
+    tables_told(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
 /// The same tables with either way of telling. Only the papers' way is judged.
 #[must_use]
-pub fn tables_told(told: Told, scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec<Table> {
+pub fn tables_told(
+    told: Dissemination,
+    scale: Scale,
+    seed: u64,
+    pool: &Pool,
+    record: Option<&Record>,
+) -> Vec<Table> {
     let ran = ran_told(told, scale, seed, pool, record);
     let five = &ran[..Setup::ALL.len()];
     let mut tables = latency_tables(five);
@@ -39,7 +45,7 @@ pub fn tables_told(told: Told, scale: Scale, seed: u64, pool: &Pool, record: Opt
     if let Scale::Full { .. } = scale {
         tables.push(shape(&ran));
     }
-    if told != Told::AtRandom {
+    if told != Dissemination::AtRandom {
         for table in &mut tables {
             table.notes.clear();
             table.rows.iter_mut().for_each(|row| (row.band, row.stated) = (Band::Free, None));

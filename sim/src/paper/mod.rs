@@ -24,7 +24,7 @@ pub use table::{Band, Row, Table};
 
 /// How members tell each other what is new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum Dissemination {
     /// Members drawn at random, as in the papers.
     AtRandom,
     /// The next ones on rings, as members do by default; nobody is declared dead by who has
@@ -32,10 +32,13 @@ pub enum Told {
     OnRings,
 }
 
-impl Told {
+#[doc(hidden)]
+pub use self::Dissemination as Told;
+
+impl Dissemination {
     fn configure(self, config: &mut Config) {
         let Config { gossip, suspicion, .. } = Config::lan("", ([0, 0, 0, 0], 0).into());
-        let ours = self == Told::OnRings;
+        let ours = self == Dissemination::OnRings;
         config.gossip.rings = ours;
         config.suspicion.hearing = suspicion.hearing.filter(|_| ours);
         if ours {

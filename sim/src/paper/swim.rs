@@ -10,8 +10,8 @@ use std::time::Duration;
 use tidings_core::wire::message::Dead;
 use tidings_core::{Cause, Config, Decision, Incarnation, Output, State, Time};
 
-use super::Told;
-use crate::draw::{Draw, Purpose};
+use super::Dissemination;
+use crate::draw::{Purpose, SeededRng};
 use crate::{Cluster, Observation, Plan};
 
 /// The protocol period.
@@ -83,7 +83,7 @@ pub(super) fn configure(config: &mut Config, members: usize, variant: Variant) {
     config.packet.compression = false;
     config.coordinates = false;
     config.members.reconnect_interval = Duration::from_secs(24 * 60 * 60);
-    Told::AtRandom.configure(config);
+    Dissemination::AtRandom.configure(config);
 }
 
 fn plan(members: usize, variant: Variant, seed: u64) -> Plan {
@@ -121,7 +121,7 @@ pub(super) fn reports(cluster: &mut Cluster) -> Reports {
 
 /// Tells all running members what was reported: the Basic variant's multicast, which each misses
 /// with this chance.
-pub(super) fn multicast(cluster: &mut Cluster, reports: &Reports, loss: f64, draw: &mut Draw) {
+pub(super) fn multicast(cluster: &mut Cluster, reports: &Reports, loss: f64, draw: &mut SeededRng) {
     for Report { at, of, incarnation } in reports.take() {
         let (from, sender) = (cluster.host(at).name().to_owned(), cluster.host(at).addr());
         let mut packet = Vec::new();
@@ -183,14 +183,14 @@ pub struct Crash {
 /// Crashes one member at a random moment and watches the news spread.
 #[must_use]
 pub fn crash(members: usize, variant: Variant, seed: u64) -> Crash {
-    crash_told(members, variant, Told::AtRandom, seed)
+    crash_told(members, variant, Dissemination::AtRandom, seed)
 }
 
 /// As [`crash`], with either way of telling.
-pub(super) fn crash_told(members: usize, variant: Variant, told: Told, seed: u64) -> Crash {
+pub(super) fn crash_told(members: usize, variant: Variant, told: Dissemination, seed: u64) -> Crash {
     let plan = plan(members, variant, seed).configure(|_, config| told.configure(config));
     let mut cluster = plan.traced().start();
-    let mut draw = Draw::of(seed, Purpose::Work, 0);
+    let mut draw = SeededRng::of(seed, Purpose::Work, 0);
     let victim = draw.index(members);
     let name = cluster.host(victim).name().to_owned();
     let heard: Rc<RefCell<Vec<Option<Time>>>> = Rc::new(RefCell::new(vec![None; members]));

@@ -10,7 +10,7 @@ use super::pool::Pool;
 use super::stats::{self, Estimate};
 use super::swim::{PERIOD, STEPS, Variant, configure, multicast, reports};
 use super::table::{Band, Row, Table};
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::{Cluster, Observation};
 
 const MEMBERS: usize = 17;
@@ -62,7 +62,7 @@ pub fn group_in_the_end(variant: Variant, loss: f64, seed: u64) -> usize {
         }
         None
     });
-    let mut draw = Draw::of(seed, Purpose::Work, 6);
+    let mut draw = SeededRng::of(seed, Purpose::Work, 6);
     let pause = (LAST_JOIN - FIRST_JOIN) / (MEMBERS as u32 - 1);
     let mut joined: Vec<usize> = Vec::new();
     while cluster.now() < Time::ZERO + END {

@@ -4,7 +4,7 @@ use super::pool::Pool;
 use super::stats::{self, Estimate};
 use super::swim::{Variant, crash, crash_told, load};
 use super::table::{Band, Row, Table};
-use super::{Scale, Told, swim_loss};
+use super::{Dissemination, Scale, swim_loss};
 
 /// Sizes of the group for which no failures, and one, are looked at.
 const LOAD_SIZES: [usize; 5] = [5, 16, 28, 40, 55];
@@ -84,7 +84,7 @@ const SOONER: &str = "the one that finds out tells its next target in the same m
                       next period; Bailey's own curve has half of the group at ln(N - 1) / 2 = 0.80 periods";
 
 /// Periods until each member has heard of a crash, of all runs, the shortest first.
-fn receipts(what: &str, told: Told, members: usize, seeds: &[u64], pool: &Pool) -> Vec<f64> {
+fn receipts(what: &str, told: Dissemination, members: usize, seeds: &[u64], pool: &Pool) -> Vec<f64> {
     let runs = pool.map(what, seeds, |seed| crash_told(members, Variant::Inf, told, *seed).heard);
     let mut times: Vec<f64> = runs.into_iter().flatten().collect();
     stats::sort(&mut times);
@@ -95,7 +95,7 @@ fn dissemination_table(seeds: &[u64], pool: &Pool) -> Table {
     let mut table = Table::new("SWIM, periods from the first detection to each member's receipt (Fig. 3b)");
     let mut medians = Vec::new();
     for members in DISSEMINATION_SIZES {
-        let times = receipts("dissemination", Told::AtRandom, members, seeds, pool);
+        let times = receipts("dissemination", Dissemination::AtRandom, members, seeds, pool);
         let median = stats::quantile(&times, 0.5);
         medians.push(median.value);
         let row = Row::within(format!("N = {members}: median"), median, 1.0, 3.0);
@@ -108,8 +108,10 @@ fn dissemination_table(seeds: &[u64], pool: &Pool) -> Table {
         let name = format!("N = {members}: share below 5.6");
         table.rows.push(Row::new(name, 1.0, stats::share(inside, times.len()), Band::Within(0.999, 1.0)));
         let name = format!("N = {members}: median, told on rings");
-        let ours =
-            stats::quantile(&receipts("dissemination on rings", Told::OnRings, members, seeds, pool), 0.5);
+        let ours = stats::quantile(
+            &receipts("dissemination on rings", Dissemination::OnRings, members, seeds, pool),
+            0.5,
+        );
         table.rows.push(Row { name, published: None, ours, band: Band::Free, stated: None });
     }
     let growth = Estimate::exact(medians[medians.len() - 1] - medians[0]);

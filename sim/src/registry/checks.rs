@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings_core::CheckId;
 use tidings_core::registry::check::{CheckSpec, Health, Probe};
 
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::host::{Host, HostInput};
 use crate::net::HostId;
 
@@ -31,7 +31,7 @@ pub(crate) fn probe<R>(
     spec: &CheckSpec,
 ) -> Option<(Duration, HostInput)> {
     let Probe::Run { timeout, .. } = &spec.probe else { return None };
-    let mut draw = Draw::of(seed, Purpose::Checks, number as u64).part(host.probes);
+    let mut draw = SeededRng::of(seed, Purpose::Checks, number as u64).part(host.probes);
     host.probes += 1;
     let after = timeout.mul_f64(QUICK * draw.unit()).max(Duration::from_micros(1));
     let (lost, fails) = (draw.chance(luck.losses), draw.chance(luck.failures));

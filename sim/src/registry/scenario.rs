@@ -253,14 +253,14 @@ impl Run {
     }
 
     fn storm(&mut self, hosts: usize) {
-        use crate::faults::{Pick, Return, Trouble};
+        use crate::faults::{FaultKind, Pick, RestartMode};
 
         let (down, secs) = (Duration::from_secs(5), Duration::from_secs);
         for round in 0..3 {
             self.cluster.run(secs(2));
             let members = Pick::Random(hosts);
-            let comes_back = Return::WithState;
-            self.cluster.trouble(down, Trouble::PowerLoss { members, comes_back });
+            let comes_back = RestartMode::WithState;
+            self.cluster.trouble(down, FaultKind::PowerLoss { members, comes_back });
             self.cluster.run(down + LOOK);
             self.look_at_memory();
             let host = self.some(3)[round];

@@ -10,7 +10,7 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::Service;
 
 use super::registration::{Registration, report};
-use crate::draw::Draw;
+use crate::draw::SeededRng;
 use crate::faults::{Pick, draw_members};
 use crate::net::HostId;
 use crate::selector::Selector;
@@ -165,7 +165,7 @@ impl RegistryTask {
         &self,
         turn: u32,
         selector: &Selector<'_, R>,
-        draw: &mut Draw,
+        draw: &mut SeededRng,
     ) -> Vec<(HostId, RegistryCommand)> {
         let hosts = selector.running(self.members(), draw).into_iter();
         hosts.filter_map(|host| Some((host, self.command(turn, selector, host, draw)?))).collect()
@@ -177,7 +177,7 @@ impl RegistryTask {
         turn: u32,
         selector: &Selector<'_, R>,
         host: HostId,
-        draw: &mut Draw,
+        draw: &mut SeededRng,
     ) -> Option<RegistryCommand> {
         let (port, config) = (i64::from(turn), selector.hosts[host].config());
         Some(match self {
@@ -236,7 +236,7 @@ fn external(node: &str, port: i64, config: &Config) -> Write {
 }
 
 /// A piece of work drawn from a seed.
-pub(crate) fn draw(luck: &mut Draw) -> RegistryTask {
+pub(crate) fn draw(luck: &mut SeededRng) -> RegistryTask {
     let secs = Duration::from_secs;
     let members = draw_members(luck);
     let service = SERVICES[luck.index(SERVICES.len())].to_owned();

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use tidings_core::{Cause, Decision, Incarnation, State, Time};
 
 use super::names::Names;
-use crate::net::{Carriage, HostId};
+use crate::net::{HostId, Transport};
 use crate::rider::Rider;
 use crate::world::World;
 
@@ -166,7 +166,7 @@ pub(super) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
     let net = world.net();
     !net.is_calm()
         && [(a, b), (b, a)].iter().any(|(from, to)| {
-            !net.passes(*from, *to, Carriage::Datagram) || net.held_by(*from, *to).is_some()
+            !net.passes(*from, *to, Transport::Datagram) || net.held_by(*from, *to).is_some()
         })
 }
 

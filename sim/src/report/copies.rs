@@ -7,7 +7,7 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::wire::message::{Message, MessageType};
 
-use crate::decode::{Decoder, Said, Told};
+use crate::decode::{AgedUpdate, Decoder, RingContent};
 use crate::hash::FastMap;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -90,7 +90,7 @@ impl Following {
             return;
         }
         let (config, sender) = (world.hosts()[host].config(), world.name_at(from));
-        let mut said = Said::default();
+        let mut said = RingContent::default();
         self.decoder.open(config, payload, |bytes| {
             if let Ok(message) = Message::decode(bytes) {
                 said.listen(&sender, bytes, &message);
@@ -105,7 +105,7 @@ impl Following {
         while self.order.front().is_some_and(|(first, _)| now.since(*first) >= FOLLOWED) {
             self.end_first();
         }
-        for Told { id, hops, .. } in said.told {
+        for AgedUpdate { id, hops, .. } in said.told {
             let update = self.updates.entry(id).or_insert_with(|| {
                 self.order.push_back((now, id));
                 Update::default()

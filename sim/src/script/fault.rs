@@ -4,64 +4,64 @@ use std::time::Duration;
 
 use super::demand::{Checked, Whom, awaited, demand, often, share};
 use crate::clock::DRIFT_MAX;
-use crate::faults::{SORT_NAMES, Shape, Trouble, sort};
+use crate::faults::{FaultKind, SORT_NAMES, Shape, sort};
 use crate::streams::kind;
 
 /// A trouble's values, but for whom it strikes.
-pub(super) fn trouble(path: &str, trouble: &Trouble, whom: Whom) -> Checked {
+pub(super) fn trouble(path: &str, trouble: &FaultKind, whom: Whom) -> Checked {
     let longer = |key: &str, time: Duration| {
         demand(!time.is_zero(), format!("{path}.{key}"), "allowed is more than 0s")
     };
     let often = |key: &str, every: Duration| often(format!("{path}.{key}"), every);
     let positive = |key: &str, holds: bool| demand(holds, format!("{path}.{key}"), "allowed is 1 and more");
     match trouble {
-        Trouble::Loss { rate, .. }
-        | Trouble::Duplicate { rate, .. }
-        | Trouble::Reorder { rate, .. }
-        | Trouble::Corrupt { rate, .. }
-        | Trouble::Truncate { rate, .. }
-        | Trouble::ResetStreams { rate, .. } => share(format!("{path}.rate"), *rate),
-        Trouble::Burst { enter, leave, rate, .. } => {
+        FaultKind::Loss { rate, .. }
+        | FaultKind::Duplicate { rate, .. }
+        | FaultKind::Reorder { rate, .. }
+        | FaultKind::Corrupt { rate, .. }
+        | FaultKind::Truncate { rate, .. }
+        | FaultKind::ResetStreams { rate, .. } => share(format!("{path}.rate"), *rate),
+        FaultKind::Burst { enter, leave, rate, .. } => {
             let shares = [("enter", enter), ("leave", leave), ("rate", rate)];
             shares.into_iter().try_for_each(|(key, part)| share(format!("{path}.{key}"), *part))
         }
-        Trouble::Replay { rate, after, until, .. } => {
+        FaultKind::Replay { rate, after, until, .. } => {
             share(format!("{path}.rate"), *rate)?;
             awaited(format!("{path}.until"), *until)?;
             let most = crate::span::format(*until);
             demand(after <= until, format!("{path}.after"), format!("allowed is up to `until`, {most}"))
         }
-        Trouble::DropType { message, .. } => {
+        FaultKind::DropType { message, .. } => {
             let allowed = format!("allowed are {}", SORT_NAMES.join(", "));
             demand(sort(message).is_some(), format!("{path}.message"), allowed)
         }
-        Trouble::DropNth { nth, .. } => positive("nth", *nth > 0),
-        Trouble::Rate { bytes_per_second, .. } | Trouble::SlowStreams { bytes_per_second, .. } => {
+        FaultKind::DropNth { nth, .. } => positive("nth", *nth > 0),
+        FaultKind::Rate { bytes_per_second, .. } | FaultKind::SlowStreams { bytes_per_second, .. } => {
             positive("bytes_per_second", *bytes_per_second > 0)
         }
-        Trouble::Block { datagrams, streams, .. } => {
+        FaultKind::Block { datagrams, streams, .. } => {
             demand(*datagrams || *streams, path, "allowed is to block datagrams, streams or both")
         }
-        Trouble::Partition { shape } => parted(path, shape, whom),
-        Trouble::Flap { shape, every } => parted(path, shape, whom).and_then(|()| often("every", *every)),
-        Trouble::Mend { shape, stages } => {
+        FaultKind::Partition { shape } => parted(path, shape, whom),
+        FaultKind::Flap { shape, every } => parted(path, shape, whom).and_then(|()| often("every", *every)),
+        FaultKind::Mend { shape, stages } => {
             parted(path, shape, whom)?;
             let some = (2..=STAGES_MAX).contains(stages);
             demand(some, format!("{path}.stages"), format!("allowed are 2 to {STAGES_MAX}"))
         }
-        Trouble::Pauses { on, off, .. } | Trouble::Naps { on, off, .. } => {
+        FaultKind::Pauses { on, off, .. } | FaultKind::Naps { on, off, .. } => {
             often("on", *on).and_then(|()| often("off", *off))
         }
-        Trouble::SlowCpu { service, .. } => longer("service", *service),
-        Trouble::CoarseTimers { grain, .. } => longer("grain", *grain),
-        Trouble::ClockJump { by, .. } | Trouble::ClockBack { by, .. } | Trouble::LateTimers { by, .. } => {
-            longer("by", *by)
-        }
-        Trouble::ClockDrift { ppm, .. } => {
+        FaultKind::SlowCpu { service, .. } => longer("service", *service),
+        FaultKind::CoarseTimers { grain, .. } => longer("grain", *grain),
+        FaultKind::ClockJump { by, .. }
+        | FaultKind::ClockBack { by, .. }
+        | FaultKind::LateTimers { by, .. } => longer("by", *by),
+        FaultKind::ClockDrift { ppm, .. } => {
             let possible = (-DRIFT_MAX..=DRIFT_MAX).contains(ppm);
             demand(possible, format!("{path}.ppm"), format!("allowed are -{DRIFT_MAX} to {DRIFT_MAX}"))
         }
-        Trouble::Hostile { every, lies, .. } => {
+        FaultKind::Hostile { every, lies, .. } => {
             often("every", *every)?;
             demand(!lies.is_empty(), format!("{path}.lies"), "allowed are one or more")
         }

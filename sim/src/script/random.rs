@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::{Random, Route, Script, Settings, Variant};
-use crate::draw::{Draw, Purpose};
-use crate::faults::{Core, Fate, Fault, Group, Pick, Shape, Trouble, draw_members};
+use crate::draw::{Purpose, SeededRng};
+use crate::faults::{Core, Fate, Fault, FaultKind, Group, Pick, Shape, draw_members};
 use crate::net::Latency;
 use crate::workload::{Task, Work};
 
@@ -27,7 +27,7 @@ const LIES_SHARE: f64 = 0.4;
 
 impl Random {
     /// The groups that take part in a seed.
-    fn groups(&self, mut luck: Draw) -> Vec<Group> {
+    fn groups(&self, mut luck: SeededRng) -> Vec<Group> {
         let all = self.groups.as_deref().unwrap_or(&Group::ALL);
         let density = DENSITIES[luck.index(DENSITIES.len())];
         let mut some: Vec<Group> = Vec::new();
@@ -52,7 +52,7 @@ impl Script {
     pub fn expand(&self, seed: u64) -> Script {
         let mut script = self.clone();
         let Some(random) = script.random.take() else { return script };
-        let draw = Draw::of(seed, Purpose::Script, 0);
+        let draw = SeededRng::of(seed, Purpose::Script, 0);
         if let Some(min) = random.members_min {
             script.members = size(min, script.members, draw.part(SIZE_STREAM).unit());
         }
@@ -109,7 +109,7 @@ impl Script {
 /// Partitions between zones, where there are none, are halves.
 fn without_zones(script: &mut Script) {
     for fault in &mut script.fault {
-        if let Trouble::Partition { shape } | Trouble::Flap { shape, .. } | Trouble::Mend { shape, .. } =
+        if let FaultKind::Partition { shape } | FaultKind::Flap { shape, .. } | FaultKind::Mend { shape, .. } =
             &mut fault.what
             && *shape == Shape::Zones
         {
@@ -125,7 +125,7 @@ fn size(min: usize, max: usize, share: f64) -> usize {
     (size as usize).clamp(min, max)
 }
 
-fn add_faults(script: &mut Script, random: &Random, draw: &Draw) {
+fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
     let groups = random.groups(draw.part(GROUP_STREAM));
     let count = match random.faults as u64 {
         0 => 0,
@@ -142,7 +142,7 @@ fn add_faults(script: &mut Script, random: &Random, draw: &Draw) {
 }
 
 /// One or two sets of members whose settings are others, but go together with those of the rest.
-fn add_settings(script: &mut Script, luck: &mut Draw) {
+fn add_settings(script: &mut Script, luck: &mut SeededRng) {
     if luck.chance(0.3) {
         // A rotation half done: all know both keys, and seal with different ones.
         script.config.keys = Some(vec![1, 2]);
@@ -160,7 +160,7 @@ fn add_settings(script: &mut Script, luck: &mut Draw) {
 }
 
 /// Settings with which a member can live among others.
-fn settings(luck: &mut Draw) -> Settings {
+fn settings(luck: &mut SeededRng) -> Settings {
     let ms = Duration::from_millis;
     let mut settings = Settings::default();
     for _ in 0..1 + luck.below(4) {
@@ -192,7 +192,7 @@ fn settings(luck: &mut Draw) -> Settings {
     settings
 }
 
-fn add_zones(script: &mut Script, luck: &mut Draw) {
+fn add_zones(script: &mut Script, luck: &mut SeededRng) {
     let ms = Duration::from_millis;
     script.net.zones = Some(2 + luck.below(3) as u32);
     script.net.between_zones = Some(match luck.below(4) {
@@ -210,7 +210,7 @@ fn add_zones(script: &mut Script, luck: &mut Draw) {
     }
 }
 
-fn task(luck: &mut Draw) -> Task {
+fn task(luck: &mut SeededRng) -> Task {
     let some = draw_members(luck);
     match luck.below(7) {
         0 => Task::Event { members: some, name: "event".into(), bytes: luck.index(400) },

@@ -5,7 +5,7 @@ use tidings_core::Time;
 use super::{Route, Script, Settings};
 use crate::check::Checks;
 use crate::cluster::Cluster;
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::net::Net;
 
 /// The stream that picks who keeps a registry, apart from those of variants.
@@ -18,7 +18,7 @@ impl Script {
         let net = self.net_of(seed);
         for (number, variant) in self.variant.iter().enumerate() {
             let stream = variant.stream.unwrap_or(number as u64);
-            let mut draw = Draw::of(seed, Purpose::Settings, stream);
+            let mut draw = SeededRng::of(seed, Purpose::Settings, stream);
             for host in variant.members.of(self.members, &net, &mut draw) {
                 all[host].push(variant.config.clone());
             }
@@ -46,7 +46,7 @@ impl Script {
         let mut plan =
             plan.configure(move |host, config| settings[host].iter().for_each(|some| some.apply(config)));
         if let Some(registry) = &self.registry {
-            let mut draw = Draw::of(seed, Purpose::Settings, REGISTRY_STREAM);
+            let mut draw = SeededRng::of(seed, Purpose::Settings, REGISTRY_STREAM);
             let keepers = registry.members.of(self.members, &self.net_of(seed), &mut draw);
             plan = plan.configure(|host, config| {
                 if keepers.contains(&host) {

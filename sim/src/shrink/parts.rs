@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Shrinker;
 use crate::cluster::Cluster;
-use crate::faults::{Pick, Shape, Trouble};
+use crate::faults::{FaultKind, Pick, Shape};
 use crate::script::Script;
 
 /// Faults are not made shorter than this: they would come to nothing.
@@ -32,14 +32,14 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
     /// Each kind of lie by itself.
     fn fewer_lies(&mut self, number: usize) -> bool {
         let told = |script: &Script| match &script.fault[number].what {
-            Trouble::Hostile { lies, .. } => lies.len(),
+            FaultKind::Hostile { lies, .. } => lies.len(),
             _ => 0,
         };
         let mut helped = false;
         let mut place = 0;
         while place < told(&self.best) && told(&self.best) > 1 {
             let left_out = self.attempt(|script| {
-                if let Trouble::Hostile { lies, .. } = &mut script.fault[number].what {
+                if let FaultKind::Hostile { lies, .. } = &mut script.fault[number].what {
                     lies.remove(place);
                 }
             });
@@ -53,14 +53,15 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
     fn plainer_partition(&mut self, number: usize) -> bool {
         let mut helped = self.attempt(|script| {
             let what = &mut script.fault[number].what;
-            if let Trouble::Flap { shape, .. } | Trouble::Mend { shape, .. } = what {
+            if let FaultKind::Flap { shape, .. } | FaultKind::Mend { shape, .. } = what {
                 let shape = shape.clone();
-                *what = Trouble::Partition { shape };
+                *what = FaultKind::Partition { shape };
             }
         });
         helped |= self.attempt(|script| {
-            if let Trouble::Partition { shape } | Trouble::Flap { shape, .. } | Trouble::Mend { shape, .. } =
-                &mut script.fault[number].what
+            if let FaultKind::Partition { shape }
+            | FaultKind::Flap { shape, .. }
+            | FaultKind::Mend { shape, .. } = &mut script.fault[number].what
                 && !matches!(shape, Shape::Apart(_) | Shape::OneWay(_))
             {
                 *shape = Shape::Halves;

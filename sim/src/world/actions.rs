@@ -9,7 +9,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::{Command, Time, Token};
 
 use super::{Start, World};
-use crate::faults::{Core, Effect, Fault, Injector, Trouble};
+use crate::faults::{Core, Effect, Fault, FaultKind, Injector};
 use crate::host::{HostInput, Machine};
 use crate::net::{HostId, address};
 use crate::registry::CheckLuck;
@@ -51,7 +51,7 @@ impl<R: Rider> World<R> {
     }
 
     /// The faults under way, with those named whom they have picked.
-    pub fn faults_under_way(&self) -> impl Iterator<Item = &Trouble> {
+    pub fn faults_under_way(&self) -> impl Iterator<Item = &FaultKind> {
         self.faults.under_way()
     }
 
@@ -85,7 +85,7 @@ impl<R: Rider> World<R> {
     }
 
     /// Begins a trouble that lasts until it is ended; returns its number.
-    pub(crate) fn begin(&mut self, what: Trouble) -> usize {
+    pub(crate) fn begin(&mut self, what: FaultKind) -> usize {
         let at = self.now().since(Time::ZERO);
         let number = self.faults.add(Fault { at, lasts: None, stream: None, what });
         self.start_fault(number);
@@ -96,14 +96,14 @@ impl<R: Rider> World<R> {
         let Some((what, lasts)) = self.faults.begin(number, self.hosts.len(), &self.traffic.net) else {
             return;
         };
-        self.see(0, &Observation::Fault { begins: true, what: &what, lasts });
+        self.notify(0, &Observation::Fault { begins: true, what: &what, lasts });
         self.inject_fault(number, |injector| injector.start());
     }
 
     pub(crate) fn end_fault(&mut self, number: usize) {
         let now = self.now();
         if let Some(what) = self.faults.end(number, now) {
-            self.see(0, &Observation::Fault { begins: false, what: &what, lasts: None });
+            self.notify(0, &Observation::Fault { begins: false, what: &what, lasts: None });
             self.inject_fault(number, |injector| injector.undo_all());
         }
     }

@@ -20,7 +20,7 @@ use tidings_core::{Command, Config, Node, Time, Token, View, ViewPool};
 pub use self::ask::Disagreement;
 pub(crate) use self::ask::told_tags;
 use crate::digest::Digest;
-use crate::draw::{Draw, Purpose};
+use crate::draw::{Purpose, SeededRng};
 use crate::faults::Faults;
 use crate::host::{Host, HostInput, Machine};
 use crate::net::{HostId, Net};
@@ -166,7 +166,7 @@ impl<R: Rider> World<R> {
 
     /// Events of the same time come in an order drawn from the seed.
     pub(crate) fn shuffle_ties(&mut self) {
-        self.schedule.shuffle(Ties::new(Draw::of(self.seed, Purpose::Ties, 0)));
+        self.schedule.shuffle(Ties::new(SeededRng::of(self.seed, Purpose::Ties, 0)));
     }
 
     /// What watchers have found to be wrong.
@@ -203,7 +203,7 @@ impl<R: Rider> World<R> {
     }
 
     /// Shows something to all who watch.
-    fn see(&mut self, host: HostId, observed: &Observation<'_>) {
+    fn notify(&mut self, host: HostId, observed: &Observation<'_>) {
         let mut watchers = std::mem::take(&mut self.watchers);
         for watcher in &mut watchers {
             if let Some(found) = watcher.see(self, host, observed) {
@@ -237,7 +237,7 @@ impl<R: Rider> World<R> {
     pub fn start(&mut self, host: HostId, how: Start<'_>) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         assert!(machine.node.is_none(), "{} runs already", machine.name());
-        let seed = Draw::of(self.seed, Purpose::Node, host as u64).part(u64::from(machine.life)).seed();
+        let seed = SeededRng::of(self.seed, Purpose::Node, host as u64).part(u64::from(machine.life)).seed();
         if machine.life > 0 {
             machine.rider = (self.make_rider)(host);
         }
@@ -261,7 +261,7 @@ impl<R: Rider> World<R> {
         node.share_settings(&mut self.pool);
         self.hosts[host].node = Some(node);
         self.hosts[host].restored = matches!(how, Start::Restored);
-        self.see(host, &Observation::Started);
+        self.notify(host, &Observation::Started);
         self.hosts[host].disk.set_other(false);
         if self.hosts[host].blocked > 0 {
             self.deliver(host, HostInput::Stalled(true));
@@ -278,7 +278,7 @@ impl<R: Rider> World<R> {
         if self.hosts[host].node.is_none() {
             return;
         }
-        self.see(host, &Observation::Stopped);
+        self.notify(host, &Observation::Stopped);
         self.hosts[host].clear();
         self.hosts[host].disk.closed();
         self.slots[host].disarm();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_core::serf::told::Told;
+use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Command, Config, Event, Input, Output, Persist, PersistId, Restored, Time, Token};
 
 use super::World;
@@ -161,7 +161,7 @@ impl<R: Rider> World<R> {
     fn input(&mut self, host: HostId, local: Time, input: Input<'_>) {
         self.tally.inputs += 1;
         if !self.watchers.is_empty() {
-            self.see(host, &Observation::Input(&input));
+            self.notify(host, &Observation::Input(&input));
         }
         let Some(node) = self.hosts[host].node.as_mut() else { return };
         node.handle_input_with(local, input, &mut self.pool).expect("the simulator keeps the law");
@@ -193,7 +193,7 @@ impl<R: Rider> World<R> {
         {
             self.digest.output(self.now(), host, &output);
             if !self.watchers.is_empty() {
-                self.see(host, &Observation::Output(&output));
+                self.notify(host, &Observation::Output(&output));
             }
             if self.faults.awaits_outputs()
                 && let Some((fault, step)) = self.faults.strike(host, self.hosts[host].name(), &output)
@@ -311,7 +311,7 @@ impl<R: Rider> World<R> {
         let mut restored = Restored::read(disk.snapshot(), config.rejoin_after_leave, config.members.max);
         restored.registrations = Bytes::copy_from_slice(disk.registrations());
         if !config.events.order_within.is_zero() {
-            let told = Told::read(disk.snapshot(), config.rejoin_after_leave);
+            let told = DeliveredEvents::read(disk.snapshot(), config.rejoin_after_leave);
             Arc::make_mut(&mut config).events.told = Some(Arc::new(told));
         }
         if !disk.keyring().is_empty() {
@@ -331,7 +331,7 @@ impl<R: Rider> World<R> {
             && !self.watchers.is_empty()
             && let Some(&from) = self.net().addresses.get(from)
         {
-            self.see(from, &Observation::Lost { to: Some(to), payload, why });
+            self.notify(from, &Observation::Lost { to: Some(to), payload, why });
         }
     }
 
@@ -339,7 +339,7 @@ impl<R: Rider> World<R> {
     pub(super) fn see_lost(&mut self, losses: impl IntoIterator<Item = Loss>) {
         for Loss { from, to, payload, why } in losses {
             if !self.watchers.is_empty() {
-                self.see(from, &Observation::Lost { to, payload: &payload, why });
+                self.notify(from, &Observation::Lost { to, payload: &payload, why });
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Clocks that run up to a tenth wrong.
 
 use tidings_core::Time;
-use tidings_sim::Draw;
+use tidings_sim::SeededRng;
 
 /// The share by which a clock may run fast or slow.
 const WRONG_MAX: f64 = 0.1;
@@ -13,7 +13,7 @@ pub(crate) struct Clock {
 
 impl Clock {
     /// Half of all clocks are as wrong as they may be.
-    pub(crate) fn of(draw: &mut Draw) -> Self {
+    pub(crate) fn of(draw: &mut SeededRng) -> Self {
         let wrong = match draw.below(4) {
             0 => -1.0,
             1 => 1.0,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::wire::message::Suspect;
 use tidings_core::{Cause, Decision, Input, Output, State};
-use tidings_sim::{Cluster, Lie, LinkPick, Observation, Pick, Trouble, address};
+use tidings_sim::{Cluster, FaultKind, ForgedMessage, LinkPick, Observation, Pick, address};
 
 use crate::history::{History, assert_finds};
 
@@ -21,12 +21,12 @@ fn look(history: &mut History) -> Option<String> {
 fn who_was_slow_once_is_in_time_again() {
     let all = || Pick::All;
     for trouble in [
-        Trouble::Freeze { members: all() },
-        Trouble::Suspend { members: all() },
-        Trouble::SlowCpu { members: all(), service: secs(1), queue_bytes: None },
-        Trouble::CoarseTimers { members: all(), grain: secs(1) },
-        Trouble::ClockDrift { members: all(), ppm: 1000 },
-        Trouble::ClockJump { members: all(), by: secs(1) },
+        FaultKind::Freeze { members: all() },
+        FaultKind::Suspend { members: all() },
+        FaultKind::SlowCpu { members: all(), service: secs(1), queue_bytes: None },
+        FaultKind::CoarseTimers { members: all(), grain: secs(1) },
+        FaultKind::ClockDrift { members: all(), ppm: 1000 },
+        FaultKind::ClockJump { members: all(), by: secs(1) },
     ] {
         for (before, excused) in [(5, false), (30, true)] {
             let mut history = History::new();
@@ -53,7 +53,7 @@ fn invents(history: &mut History, node: &str) -> Option<String> {
 }
 
 /// Checkers among whom such a fault is under way.
-fn under(trouble: Trouble) -> History {
+fn under(trouble: FaultKind) -> History {
     let mut history = History::new();
     history.cluster.trouble(secs(100), trouble.clone()).run(Duration::from_millis(1));
     assert_eq!(history.tell(&Observation::Fault { begins: true, what: &trouble, lasts: None }), None);
@@ -62,7 +62,7 @@ fn under(trouble: Trouble) -> History {
 
 #[test]
 fn only_those_whom_a_damaged_packet_names_are_left_out() {
-    let mut history = under(Trouble::Corrupt { rate: 0.1, links: LinkPick::default() });
+    let mut history = under(FaultKind::Corrupt { rate: 0.1, links: LinkPick::default() });
     let mut damaged = Vec::new();
     Suspect { incarnation: 7, node: "n2", from: "n1" }.encode(&mut damaged);
     assert_eq!(
@@ -75,9 +75,9 @@ fn only_those_whom_a_damaged_packet_names_are_left_out() {
 
 #[test]
 fn who_lies_may_have_lied_about_anybody_and_who_is_cut_off_about_nobody() {
-    let hostile = Trouble::Hostile { members: Pick::All, every: secs(50), lies: vec![Lie::Ack] };
+    let hostile = FaultKind::Hostile { members: Pick::All, every: secs(50), lies: vec![ForgedMessage::Ack] };
     assert_eq!(invents(&mut under(hostile), "n3"), None);
-    let truncated = Trouble::Truncate { rate: 0.1, links: LinkPick::default() };
+    let truncated = FaultKind::Truncate { rate: 0.1, links: LinkPick::default() };
     assert_finds(invents(&mut under(truncated), "n3"), &["M2 owner-only incarnation"]);
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{Command, Config, Event, Reply, State, Status, Time};
-use tidings_sim::{Checks, Cluster, LinkPick, Observation, Pick, Task, Trouble, Work, address};
+use tidings_sim::{Checks, Cluster, FaultKind, LinkPick, Observation, Pick, Task, Work, address};
 
 use crate::history::{History, assert_finds};
 
@@ -50,7 +50,7 @@ fn those_who_hold_each_other_dead_must_find_each_other() {
             assert_eq!(history.state_at(of, at, State::Suspect, State::Dead), None);
         }
         history.cluster.heal();
-        let what = Trouble::Loss { rate: 0.0, links: LinkPick::default() };
+        let what = FaultKind::Loss { rate: 0.0, links: LinkPick::default() };
         assert_eq!(history.tell(&Observation::Fault { begins: false, what: &what, lasts: None }), None);
         assert_eq!(history.after(secs(100)), None, "there is still time");
         assert_finds(history.after(secs(2000)), &["L3 heal", "still holds"]);
@@ -185,7 +185,7 @@ fn a_storm_of_everything_fills_nothing_beyond_its_bound() {
     cluster.work(storm(Task::Event { members: Pick::All, name: "e".into(), bytes: 300 }));
     cluster.work(storm(Task::Query { members: Pick::All, name: "q".into(), relay: 2, to: None }));
     cluster.work(storm(Task::Join { members: Pick::Random(3), via: Pick::Random(3) }));
-    cluster.trouble(secs(20), Trouble::Duplicate { rate: 0.5, later: secs(1), links: LinkPick::default() });
+    cluster.trouble(secs(20), FaultKind::Duplicate { rate: 0.5, later: secs(1), links: LinkPick::default() });
     cluster.run(secs(30));
     let full = cluster.host(0).node().unwrap().metrics().broadcasts_dropped;
     assert!(full > 0, "the queues were full");

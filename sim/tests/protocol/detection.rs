@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_core::{Command, Decision, MemberEventKind, State, Status};
 use tidings_sim::run::run_watched;
-use tidings_sim::{Cluster, HostId, Pick, Return, Script, Trouble, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, Pick, RestartMode, Script, each_seed};
 
 use crate::fail::decisions;
 use crate::{assert_nobody_heard, draw, ms, node, secs};
@@ -31,7 +31,7 @@ fn assert_failed_between(cluster: &mut Cluster, soonest: Duration, latest: Durat
 }
 
 fn lose_power(cluster: &mut Cluster) {
-    let trouble = Trouble::PowerLoss { members: Pick::These(vec![VICTIM]), comes_back: Return::Never };
+    let trouble = FaultKind::PowerLoss { members: Pick::These(vec![VICTIM]), comes_back: RestartMode::Never };
     cluster.trouble(secs(1000), trouble).run(ms(0));
 }
 

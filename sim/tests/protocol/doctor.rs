@@ -2,7 +2,7 @@
 
 use tidings_core::diagnosis::{Diagnosis, Evidence, diagnose};
 use tidings_core::{Command, Reply};
-use tidings_sim::{Cluster, HostId, LinkPick, Pick, Trouble};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick};
 
 use crate::{ms, secs};
 
@@ -32,7 +32,7 @@ fn links(from: Option<HostId>, to: Option<HostId>, both: bool) -> LinkPick {
 #[test]
 fn who_is_at_fault_is_named() {
     let whole = || links(Some(2), None, true);
-    let block = |datagrams, streams, links| Trouble::Block { datagrams, streams, links };
+    let block = |datagrams, streams, links| FaultKind::Block { datagrams, streams, links };
     for (trouble, found) in [
         (block(true, false, whole()), "udp n2"),
         (block(true, false, links(None, Some(2), false)), "udp n2"),
@@ -41,8 +41,8 @@ fn who_is_at_fault_is_named() {
         (block(true, true, whole()), "unreachable n2"),
         (block(true, true, links(Some(1), Some(3), false)), "one-way n1 n3"),
         (block(true, false, links(Some(1), Some(3), true)), "udp n1 n3"),
-        (Trouble::Mtu { bytes: 1300, links: links(None, Some(2), false) }, "mtu n2"),
-        (Trouble::Loss { rate: 0.4, links: whole() }, "loss n2"),
+        (FaultKind::Mtu { bytes: 1300, links: links(None, Some(2), false) }, "mtu n2"),
+        (FaultKind::Loss { rate: 0.4, links: whole() }, "loss n2"),
     ] {
         let mut cluster = Cluster::lan(6).start();
         cluster.run(secs(5)).trouble(secs(1000), trouble.clone()).run(ms(0));
@@ -57,7 +57,7 @@ fn who_is_at_fault_is_named() {
 /// What was heard of a member before it fell silent does not count as heard now.
 #[test]
 fn trouble_after_other_trouble_is_named_for_what_it_is() {
-    let block = |links| Trouble::Block { datagrams: true, streams: true, links };
+    let block = |links| FaultKind::Block { datagrams: true, streams: true, links };
     for peace in 0..12 {
         let mut cluster = Cluster::lan(4).start();
         cluster.trouble(secs(8), block(links(Some(1), None, true))).run(secs(10) + ms(250) * peace);
@@ -116,7 +116,7 @@ fn both_sides_of_a_cluster_that_fell_in_two_name_the_other() {
 fn trouble_that_is_over_is_told_as_such_and_forgotten() {
     let mut cluster = Cluster::lan(6).start();
     let links = links(Some(2), None, true);
-    cluster.trouble(secs(20), Trouble::Block { datagrams: true, streams: false, links }).run(secs(22));
+    cluster.trouble(secs(20), FaultKind::Block { datagrams: true, streams: false, links }).run(secs(22));
     let diagnosis = examine(&mut cluster, 0);
     let told: Vec<_> = diagnosis.findings.iter().map(|it| (it.trouble.as_str(), it.past)).collect();
     assert_eq!(told[..1], [("unsteady", true)], "{diagnosis:#?}");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use tidings_core::{Config, Decision, Event, MemberEventKind, Output, ProbeResult, Status, Time};
-use tidings_sim::{Cluster, HostId, Latency, LinkPick, Pick, Trouble, each_seed};
+use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick, each_seed};
 
 use crate::{assert_heard_once, assert_nobody_heard, cut_datagrams, heard_of, ms, node, secs};
 
@@ -171,7 +171,9 @@ fn without_the_stream_fallback_blocked_datagrams_mean_failure() {
 fn blocked_streams_between_living_members_are_named_as_the_likely_cause() {
     let mut cluster = Cluster::lan(2).start();
     let links = LinkPick { from: Pick::These(vec![0]), to: Pick::These(vec![1]), both: true };
-    cluster.trouble(secs(100_000), Trouble::Block { datagrams: false, streams: true, links }).run(secs(120));
+    cluster
+        .trouble(secs(100_000), FaultKind::Block { datagrams: false, streams: true, links })
+        .run(secs(120));
     assert_nobody_heard(&cluster, MemberEventKind::Failed);
     let reasons = cluster.host(0).events().iter().filter_map(|(_, event)| match event {
         Event::SyncFailed { reason, .. } => Some(reason.as_str()),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::{Command, CommandError, Event, QueryId, QueryParams, Reply};
-use tidings_sim::{Cluster, HostId, LinkPick, Pick, Trouble};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick};
 
 use crate::wire::{QueryMessage, V, raw};
 use crate::{ms, node, outsider, secs};
@@ -153,7 +153,7 @@ fn no_member_gives_a_message_to_all() {
 fn who_asks_is_told_whom_a_large_query_did_not_reach() {
     let mut cluster = cluster(5, |host| host == 4);
     let links = LinkPick { from: Pick::All, to: Pick::These(vec![4]), both: true };
-    cluster.trouble(secs(1000), Trouble::Block { datagrams: false, streams: true, links }).run(secs(1));
+    cluster.trouble(secs(1000), FaultKind::Block { datagrams: false, streams: true, links }).run(secs(1));
     let id = ask(&mut cluster, 0, noise(1, FULL), secs(10));
     cluster.run(secs(11));
     let answers = cluster.answers(0, id);

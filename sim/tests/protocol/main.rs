@@ -33,7 +33,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tidings_core::{Command, CommandError, Event, Member, MemberEventKind, Node, Reply};
-use tidings_sim::{Cluster, Draw, HostId, LinkPick, Pick, Purpose, Trouble};
+use tidings_sim::{Cluster, FaultKind, HostId, LinkPick, Pick, Purpose, SeededRng};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -95,7 +95,7 @@ fn assert_no_open_streams(cluster: &Cluster) {
 /// From now on no datagram gets from one host to another; streams do.
 fn cut_datagrams(cluster: &mut Cluster, from: HostId, to: HostId) {
     let links = LinkPick { from: Pick::These(vec![from]), to: Pick::These(vec![to]), both: false };
-    cluster.trouble(secs(100_000), Trouble::Block { datagrams: true, streams: false, links }).run(ms(0));
+    cluster.trouble(secs(100_000), FaultKind::Block { datagrams: true, streams: false, links }).run(ms(0));
 }
 
 /// A host makes another leave, which need not be one of the simulator's.
@@ -104,10 +104,10 @@ fn force_leave(cluster: &mut Cluster, by: HostId, node: &str, prune: bool) -> Re
 }
 
 /// A test's own random numbers, apart from those of the cluster.
-fn draw(seed: u64) -> Draw {
-    Draw::of(seed, Purpose::Work, 0)
+fn draw(seed: u64) -> SeededRng {
+    SeededRng::of(seed, Purpose::Work, 0)
 }
 
-fn random_bytes(draw: &mut Draw, count: usize) -> Vec<u8> {
+fn random_bytes(draw: &mut SeededRng, count: usize) -> Vec<u8> {
     (0..count).map(|_| draw.u64() as u8).collect()
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use tidings_core::serf::told::Told;
-use tidings_core::{Command, Event, HeardReport, LamportTime, Reply};
-use tidings_sim::{Checks, Cluster, Draw, HostId, Plan, each_seed};
+use tidings_core::serf::told::DeliveredEvents;
+use tidings_core::{Command, Event, EventReceipts, LamportTime, Reply};
+use tidings_sim::{Checks, Cluster, HostId, Plan, SeededRng, each_seed};
 
 use crate::{draw, ms, secs};
 
@@ -93,7 +93,7 @@ fn a_missing_event_is_fetched_before_later_ones_are_told() {
 }
 
 /// Random work while something is wrong, or nothing.
-fn talk(cluster: &mut Cluster, draw: &mut Draw, sent: &mut usize) {
+fn talk(cluster: &mut Cluster, draw: &mut SeededRng, sent: &mut usize) {
     for _ in 0..draw.below(5) {
         let living = cluster.living();
         cluster.event(living[draw.index(living.len())], &format!("e{sent}"), b"");
@@ -117,7 +117,7 @@ fn none_is_told_twice_and_none_that_others_remember_is_missed() {
                 0 | 1 => {
                     cluster.crash(victim);
                     kills += 1;
-                    let past = Told::read(cluster.host(victim).disk().snapshot(), false);
+                    let past = DeliveredEvents::read(cluster.host(victim).disk().snapshot(), false);
                     let told = told(&cluster, victim);
                     // It was killed between the note and the telling.
                     let lost = (0..sent).map(|n| format!("e{n}")).filter(|name| {
@@ -191,7 +191,7 @@ fn what_was_missed_is_made_up_for_and_a_newcomer_is_told_nothing() {
     }
 }
 
-fn announce(cluster: &mut Cluster, within: u64) -> HeardReport {
+fn announce(cluster: &mut Cluster, within: u64) -> EventReceipts {
     let within = secs(within);
     let command = Command::Announce { name: "deploy".into(), payload: Bytes::new(), coalesce: true, within };
     match cluster.ask(0, command) {

@@ -5,7 +5,7 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::record::{Body, Key, Kind, Record, Stamp, Update};
 use tidings_core::registry::service::Service;
 use tidings_core::{Command, Reply, Status};
-use tidings_sim::{Cluster, LinkPick, Pick, Plan, Trouble};
+use tidings_sim::{Cluster, FaultKind, LinkPick, Pick, Plan};
 
 use crate::{assert_no_open_streams, force_leave, ms, node, outsider, secs};
 
@@ -361,7 +361,7 @@ fn lost_packets_lose_nothing() {
     let mut cluster = cluster(10);
     cluster.loss(0.3);
     let links = LinkPick::default();
-    cluster.trouble(secs(5), Trouble::Reorder { rate: 1.0, later: ms(20), links });
+    cluster.trouble(secs(5), FaultKind::Reorder { rate: 1.0, later: ms(20), links });
     for host in 0..10 {
         register(&mut cluster, host, "a", web("v1"));
         register(&mut cluster, host, "b", web("v1"));
@@ -391,7 +391,7 @@ fn encrypted_and_labelled_members_talk_as_well() {
 #[test]
 fn a_new_instance_is_younger_than_one_from_a_clock_that_is_ahead() {
     let mut cluster = cluster(3);
-    cluster.trouble(secs(600), Trouble::ClockJump { members: Pick::These(vec![2]), by: secs(60) });
+    cluster.trouble(secs(600), FaultKind::ClockJump { members: Pick::These(vec![2]), by: secs(60) });
     cluster.run(secs(5));
     for (host, id, tag) in [(2, "old", "v1"), (0, "new", "v1"), (2, "old", "v2")] {
         register(&mut cluster, host, id, web(tag));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::requests::{
-    REQUEST_MAX, RequestCommand, RequestError, RequestId, RequestNews, SILENCE_MAX,
+    REQUEST_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX,
 };
 use tidings_core::{Command, CommandError, Node, Reply, Time, Token};
 use tidings_sim::{Cluster, HostId, Rider, RiderInput, RiderOutput};
@@ -58,9 +58,9 @@ impl Rider for Talker {
 }
 
 impl Talker {
-    fn on_news(&mut self, now: Time, id: RequestId, news: &RequestNews) {
+    fn on_news(&mut self, now: Time, id: RequestId, news: &RequestEvent) {
         match news {
-            RequestNews::Asked { from, body } => {
+            RequestEvent::Asked { from, body } => {
                 self.asked_by.push(from.to_string());
                 let words = String::from_utf8_lossy(&body[..body.len().min(20)]).into_owned();
                 match words.split_once(' ') {
@@ -76,18 +76,18 @@ impl Talker {
                     _ => self.out.push_back(RequestCommand::Answer { id, body: body.clone() }),
                 }
             }
-            RequestNews::Withdrawn => {
+            RequestEvent::Withdrawn => {
                 self.withdrawn += 1;
                 self.waiting.remove(&id);
             }
-            RequestNews::Part(part) => {
+            RequestEvent::Part(part) => {
                 self.got.entry(id).or_default().extend_from_slice(part);
                 if !self.is_slow {
                     self.out.push_back(RequestCommand::Read(id));
                 }
             }
-            RequestNews::Answered => drop(self.ended.insert(id, Ok(()))),
-            RequestNews::Failed(error) => drop(self.ended.insert(id, Err(error.clone()))),
+            RequestEvent::Answered => drop(self.ended.insert(id, Ok(()))),
+            RequestEvent::Failed(error) => drop(self.ended.insert(id, Err(error.clone()))),
             other => panic!("{other:?}"),
         }
     }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use tidings_core::{Event, Output};
-use tidings_sim::{Cluster, LinkPick, Observation, Trouble, World};
+use tidings_sim::{Cluster, FaultKind, LinkPick, Observation, World};
 
 use crate::{ms, node, secs};
 
@@ -55,7 +55,7 @@ fn churn_settles() {
     let mut cluster = Cluster::lan(n).start();
     cluster.loss(0.05);
     let links = LinkPick::default();
-    cluster.trouble(secs(32), Trouble::Reorder { rate: 1.0, later: ms(20), links });
+    cluster.trouble(secs(32), FaultKind::Reorder { rate: 1.0, later: ms(20), links });
     for round in 0..20 {
         let host = 1 + (round * 7) % (n - 1);
         cluster.crash(host).run(ms(700)).restart(host).run(ms(900));

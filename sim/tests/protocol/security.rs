@@ -7,7 +7,7 @@ use tidings_core::{
     Command, CommandError, Config, Encryption, Event, KeyCommand, KeyReport, MemberEventKind, Output,
     Persist, Refusal, Reply,
 };
-use tidings_sim::{Cluster, HostId, Pick, Trouble, address};
+use tidings_sim::{Cluster, FaultKind, HostId, Pick, address};
 
 use crate::{assert_heard_once, assert_nobody_heard, held, ms, node, outsider, secs, wire};
 
@@ -150,7 +150,7 @@ fn keyrings_are_written_before_the_answer() {
         _ => None,
     });
     let new = key(2, 16);
-    cluster.trouble(secs(1), Trouble::FullDisk { members: Pick::These(vec![2]) });
+    cluster.trouble(secs(1), FaultKind::FullDisk { members: Pick::These(vec![2]) });
     let report = keys(&mut cluster, 0, KeyCommand::Install(new.clone())).unwrap_err();
     assert_eq!((report.responses, report.errors), (3, 1));
     assert!(

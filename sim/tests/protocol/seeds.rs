@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::{Command, Event, Seeds, SeedsTried, Status};
-use tidings_sim::{Cluster, HostId, Pick, Shape, Start, Trouble, address};
+use tidings_sim::{Cluster, FaultKind, HostId, Pick, Shape, Start, address};
 
 use crate::{held, node, secs};
 
@@ -35,7 +35,7 @@ fn dialled(cluster: &Cluster) -> u64 {
 fn no_network(cluster: &mut Cluster, time: Duration) {
     for host in 0..cluster.hosts().len() {
         let shape = Shape::Apart(Pick::These(vec![host]));
-        cluster.trouble(time, Trouble::Partition { shape });
+        cluster.trouble(time, FaultKind::Partition { shape });
     }
     cluster.run(Duration::ZERO);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::{Node, Time};
-use tidings_sim::{Draw, Rider, RiderInput, RiderOutput};
+use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng};
 
 use crate::linear::{Answer, KEYS, Request, Version};
 use crate::paper::Shared;
@@ -18,7 +18,7 @@ const CALLS_MAX: usize = 100;
 
 pub(crate) struct Client {
     paper: Shared,
-    draw: Draw,
+    draw: SeededRng,
     store: SocketAddr,
     /// The call without an answer.
     waiting: Option<u32>,
@@ -59,7 +59,7 @@ impl Rider for Client {
 }
 
 impl Client {
-    pub(crate) fn new(paper: Shared, draw: Draw, store: SocketAddr) -> Self {
+    pub(crate) fn new(paper: Shared, draw: SeededRng, store: SocketAddr) -> Self {
         let (waiting, next, session, holds) = (None, Time::ZERO, None, false);
         Client { paper, draw, store, waiting, next, session, holds, known: Default::default(), out: None }
     }

@@ -135,7 +135,7 @@ impl Keeper {
         };
         let (commit, answer) = match request {
             Request::Begin(session) => {
-                let commit = self.store.ahead.begin_session(now, self.session(session)).expect("it is new");
+                let commit = self.store.ahead.create_session(now, self.session(session)).expect("it is new");
                 let index = commit.index;
                 (Some(commit), Answer::Done(index))
             }
@@ -144,7 +144,7 @@ impl Keeper {
                 let renewed = self.store.ahead.renew_session(now, id(session)).is_some();
                 (None, if renewed { Answer::Done(0) } else { Answer::Refused })
             }
-            Request::End(session) => (self.store.ahead.end_session(now, id(session)), Answer::Done(0)),
+            Request::End(session) => (self.store.ahead.destroy_session(now, id(session)), Answer::Done(0)),
             Request::Read(key) => {
                 let store = &self.store.durable;
                 let key = KEYS[key].as_bytes();

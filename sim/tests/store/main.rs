@@ -18,7 +18,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tidings_sim::{
-    Cluster, Draw, Fault, Latency, LinkPick, Pick, Purpose, Return, Shape, Trouble, address, each_seed,
+    Cluster, Fault, FaultKind, Latency, LinkPick, Pick, Purpose, RestartMode, SeededRng, Shape, address,
+    each_seed,
 };
 
 use self::client::Client;
@@ -34,7 +35,7 @@ const TIME: Duration = Duration::from_secs(60);
 
 /// What goes wrong, from the seed.
 fn faults(seed: u64) -> Vec<Fault> {
-    let mut draw = Draw::of(seed, Purpose::Script, 0);
+    let mut draw = SeededRng::of(seed, Purpose::Script, 0);
     let (store, secs) = (Pick::These(vec![0]), Duration::from_secs);
     let mut faults = Vec::new();
     for _ in 0..2 + draw.index(7) {
@@ -42,26 +43,26 @@ fn faults(seed: u64) -> Vec<Fault> {
         let at = draw.between(Duration::ZERO, TIME);
         // Writes take so long, too.
         let service = draw.between(Duration::from_millis(5), Duration::from_millis(300));
-        let slow = Trouble::SlowCpu { members: store.clone(), service, queue_bytes: None };
+        let slow = FaultKind::SlowCpu { members: store.clone(), service, queue_bytes: None };
         let (what, longest) = match draw.below(12) {
             0..4 => {
                 // While something is being written.
                 faults.push(Fault::new(at.saturating_sub(secs(3)), secs(4), slow));
-                (Trouble::PowerLoss { members: store.clone(), comes_back: Return::WithState }, 5)
+                (FaultKind::PowerLoss { members: store.clone(), comes_back: RestartMode::WithState }, 5)
             }
             4 => {
-                let comes_back = Return::WithState;
-                (Trouble::Crash { members: store.clone(), comes_back, rolling: false }, 5)
+                let comes_back = RestartMode::WithState;
+                (FaultKind::Crash { members: store.clone(), comes_back, rolling: false }, 5)
             }
             5 => (slow, 20),
-            6 => (Trouble::FullDisk { members: store.clone() }, 10),
-            7 => (Trouble::Partition { shape: Shape::Apart(client) }, 20),
-            8 => (Trouble::Loss { rate: 0.3, links: LinkPick::default() }, 20),
+            6 => (FaultKind::FullDisk { members: store.clone() }, 10),
+            7 => (FaultKind::Partition { shape: Shape::Apart(client) }, 20),
+            8 => (FaultKind::Loss { rate: 0.3, links: LinkPick::default() }, 20),
             9 => {
                 let (min, mean) = (Duration::from_millis(10), Duration::from_millis(800));
-                (Trouble::Delay { min, mean, links: LinkPick::default() }, 20)
+                (FaultKind::Delay { min, mean, links: LinkPick::default() }, 20)
             }
-            _ => (Trouble::Freeze { members: client }, 25),
+            _ => (FaultKind::Freeze { members: client }, 25),
         };
         faults.push(Fault::new(at, draw.between(Duration::from_millis(1), secs(longest)), what));
     }
@@ -78,7 +79,7 @@ fn story(seed: u64, mistake: Option<Mistake>) -> Result<Paper, String> {
         .riding(move |host| match host {
             0 => Role::Store(Keeper::new(Rc::clone(&shared), mistake).into()),
             _ => {
-                let draw = Draw::of(seed, Purpose::Work, host as u64);
+                let draw = SeededRng::of(seed, Purpose::Work, host as u64);
                 Role::Client(Client::new(Rc::clone(&shared), draw, address(0)).into())
             }
         })

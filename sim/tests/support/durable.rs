@@ -55,7 +55,7 @@ pub(crate) struct DurableStore<A> {
 impl<A> DurableStore<A> {
     /// The store that this log holds.
     pub(crate) fn open(now: Time, bytes: &[u8], mistake: Option<DiskMistake>) -> Self {
-        let log::Read { store, good_len, .. } = log::read(bytes, now);
+        let log::LogContents { store, good_len, .. } = log::read(bytes, now);
         let keeps_torn = mistake == Some(DiskMistake::KeepsTorn);
         let is_torn = good_len == 0 || good_len < bytes.len() && !keeps_torn;
         DurableStore { is_torn, ..DurableStore::of(store, mistake) }
@@ -102,7 +102,7 @@ impl<A> DurableStore<A> {
 
     /// When [`expire`](Self::expire) has something to do.
     pub(crate) fn next_end(&self) -> Option<Time> {
-        self.ahead.next_end().map(|end| end.max(self.pause))
+        self.ahead.next_expiry().map(|end| end.max(self.pause))
     }
 
     /// Writes what has come while the last write was under way; now and then with all that there is, as a new log.
@@ -114,7 +114,7 @@ impl<A> DurableStore<A> {
         let replace = self.is_torn || self.writes % COMPACTION == COMPACTION - 1;
         let mut bytes = Vec::new();
         if replace {
-            log::start(&mut bytes, &self.durable.whole(now));
+            log::start(&mut bytes, &self.durable.to_commit(now));
         }
         for (_, commit) in &batch.commits {
             if self.has(DiskMistake::SplitsCommits) {
@@ -145,7 +145,7 @@ impl<A> DurableStore<A> {
             // What came since was built on it.
             let later = std::mem::take(&mut self.next);
             let commits: Vec<_> = batch.commits.into_iter().chain(later.commits).map(|it| it.1).collect();
-            self.ahead.take_back(&self.durable, &commits);
+            self.ahead.roll_back(&self.durable, &commits);
             return Err(batch.answers.into_iter().chain(later.answers).collect());
         }
         self.is_torn = false;

@@ -16,7 +16,7 @@ const PAIRS_MAX: usize = 16_384;
 
 /// Addresses by service. Each address is one node's.
 #[derive(Debug, Default)]
-pub(super) struct Heard(Mutex<Table>);
+pub(super) struct RemoteApps(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -36,7 +36,7 @@ struct Announced {
     at: LamportTime,
 }
 
-impl Heard {
+impl RemoteApps {
     fn lock(&self) -> MutexGuard<'_, Table> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -158,7 +158,7 @@ mod tests {
         words.iter().map(|word| (*word).to_owned()).collect()
     }
 
-    fn addrs(heard: &Heard, service: &str) -> Vec<String> {
+    fn addrs(heard: &RemoteApps, service: &str) -> Vec<String> {
         heard.of(service).iter().map(|(node, addr)| format!("{node}={addr}")).collect()
     }
 
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn an_announcement_stands_in_the_place_of_the_one_before() {
-        let heard = Heard::default();
+        let heard = RemoteApps::default();
         assert!(heard.announce("n", "a", &texts(&["x", "y"]), at(1)));
         assert!(heard.announce("m", "b", &texts(&["x"]), at(2)));
         assert_eq!(addrs(&heard, "x"), ["n=a", "m=b"]);
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn what_comes_late_does_not_undo_what_was_said_after_it() {
-        let heard = Heard::default();
+        let heard = RemoteApps::default();
         heard.announce("n", "a", &texts(&["x"]), at(5));
         let version = heard.version();
         heard.withdraw("a", at(4));
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn another_agents_table_replaces_all() {
-        let heard = Heard::default();
+        let heard = RemoteApps::default();
         heard.announce("n", "a", &texts(&["x"]), at(5));
         let addr = RouterAddr { node: "m".into(), addr: "b".into() };
         let router = |service: &str| Router {
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn there_is_room_for_so_much() {
-        let heard = Heard::default();
+        let heard = RemoteApps::default();
         let many: Vec<String> = (0..=PAIRS_MAX).map(|n| n.to_string()).collect();
         assert!(!heard.announce("n", "a", &many, at(1)));
         assert_eq!(heard.lock().pairs, PAIRS_MAX);

@@ -15,7 +15,7 @@ use crate::files;
 
 /// The file that apps are kept in, if there is one.
 #[derive(Debug, Default)]
-pub(super) struct Kept {
+pub(super) struct AppFile {
     path: OnceLock<PathBuf>,
     /// Changes so far.
     changes: AtomicU64,
@@ -23,7 +23,7 @@ pub(super) struct Kept {
     written: Mutex<u64>,
 }
 
-impl Kept {
+impl AppFile {
     /// Keeps apps in this file from now on, and gives those of an earlier run.
     ///
     /// # Errors
@@ -77,15 +77,15 @@ mod tests {
     async fn what_is_written_is_there_at_the_next_start() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("apps.json");
-        let (kept, apps) = (Kept::default(), Apps::default());
+        let (kept, apps) = (AppFile::default(), Apps::default());
         kept.write(&apps).await.unwrap();
         assert_eq!(kept.open(path.clone()).unwrap(), []);
         let app = App { addr: "a".into(), providers: vec!["x".into()], consumers: vec!["y".into()] };
         apps.put(Arc::new(app.clone()), Instant::now() + Duration::from_secs(60), 0);
         let (first, second) = tokio::join!(kept.write(&apps), kept.write(&apps));
         first.and(second).unwrap();
-        assert_eq!(Kept::default().open(path.clone()).unwrap(), [app]);
+        assert_eq!(AppFile::default().open(path.clone()).unwrap(), [app]);
         std::fs::write(&path, "[{").unwrap();
-        assert!(Kept::default().open(path).is_err());
+        assert!(AppFile::default().open(path).is_err());
     }
 }

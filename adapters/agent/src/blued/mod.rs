@@ -45,11 +45,11 @@ use tokio::time::Instant;
 
 pub use self::app::App;
 use self::apps::Apps;
-use self::kept::Kept;
+use self::kept::AppFile;
 pub(crate) use self::names::{EVENTS, RPC_ADDR};
 pub(crate) use self::routers::RouterJson;
 use self::routers::{Checksum, Routers};
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::config::RestConfig;
 use crate::control::Control;
 use crate::socket::Listener;
@@ -63,7 +63,7 @@ const TURNS: usize = 64;
 #[doc(hidden)]
 pub struct Setup {
     /// The catalog.
-    pub directory: Directory,
+    pub directory: LiveCatalog,
     /// The agent's operations on its node.
     pub control: Control,
     /// How long an app lives that says nothing.
@@ -80,12 +80,12 @@ pub struct Blued(Arc<Inner>);
 
 struct Inner {
     control: Control,
-    directory: Directory,
+    directory: LiveCatalog,
     config: RestConfig,
     /// Where the agent's RPC listens, which agents of the original ask for.
     rpc_addr: SocketAddr,
     apps: Apps,
-    kept: Kept,
+    kept: AppFile,
     routers: Routers,
     /// One request about an address at a time.
     turns: [Mutex<()>; TURNS],
@@ -113,7 +113,7 @@ struct AppState {
 impl Blued {
     /// Apps and routers over a running node, whose RPC listens at `rpc_addr`.
     #[must_use]
-    pub fn over(config: RestConfig, directory: Directory, control: Control, rpc_addr: SocketAddr) -> Blued {
+    pub fn over(config: RestConfig, directory: LiveCatalog, control: Control, rpc_addr: SocketAddr) -> Blued {
         Blued(Arc::new(Inner {
             control,
             routers: Routers::new(directory.clone()),
@@ -121,7 +121,7 @@ impl Blued {
             config,
             rpc_addr,
             apps: Apps::default(),
-            kept: Kept::default(),
+            kept: AppFile::default(),
             turns: [const { Mutex::const_new(()) }; TURNS],
             sooner: Notify::new(),
         }))

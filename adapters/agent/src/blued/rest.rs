@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::app::App;
 use super::routers::{Checksum, RouterJson};
 use super::{Blued, Refusal, address};
-use crate::catalog::decode::{self, Fields, Undecodable};
+use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::log::Log;
 use crate::web::access::Access;
 use crate::web::{Answer, Api, Body, Head, Request};
@@ -96,7 +96,7 @@ async fn register(blued: &Blued, body: &[u8]) -> Answer {
 }
 
 /// Address, providers and consumers; what is absent is empty.
-pub(crate) fn read(body: &[u8]) -> Result<(String, Vec<String>, Vec<String>), Undecodable> {
+pub(crate) fn read(body: &[u8]) -> Result<(String, Vec<String>, Vec<String>), DecodeError> {
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     Ok((fields.text(&["addr"])?, fields.texts(&["providers"])?, fields.texts(&["consumers"])?))
 }

@@ -13,8 +13,8 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 
 use super::address;
-use super::heard::Heard;
-use crate::catalog::Directory;
+use super::heard::RemoteApps;
+use crate::catalog::LiveCatalog;
 
 /// Checksums remembered; then all are forgotten and computed anew.
 const CHECKSUMS_MAX: usize = 4096;
@@ -37,8 +37,8 @@ impl Checksum {
 }
 
 pub(super) struct Routers {
-    directory: Directory,
-    pub(super) heard: Heard,
+    directory: LiveCatalog,
+    pub(super) heard: RemoteApps,
     /// By service: what it was made of, and the checksum.
     kept: Mutex<HashMap<String, (Source, Checksum)>>,
 }
@@ -48,8 +48,8 @@ pub(super) struct Routers {
 type Source = (u64, u64, u64);
 
 impl Routers {
-    pub(super) fn new(directory: Directory) -> Routers {
-        Routers { directory, heard: Heard::default(), kept: Mutex::default() }
+    pub(super) fn new(directory: LiveCatalog) -> Routers {
+        Routers { directory, heard: RemoteApps::default(), kept: Mutex::default() }
     }
 
     /// The router of a service; `None`: it is nowhere.
@@ -122,7 +122,7 @@ fn sum_of<'a>(addrs: impl Iterator<Item = &'a str>) -> Checksum {
     sum
 }
 
-fn router(catalog: &Catalog, heard: &Heard, service: &str) -> Option<Router> {
+fn router(catalog: &Catalog, heard: &RemoteApps, service: &str) -> Option<Router> {
     let addrs = addrs(catalog, heard, service);
     if addrs.is_empty() {
         return None;
@@ -133,7 +133,7 @@ fn router(catalog: &Catalog, heard: &Heard, service: &str) -> Option<Router> {
 }
 
 /// Nodes and addresses at which a service of exactly this name is to be used, each once.
-fn addrs(catalog: &Catalog, heard: &Heard, service: &str) -> BTreeSet<(String, String)> {
+fn addrs(catalog: &Catalog, heard: &RemoteApps, service: &str) -> BTreeSet<(String, String)> {
     let usable = catalog
         .service(service)
         .filter(|instance| *instance.service.name == *service && instance.health() != Health::Critical);

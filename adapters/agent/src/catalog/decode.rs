@@ -12,7 +12,7 @@ pub(crate) type Names = &'static [&'static str];
 
 /// Why a body cannot be taken. Shown as clients read it, behind `Request decode failed: `.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Undecodable {
+pub(crate) enum DecodeError {
     /// It is no JSON.
     #[error("{0}")]
     Json(String),
@@ -31,22 +31,22 @@ fn place(names: Names) -> String {
     names.first().map_or("value".into(), |name| format!("struct field .{name}"))
 }
 
-impl Undecodable {
+impl DecodeError {
     /// The same in the spelling of configuration files, with what is allowed.
     pub(crate) fn in_a_file(&self) -> String {
         let key = |names: Names| names.last().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
         match self {
-            Undecodable::Json(words) => words.clone(),
-            Undecodable::Type { names: [], found, wanted } => {
-                format!("must be {}, not {found}", said(wanted))
+            DecodeError::Json(words) => words.clone(),
+            DecodeError::Type { names: [], found, wanted } => {
+                format!("must be {}, not {found}", type_name(wanted))
             }
-            Undecodable::Type { names, found, wanted } => {
-                format!("'{}' must be {}, not {found}", key(names), said(wanted))
+            DecodeError::Type { names, found, wanted } => {
+                format!("'{}' must be {}, not {found}", key(names), type_name(wanted))
             }
-            Undecodable::Duration { names, error } => {
+            DecodeError::Duration { names, error } => {
                 format!("'{}': {error}; a duration is a number with a unit, such as 10s or 1m30s", key(names))
             }
-            Undecodable::Unknown { field, known } => {
+            DecodeError::Unknown { field, known } => {
                 let mut known: Vec<String> = known.iter().map(|names| key(names)).collect();
                 known.sort();
                 known.dedup();
@@ -69,7 +69,7 @@ mod go {
 }
 
 /// A type of Go in plain words.
-fn said(kind: &str) -> &'static str {
+fn type_name(kind: &str) -> &'static str {
     match kind {
         go::TEXT => "a string",
         go::TEXTS => "a list of strings",
@@ -90,12 +90,12 @@ const FREE_TEXT: [&str; 2] = ["Output", "Notes"];
 ///
 /// # Errors
 /// It is none; in Go's words where clients may look for them.
-pub(crate) fn body(bytes: &[u8]) -> Result<Value, Undecodable> {
+pub(crate) fn body(bytes: &[u8]) -> Result<Value, DecodeError> {
     let strict = text::decode(bytes);
     let mut is_lossy = strict.is_err();
     let text = strict.unwrap_or_else(|_| text::decode_lossy(bytes));
     if text.trim().is_empty() {
-        return Err(Undecodable::Json("EOF".into()));
+        return Err(DecodeError::Json("EOF".into()));
     }
     let read = serde_json::from_str(&text).or_else(|error| match in_characters(&text) {
         Some(text) => {
@@ -105,14 +105,14 @@ pub(crate) fn body(bytes: &[u8]) -> Result<Value, Undecodable> {
         None => Err(error),
     });
     let value = read.map_err(|error: serde_json::Error| {
-        Undecodable::Json(if error.is_eof() {
+        DecodeError::Json(if error.is_eof() {
             "unexpected EOF".into()
         } else {
             format!("json: {}", text::explained(&text, &error))
         })
     })?;
     if is_lossy && let Some(field) = replaced_in("body", &value) {
-        return Err(Undecodable::Json(format!(
+        return Err(DecodeError::Json(format!(
             "{field:?} has text that is not valid UTF-8; send the body as UTF-8"
         )));
     }
@@ -172,7 +172,7 @@ pub(crate) struct Fields {
 
 impl Fields {
     /// The object itself; `null` is one without fields.
-    pub(crate) fn of(value: Value, names: Names) -> Result<Self, Undecodable> {
+    pub(crate) fn of(value: Value, names: Names) -> Result<Self, DecodeError> {
         match value {
             Value::Object(map) => Ok(Fields::from_map(map)),
             Value::Null => Ok(Fields::default()),
@@ -209,7 +209,7 @@ impl Fields {
     }
 
     /// A text; empty if absent.
-    pub(crate) fn text(&mut self, names: Names) -> Result<String, Undecodable> {
+    pub(crate) fn text(&mut self, names: Names) -> Result<String, DecodeError> {
         match self.take(names) {
             None => Ok(String::new()),
             Some(Value::String(text)) => Ok(text),
@@ -218,7 +218,7 @@ impl Fields {
     }
 
     /// A list of texts; empty if absent.
-    pub(crate) fn texts(&mut self, names: Names) -> Result<Vec<String>, Undecodable> {
+    pub(crate) fn texts(&mut self, names: Names) -> Result<Vec<String>, DecodeError> {
         match self.take(names) {
             None => Ok(Vec::new()),
             Some(value) => texts(value, names),
@@ -226,13 +226,13 @@ impl Fields {
     }
 
     /// A whole number; `None` if absent.
-    pub(crate) fn number(&mut self, names: Names) -> Result<Option<i64>, Undecodable> {
+    pub(crate) fn number(&mut self, names: Names) -> Result<Option<i64>, DecodeError> {
         match self.take(names) {
             None => Ok(None),
             Some(Value::Number(number)) => match text::integer(&number) {
                 Some(number) => Ok(Some(number)),
                 None => {
-                    Err(Undecodable::Type { names, found: format!("number {number}"), wanted: go::NUMBER })
+                    Err(DecodeError::Type { names, found: format!("number {number}"), wanted: go::NUMBER })
                 }
             },
             Some(other) => Err(wrong(&other, names, go::NUMBER)),
@@ -240,7 +240,7 @@ impl Fields {
     }
 
     /// Yes or no; no if absent.
-    pub(crate) fn truth(&mut self, names: Names) -> Result<bool, Undecodable> {
+    pub(crate) fn boolean(&mut self, names: Names) -> Result<bool, DecodeError> {
         match self.take(names) {
             None => Ok(false),
             Some(Value::Bool(truth)) => Ok(truth),
@@ -249,16 +249,16 @@ impl Fields {
     }
 
     /// A duration: Go's text, or nanoseconds. Zero if absent; negative ones are kept as they are.
-    pub(crate) fn nanos(&mut self, names: Names) -> Result<i64, Undecodable> {
+    pub(crate) fn nanos(&mut self, names: Names) -> Result<i64, DecodeError> {
         let Some(value) = self.take(names) else { return Ok(0) };
         match duration::from_json(&value) {
-            Some(nanos) => nanos.map_err(|error| Undecodable::Duration { names, error: error.to_string() }),
+            Some(nanos) => nanos.map_err(|error| DecodeError::Duration { names, error: error.to_string() }),
             None => Err(wrong(&value, names, go::DURATION)),
         }
     }
 
     /// An object, or `None`.
-    pub(crate) fn object(&mut self, names: Names) -> Result<Option<Fields>, Undecodable> {
+    pub(crate) fn object(&mut self, names: Names) -> Result<Option<Fields>, DecodeError> {
         self.take(names).map(|value| Fields::of(alone(value), names)).transpose()
     }
 
@@ -276,7 +276,7 @@ impl Fields {
     }
 
     /// A list of objects, or one of them alone; empty if absent.
-    pub(crate) fn objects(&mut self, names: Names) -> Result<Vec<Fields>, Undecodable> {
+    pub(crate) fn objects(&mut self, names: Names) -> Result<Vec<Fields>, DecodeError> {
         match self.take(names) {
             None => Ok(Vec::new()),
             Some(Value::Array(list)) => list.into_iter().map(|value| Fields::of(value, names)).collect(),
@@ -286,7 +286,7 @@ impl Fields {
     }
 
     /// Texts by name, in the order of the names; empty if absent.
-    pub(crate) fn pairs(&mut self, names: Names) -> Result<Vec<(String, String)>, Undecodable> {
+    pub(crate) fn pairs(&mut self, names: Names) -> Result<Vec<(String, String)>, DecodeError> {
         self.entries(names, go::MAP, |value, names| match value {
             Value::String(text) => Ok(text),
             Value::Null => Ok(String::new()),
@@ -295,7 +295,7 @@ impl Fields {
     }
 
     /// Lists of texts by name, in the order of the names; empty if absent.
-    pub(crate) fn lists(&mut self, names: Names) -> Result<Vec<(String, Vec<String>)>, Undecodable> {
+    pub(crate) fn lists(&mut self, names: Names) -> Result<Vec<(String, Vec<String>)>, DecodeError> {
         self.entries(names, go::MAP, texts)
     }
 
@@ -304,15 +304,15 @@ impl Fields {
         &mut self,
         names: Names,
         kind: &'static str,
-        read: impl Fn(Value, Names) -> Result<T, Undecodable>,
-    ) -> Result<Vec<(String, T)>, Undecodable> {
+        read: impl Fn(Value, Names) -> Result<T, DecodeError>,
+    ) -> Result<Vec<(String, T)>, DecodeError> {
         match self.take(names).map(alone) {
             None => Ok(Vec::new()),
             Some(Value::Object(map)) => {
                 let mut entries: Vec<(String, T)> = map
                     .into_iter()
                     .map(|(name, value)| Ok((name, read(value, names)?)))
-                    .collect::<Result<_, Undecodable>>()?;
+                    .collect::<Result<_, DecodeError>>()?;
                 entries.sort_by(|a, b| a.0.cmp(&b.0));
                 Ok(entries)
             }
@@ -330,10 +330,10 @@ impl Fields {
     }
 
     /// Nothing may be left but what newer versions of the API have and this one does without.
-    pub(crate) fn done(self, ignored: &[&str]) -> Result<(), Undecodable> {
+    pub(crate) fn done(self, ignored: &[&str]) -> Result<(), DecodeError> {
         let known = |key: &String| ignored.iter().any(|name| name.eq_ignore_ascii_case(key));
         match self.left.keys().find(|key| !known(key)) {
-            Some(key) => Err(Undecodable::Unknown { field: key.clone(), known: self.known }),
+            Some(key) => Err(DecodeError::Unknown { field: key.clone(), known: self.known }),
             None => Ok(()),
         }
     }
@@ -347,7 +347,7 @@ fn alone(value: Value) -> Value {
     }
 }
 
-fn texts(value: Value, names: Names) -> Result<Vec<String>, Undecodable> {
+fn texts(value: Value, names: Names) -> Result<Vec<String>, DecodeError> {
     let Value::Array(list) = value else { return Err(wrong(&value, names, go::TEXTS)) };
     list.into_iter()
         .map(|value| match value {
@@ -358,7 +358,7 @@ fn texts(value: Value, names: Names) -> Result<Vec<String>, Undecodable> {
         .collect()
 }
 
-fn wrong(value: &Value, names: Names, wanted: &'static str) -> Undecodable {
+fn wrong(value: &Value, names: Names, wanted: &'static str) -> DecodeError {
     let found = match value {
         Value::Null => "null",
         Value::Bool(_) => "bool",
@@ -367,7 +367,7 @@ fn wrong(value: &Value, names: Names, wanted: &'static str) -> Undecodable {
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    Undecodable::Type { names, found: found.to_owned(), wanted }
+    DecodeError::Type { names, found: found.to_owned(), wanted }
 }
 
 /// A duration that may not be negative.
@@ -389,7 +389,7 @@ mod tests {
     fn keys_are_found_in_any_letters() {
         let mut it = fields(json!({"NAME": "a", "enable_tag_override": true, "pOrT": 7}));
         assert_eq!(it.text(&["Name"]), Ok("a".into()));
-        assert_eq!(it.truth(&["EnableTagOverride", "enable_tag_override"]), Ok(true));
+        assert_eq!(it.boolean(&["EnableTagOverride", "enable_tag_override"]), Ok(true));
         assert_eq!(it.number(&["Port"]), Ok(Some(7)));
         assert_eq!(it.done(&[]), Ok(()));
     }
@@ -479,8 +479,8 @@ mod tests {
 
     #[test]
     fn bodies_that_are_none_say_how() {
-        assert_eq!(body(b" \n"), Err(Undecodable::Json("EOF".into())));
-        assert_eq!(body(b"{\"Name\":"), Err(Undecodable::Json("unexpected EOF".into())));
+        assert_eq!(body(b" \n"), Err(DecodeError::Json("EOF".into())));
+        assert_eq!(body(b"{\"Name\":"), Err(DecodeError::Json("unexpected EOF".into())));
         assert!(body(b"nope").is_err());
         // As deep as a hostile client likes.
         assert!(body("[".repeat(100_000).as_bytes()).is_err());

@@ -35,7 +35,10 @@ impl Watch {
 
 /// A catalog that follows a node. Clones share it.
 #[derive(Clone)]
-pub struct Directory(Arc<Inner>);
+pub struct LiveCatalog(Arc<Inner>);
+
+#[doc(hidden)]
+pub use self::LiveCatalog as Directory;
 
 struct Inner {
     node: Handle,
@@ -89,7 +92,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// How often it looks whether it knows what others know.
 const LOOK: Duration = Duration::from_millis(10);
 
-impl Directory {
+impl LiveCatalog {
     /// Over a running node. It is up to date only after [`refresh`](Self::refresh), and follows the
     /// node while [`follow`](Self::follow) runs.
     #[must_use]
@@ -97,7 +100,7 @@ impl Directory {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let catalog = RwLock::new(Catalog::new(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2)));
         let settled = watch::Sender::new(true);
-        let directory = Directory(Arc::new(Inner {
+        let directory = LiveCatalog(Arc::new(Inner {
             node,
             catalog,
             waiting: Mutex::default(),
@@ -112,7 +115,7 @@ impl Directory {
 
     /// The node is about to join others. Look-ups wait until it has compared its records with theirs: an
     /// agent that has just started knows of no service, and its clients would take all of them for gone.
-    pub(crate) fn expect_others(&self) {
+    pub(crate) fn delay_until_synced(&self) {
         self.0.settled.send_replace(false);
         let directory = self.clone();
         tokio::spawn(async move {
@@ -129,7 +132,7 @@ impl Directory {
     }
 
     /// Whether the catalog may be told.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn is_synced(&self) -> bool {
         *self.0.settled.borrow()
     }
 

@@ -6,9 +6,11 @@ mod reach;
 pub(crate) mod registration;
 
 pub(crate) use self::decode::Fields;
-pub use self::directory::{Directory, Watch};
+#[doc(hidden)]
+pub use self::directory::Directory;
+pub use self::directory::{LiveCatalog, Watch};
 pub(crate) use self::reach::{warning_of, warnings};
 pub use self::registration::Allowed;
 pub(crate) use self::registration::{
-    Bad, Registration, SCRIPTS_OFF, check_meta, lone_check, own_service, pairs,
+    Registration, RegistrationError, SCRIPTS_OFF, check_meta, lone_check, own_service, pairs,
 };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tidings_core::registry::check::{Action, CheckSpec, Health, OUTPUT_MAX, Probe};
 use tidings_core::registry::service::{Address, Meta, Service, Text, Weights};
 
-use super::decode::{Fields, Names, Undecodable, positive};
+use super::decode::{DecodeError, Fields, Names, positive};
 use crate::quote::Quoted;
 
 /// Fields that newer versions of the API have and this one does without.
@@ -49,9 +49,9 @@ const NEWER_CHECK: &[&str] = &[
 
 /// Why a registration is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Bad {
+pub(crate) enum RegistrationError {
     /// 400 `Request decode failed: ...`.
-    Body(Undecodable),
+    Body(DecodeError),
     /// 400 with these words.
     Words(String),
     /// 500 with these words.
@@ -59,37 +59,37 @@ pub(crate) enum Bad {
     /// 500: checks may not run programs.
     ScriptsOff,
     /// The same for a part of what was to be registered, which is named as in a file.
-    In(String, Box<Bad>),
+    In(String, Box<RegistrationError>),
 }
 
-impl Bad {
-    fn within(self, place: &str) -> Bad {
-        Bad::In(place.to_owned(), Box::new(self))
+impl RegistrationError {
+    fn within(self, place: &str) -> RegistrationError {
+        RegistrationError::In(place.to_owned(), Box::new(self))
     }
 
     /// The problem in the words of configuration files, behind its place in them.
     pub(crate) fn in_a_file(&self) -> String {
         match self {
-            Bad::Body(error) => error.in_a_file(),
-            Bad::Words(words) | Bad::Refused(words) => words.clone(),
-            Bad::ScriptsOff => {
+            RegistrationError::Body(error) => error.in_a_file(),
+            RegistrationError::Words(words) | RegistrationError::Refused(words) => words.clone(),
+            RegistrationError::ScriptsOff => {
                 "Scripts are disabled on this agent; to enable, set 'enable_local_script_checks' or \
                                 'enable_script_checks' to true"
                     .to_owned()
             }
-            Bad::In(place, bad) => format!("{place}: {}", bad.in_a_file()),
+            RegistrationError::In(place, bad) => format!("{place}: {}", bad.in_a_file()),
         }
     }
 }
 
-impl From<Undecodable> for Bad {
-    fn from(error: Undecodable) -> Self {
-        Bad::Body(error)
+impl From<DecodeError> for RegistrationError {
+    fn from(error: DecodeError) -> Self {
+        RegistrationError::Body(error)
     }
 }
 
-fn words(text: impl Into<String>) -> Bad {
-    Bad::Words(text.into())
+fn words(text: impl Into<String>) -> RegistrationError {
+    RegistrationError::Words(text.into())
 }
 
 /// A service to register.
@@ -123,7 +123,7 @@ impl Allowed {
 }
 
 /// Reads a service with its checks.
-pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registration, Bad> {
+pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registration, RegistrationError> {
     SHOWN_AS.iter().for_each(|(shown, name)| fields.rename(shown, name));
     let name = fields.text(&["Name"])?;
     let id = Some(fields.text(&["ID"])?).filter(|id| !id.is_empty()).unwrap_or_else(|| name.clone());
@@ -133,7 +133,7 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
     let tagged = tagged_addresses(&mut fields)?;
     let meta = fields.pairs(&["Meta"])?;
     let weights = weights(&mut fields)?;
-    let enable_tag_override = fields.truth(&["EnableTagOverride", "enable_tag_override"])?;
+    let enable_tag_override = fields.boolean(&["EnableTagOverride", "enable_tag_override"])?;
     // Clients that fill in whole structures send one without anything in it.
     let mut one = fields.objects(&["Check"])?;
     one.retain(|check| !check.is_blank());
@@ -183,7 +183,7 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
                 ..spec
             })
         })
-        .collect::<Result<Vec<_>, Bad>>()?;
+        .collect::<Result<Vec<_>, RegistrationError>>()?;
     let service = Service {
         name: name.as_str().into(),
         tags: tags.iter().map(|tag| Text::from(tag.as_str())).collect(),
@@ -198,12 +198,12 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
 }
 
 /// The port of an instance. Newer versions of the API have several for one instance, which readers would not find here.
-fn port(fields: &mut Fields) -> Result<i64, Bad> {
+fn port(fields: &mut Fields) -> Result<i64, RegistrationError> {
     let port = number_of_port(fields)?;
     let mut ports = fields.objects(&["Ports"])?;
     // An instance is found by address and port.
     if !fields.text(&["SocketPath", "socket_path"])?.is_empty() {
-        return Err(Bad::Body(Undecodable::Unknown {
+        return Err(RegistrationError::Body(DecodeError::Unknown {
             field: "SocketPath".to_owned(),
             known: vec![&["Address"], &["Port"]],
         }));
@@ -217,17 +217,17 @@ fn port(fields: &mut Fields) -> Result<i64, Bad> {
     }
 }
 
-fn number_of_port(fields: &mut Fields) -> Result<i64, Bad> {
+fn number_of_port(fields: &mut Fields) -> Result<i64, RegistrationError> {
     valid_port(fields.number(&["Port"])?.unwrap_or(0))
 }
 
 /// A port that DNS can show as it was given; 0: none.
-fn valid_port(port: i64) -> Result<i64, Bad> {
+fn valid_port(port: i64) -> Result<i64, RegistrationError> {
     let wrong = || words(format!("Invalid Port {port}: a port is a number from 1 to 65535"));
     (0..=65535).contains(&port).then_some(port).ok_or_else(wrong)
 }
 
-fn tagged_addresses(fields: &mut Fields) -> Result<Vec<(String, Address)>, Bad> {
+fn tagged_addresses(fields: &mut Fields) -> Result<Vec<(String, Address)>, RegistrationError> {
     let read = |value, names: Names| {
         let mut fields = Fields::of(value, names)?;
         let address = fields.text(&["Address"])?.as_str().into();
@@ -257,7 +257,7 @@ fn with_own_address(mut tagged: Vec<(String, Address)>, address: &str, port: i64
     tagged.into_iter().map(|(name, address)| (name.as_str().into(), address)).collect()
 }
 
-fn weights(fields: &mut Fields) -> Result<Weights, Bad> {
+fn weights(fields: &mut Fields) -> Result<Weights, RegistrationError> {
     let Some(mut fields) = fields.object(&["Weights"])? else { return Ok(Weights::default()) };
     let passing = fields.number(&["Passing"])?.unwrap_or(0);
     let warning = fields.number(&["Warning"])?.unwrap_or(0);
@@ -306,9 +306,9 @@ pub(crate) fn pairs(pairs: &[(String, String)]) -> Meta {
 }
 
 /// Reads a check that stands alone. Its ID defaults to its name.
-pub(crate) fn lone_check(fields: Fields, allowed: Allowed) -> Result<CheckSpec, Bad> {
+pub(crate) fn lone_check(fields: Fields, allowed: Allowed) -> Result<CheckSpec, RegistrationError> {
     let spec = check(fields, &["ID", "CheckID", "check_id"], true, allowed).map_err(|bad| match bad {
-        Bad::Words(text) if text.starts_with("Status for checks") => words("Bad check status"),
+        RegistrationError::Words(text) if text.starts_with("Status for checks") => words("Bad check status"),
         other => other,
     })?;
     let id = if spec.id.is_empty() { spec.name.clone() } else { spec.id.clone() };
@@ -329,7 +329,12 @@ struct ProbeFields {
 }
 
 /// Reads a check. One that stands alone is to be `named`.
-fn check(mut fields: Fields, id: Names, named: bool, allowed: Allowed) -> Result<CheckSpec, Bad> {
+fn check(
+    mut fields: Fields,
+    id: Names,
+    named: bool,
+    allowed: Allowed,
+) -> Result<CheckSpec, RegistrationError> {
     let id = fields.text(id)?;
     let name = fields.text(&["Name"])?;
     let notes = fields.text(&["Notes"])?;
@@ -385,20 +390,20 @@ fn check(mut fields: Fields, id: Names, named: bool, allowed: Allowed) -> Result
     })
 }
 
-fn asked(fields: &mut Fields) -> Result<ProbeFields, Bad> {
-    let skip = fields.truth(&["TLSSkipVerify", "tls_skip_verify"])?;
+fn asked(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
+    let skip = fields.boolean(&["TLSSkipVerify", "tls_skip_verify"])?;
     let url = fields.text(&["HTTP"])?;
     let (method, header, body) =
         (fields.text(&["Method"])?, fields.lists(&["Header"])?, fields.text(&["Body"])?);
     let grpc = fields.text(&["GRPC"])?;
-    let tls = fields.truth(&["GRPCUseTLS", "grpc_use_tls"])?;
+    let tls = fields.boolean(&["GRPCUseTLS", "grpc_use_tls"])?;
     let node = fields.text(&["AliasNode", "alias_node"])?;
     let service = fields.text(&["AliasService", "alias_service"])?;
     let mut script = fields.texts(&["Args"])?;
     script.extend(fields.texts(&["ScriptArgs", "script_args"])?);
     let timeout = fields.nanos(&["Timeout"])?;
     let tls_server_name = fields.text(&["TLSServerName", "tls_server_name"])?;
-    let disable_redirects = fields.truth(&["DisableRedirects", "disable_redirects"])?;
+    let disable_redirects = fields.boolean(&["DisableRedirects", "disable_redirects"])?;
     let some = |there: bool, action: Action| there.then_some(action);
     let tuned = |action: Option<Action>| {
         if tls_server_name.is_empty() && !disable_redirects {
@@ -423,7 +428,7 @@ fn asked(fields: &mut Fields) -> Result<ProbeFields, Bad> {
 /// How long an alias looks away, at least.
 const ALIAS_INTERVAL: Duration = Duration::from_secs(1);
 
-fn probe(asked: ProbeFields, allowed: Allowed) -> Result<Probe, Bad> {
+fn probe(asked: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationError> {
     let invalid = |what: &str| words(format!("Invalid check: {what}"));
     let scripted = !asked.script.is_empty();
     let limit = if scripted { Duration::from_secs(30) } else { Duration::from_secs(10) };
@@ -442,7 +447,7 @@ fn probe(asked: ProbeFields, allowed: Allowed) -> Result<Probe, Bad> {
         (Some(_), ..) if asked.docker => return Err(invalid("checks inside containers are not supported")),
         (Some(script), ..) if !allowed.scripts => {
             drop(script);
-            return Err(Bad::ScriptsOff);
+            return Err(RegistrationError::ScriptsOff);
         }
         (script, http, tcp, grpc) => http.or(tcp).or(grpc).or(script),
     };
@@ -465,11 +470,13 @@ pub(crate) const SCRIPTS_OFF: &str = "Scripts are disabled on this agent from re
                            'enable_script_checks' to true";
 
 /// Reads a service that is this agent's own, with its checks, each of another ID.
-pub(crate) fn own_service(fields: Fields, allowed: Allowed) -> Result<Registration, Bad> {
+pub(crate) fn own_service(fields: Fields, allowed: Allowed) -> Result<Registration, RegistrationError> {
     let registration = service(fields, allowed)?;
     let mut seen = BTreeSet::new();
     match registration.checks.iter().find(|spec| !seen.insert(&spec.id)) {
-        Some(spec) => Err(Bad::Words(format!("Invalid check: CheckID \"{}\" is used twice", spec.id))),
+        Some(spec) => {
+            Err(RegistrationError::Words(format!("Invalid check: CheckID \"{}\" is used twice", spec.id)))
+        }
         None => Ok(registration),
     }
 }

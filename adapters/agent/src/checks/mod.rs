@@ -20,7 +20,7 @@ use tidings_tokio::CheckRequest;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 
 /// Probes under way at a time.
 const AT_ONCE: usize = 512;
@@ -46,7 +46,7 @@ impl Outcome {
 /// Runs probes until the node ends, and with it those under way; none of `forbidden`.
 pub(crate) async fn run_all(
     mut requests: mpsc::Receiver<CheckRequest>,
-    directory: Directory,
+    directory: LiveCatalog,
     forbidden: Vec<Arc<CheckSpec>>,
 ) {
     let (probes, scripts) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(Semaphore::new(SCRIPTS_AT_ONCE)));
@@ -79,7 +79,7 @@ pub(crate) fn is_script(spec: &CheckSpec) -> bool {
     matches!(&spec.probe, Probe::Run { action, .. } if matches!(**action, Action::Script { .. }))
 }
 
-async fn run(spec: &CheckSpec, turns: &Semaphore, directory: &Directory) -> Outcome {
+async fn run(spec: &CheckSpec, turns: &Semaphore, directory: &LiveCatalog) -> Outcome {
     let Probe::Run { timeout, action, .. } = &spec.probe else {
         return Outcome::critical("there is nothing to probe");
     };
@@ -98,7 +98,7 @@ fn trust(skip_verify: bool, server_name: &str) -> Trust<'_> {
     }
 }
 
-async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, directory: &Directory) -> Outcome {
+async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, directory: &LiveCatalog) -> Outcome {
     let (action, name, redirects) = match action {
         Action::Tuned { action, tls_server_name, disable_redirects } => {
             (&**action, tls_server_name.as_str(), !disable_redirects)

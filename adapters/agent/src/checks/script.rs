@@ -13,10 +13,10 @@ use tokio::process::Command;
 use super::Outcome;
 use crate::children;
 use crate::errors::{not_started, reason};
-use crate::output::Output;
+use crate::output::OutputTail;
 
 /// The output as a check shows it.
-fn text(output: &Output) -> String {
+fn text(output: &OutputTail) -> String {
     let text = String::from_utf8_lossy(&output.bytes);
     if output.is_cut() {
         format!("Captured {} of {} bytes\n...\n{text}", output.bytes.len(), output.total)
@@ -62,7 +62,7 @@ pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize)
 }
 
 /// Runs a program to its end. What it left running in the background is not waited for.
-async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(ExitStatus, Output)> {
+async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(ExitStatus, OutputTail)> {
     // One pipe for both streams keeps what is written to them in order.
     let (reader, writer) = io::pipe()?;
     let (mut child, _awaited) = {
@@ -72,7 +72,7 @@ async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(E
     };
     let _group = Group(child.id().and_then(|id| Some(Pid::from_raw(i32::try_from(id).ok()?))));
     let reader = pipe::Receiver::from_owned_fd(reader.into())?;
-    let (mut output, mut chunk) = (Output::new(output_max), [0; 4096]);
+    let (mut output, mut chunk) = (OutputTail::new(output_max), [0; 4096]);
     let status = loop {
         tokio::select! {
             status = child.wait() => break status?,

@@ -4,8 +4,8 @@ use clap::{Args, Parser};
 use serde_json::Value;
 
 use super::terminal::{Failure, Terminal};
-use super::web::{WebFlags, part};
-use crate::quote::Tame;
+use super::web::{HttpFlags, part};
+use crate::quote::EscapedText;
 
 #[derive(Debug, Args)]
 struct Report {
@@ -13,7 +13,7 @@ struct Report {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -78,7 +78,7 @@ impl Report {
         for id in checks {
             let path = format!("/v1/agent/check/{verb}/{}?note={}", part(id), part(&note));
             client.put(&path, String::new()).await?;
-            terminal.line(format_args!("Reported {status}: {}", Tame(id)))?;
+            terminal.line(format_args!("Reported {status}: {}", EscapedText(id)))?;
         }
         Ok(0)
     }
@@ -92,13 +92,16 @@ fn of<'a>(known: &'a Value, id: &str) -> Result<Vec<&'a str>, Failure> {
     }
     let mut of_service = all().filter(|(_, check)| check["ServiceID"] == id).peekable();
     if of_service.peek().is_none() {
-        return Err(Failure::Nothing(format!("Error: no check or service '{}' at this agent", Tame(id))));
+        return Err(Failure::Nothing(format!(
+            "Error: no check or service '{}' at this agent",
+            EscapedText(id)
+        )));
     }
     let reported: Vec<&str> =
         of_service.filter(|(_, check)| check["Type"] == "ttl").map(|(id, _)| id.as_str()).collect();
     if reported.is_empty() {
         let why = "the agent makes its checks itself; only one with a time to live (-ttl) is reported";
-        return Err(Failure::Line(format!("Error: service '{}': {why}", Tame(id))));
+        return Err(Failure::Line(format!("Error: service '{}': {why}", EscapedText(id))));
     }
     Ok(reported)
 }

@@ -18,7 +18,7 @@ use super::guard::Guard;
 use super::signals;
 use super::terminal::Terminal;
 use crate::errors::not_started;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Exit statuses by which shells tell that there is no such command, and that it cannot be run.
 const NOT_FOUND: u8 = 127;
@@ -158,7 +158,7 @@ impl Child {
 /// Prints why a command did not start, and returns the exit status that a shell would give.
 pub(super) fn report_not_started(words: &[OsString], error: &io::Error, terminal: &mut Terminal<'_>) -> u8 {
     let (name, why) = (words[0].to_string_lossy(), not_started(words[0].as_ref(), error));
-    let _ = writeln!(terminal.stderr, "Error: cannot run '{}': {why}", Tame(&name));
+    let _ = writeln!(terminal.stderr, "Error: cannot run '{}': {why}", EscapedText(&name));
     if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_RUN }
 }
 

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::flags::port;
 use super::tag;
 use super::terminal::{Failure, Terminal};
-use super::web::{WebFlags, part};
-use crate::quote::Tame;
+use super::web::{HttpFlags, part};
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -26,7 +26,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -46,17 +46,17 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     for id in &flags.words {
         let kind = kinds.iter().find(|(_, all)| all.get(id).is_some());
         let (kind, _) = kind.ok_or_else(|| {
-            Failure::Line(format!("Error: no service or check `{}` at this agent", Tame(id)))
+            Failure::Line(format!("Error: no service or check `{}` at this agent", EscapedText(id)))
         })?;
         found.push((*kind, id));
     }
     for (kind, id) in found {
         if kind == "service" && !is_meant(&kinds[0].1[id], port, &meta) {
-            terminal.line(format_args!("Left alone: another instance has the ID {}", Tame(id)))?;
+            terminal.line(format_args!("Left alone: another instance has the ID {}", EscapedText(id)))?;
             continue;
         }
         client.put(&format!("/v1/agent/{kind}/deregister/{}", part(id)), String::new()).await?;
-        terminal.line(format_args!("Deregistered {kind}: {}", Tame(id)))?;
+        terminal.line(format_args!("Deregistered {kind}: {}", EscapedText(id)))?;
     }
     Ok(0)
 }

@@ -4,8 +4,8 @@ use clap::Args;
 use tidings_client::discovery::{Discovery, Error};
 
 use super::terminal::{Failure, Terminal};
-use super::web::WebFlags;
-use crate::quote::Tame;
+use super::web::HttpFlags;
+use crate::quote::EscapedText;
 
 /// Variables that name a store which may be no agent, or none that the other commands ask.
 const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];
@@ -26,7 +26,7 @@ impl StoreFlag {
     }
 
     /// Whether anybody names a store, so that the agent of the other flags is not meant.
-    pub(crate) fn is_named(&self, web: &WebFlags, terminal: &Terminal<'_>) -> bool {
+    pub(crate) fn is_named(&self, web: &HttpFlags, terminal: &Terminal<'_>) -> bool {
         self.is_given() || !web.names_agent() && terminal.variable(&VARIABLES).is_some()
     }
 
@@ -34,7 +34,7 @@ impl StoreFlag {
     ///
     /// # Errors
     /// What is wrong with its URL, or that flags contradict each other.
-    pub(crate) fn open(&self, web: &WebFlags, terminal: &Terminal<'_>) -> Result<Discovery, Failure> {
+    pub(crate) fn open(&self, web: &HttpFlags, terminal: &Terminal<'_>) -> Result<Discovery, Failure> {
         let found = match &self.store {
             Some(_) if web.says_something() => {
                 return Err(Failure::Usage(Some(
@@ -55,7 +55,7 @@ impl StoreFlag {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
-        Failure::because("Error", Tame(&error.to_string()))
+        Failure::because("Error", EscapedText(&error.to_string()))
     }
 }
 
@@ -63,7 +63,7 @@ impl From<Error> for Failure {
 /// comes.
 pub(super) async fn away(discovery: &Discovery, name: &str) -> String {
     let why = match discovery.list(name).await {
-        Err(error) if !error.is_final() => Tame(&error.to_string()).to_string(),
+        Err(error) if !error.is_final() => EscapedText(&error.to_string()).to_string(),
         _ => std::future::pending().await,
     };
     let is_agent = why.starts_with("tidings://") && why.ends_with("connection refused");

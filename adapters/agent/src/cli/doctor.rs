@@ -10,7 +10,7 @@ use super::rpc::{self, RpcFlags};
 use super::terminal::{Failure, Terminal};
 pub(super) use crate::operations::examine::Finding;
 use crate::operations::examine::{Answer, Request};
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Names in one line; of more their number is told.
 const NAMES_MAX: usize = 8;
@@ -50,11 +50,11 @@ fn text(answer: &Answer) -> String {
     let mut text = String::new();
     for Finding { trouble, members, seen, by, advice, past } in &answer.findings {
         let when = if *past { ", lately" } else { "" };
-        let _ = writeln!(text, "{} ({trouble}{when}): {}", listed(members), Tame(seen));
+        let _ = writeln!(text, "{} ({trouble}{when}): {}", listed(members), EscapedText(seen));
         if !by.is_empty() {
             let _ = writeln!(text, "  seen by {}", listed(by));
         }
-        let _ = writeln!(text, "  {}\n", Tame(advice));
+        let _ = writeln!(text, "  {}\n", EscapedText(advice));
     }
     if answer.more > 0 {
         let _ = writeln!(text, "There are {} more findings.\n", answer.more);
@@ -82,7 +82,7 @@ fn text(answer: &Answer) -> String {
 /// Names as they stand in a sentence.
 pub(super) fn listed(names: &[String]) -> String {
     let shown = if names.len() > NAMES_MAX { NAMES_MAX - 1 } else { names.len() };
-    let mut words: Vec<String> = names[..shown].iter().map(|name| Tame(name).to_string()).collect();
+    let mut words: Vec<String> = names[..shown].iter().map(|name| EscapedText(name).to_string()).collect();
     if shown < names.len() {
         words.push(format!("{} others", names.len() - shown));
     }

@@ -16,10 +16,10 @@ use super::interrupt::Interrupt;
 use super::leading::{self, End};
 use super::signals::{self, Signals};
 use super::terminal::{Failure, Terminal};
-use super::web::WebFlags;
+use super::web::HttpFlags;
 use crate::duration;
 use crate::hostname::hostname;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Exit status where the lead was lost, and `-once` is given; the same as that of `lock`.
 const LOST: u8 = 4;
@@ -58,7 +58,7 @@ pub(crate) struct Flags {
     #[command(flatten)]
     store: StoreFlag,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<OsString>,
 }
@@ -83,7 +83,7 @@ async fn run_in(discovery: &Discovery, flags: &Flags, terminal: &mut Terminal<'_
     let mut signals = Signals::all()?;
     let mut term = Term { name, ttl: flags.ttl, command, signals: &mut signals, terminal };
     loop {
-        flags.tell(term.terminal, format_args!("Waiting to lead '{}'", Tame(name)));
+        flags.tell(term.terminal, format_args!("Waiting to lead '{}'", EscapedText(name)));
         let leadership = match term.wait(&election).await? {
             Ok(leadership) => leadership,
             Err(status) => return Ok(status),
@@ -137,7 +137,7 @@ async fn observe(
             (Format::Text, Some((proposal, token))) => {
                 // Locks, which are elections at agents, say nothing of their holders.
                 let who = if proposal.is_empty() { "Somebody" } else { &proposal };
-                terminal.line(format_args!("{} leads with the token {token}", Tame(who)))?;
+                terminal.line(format_args!("{} leads with the token {token}", EscapedText(who)))?;
             }
             (Format::Text, None) => terminal.line("Nobody leads")?,
         }
@@ -185,7 +185,7 @@ impl Term<'_, '_> {
             }
         };
         if ended.is_none() {
-            let name = Tame(self.name);
+            let name = EscapedText(self.name);
             let _ =
                 writeln!(self.terminal.stderr, "Error: the lead of '{name}' is lost, stopping the command");
         }
@@ -207,7 +207,7 @@ impl Term<'_, '_> {
         if !is_free {
             self.terminal.warn(format_args!(
                 "the store does not know that '{}' needs a new leader; there is one within {}",
-                Tame(self.name),
+                EscapedText(self.name),
                 duration::format(self.ttl)
             ));
         }

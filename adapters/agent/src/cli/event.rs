@@ -72,7 +72,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         if format == Format::Text {
             terminal.line(format_args!("Event '{name}' dispatched! Coalescing enabled: {coalesce}"))?;
             // The result is the event; this is about it.
-            let _ = writeln!(terminal.stderr, "{}", told(&answer));
+            let _ = writeln!(terminal.stderr, "{}", summary(&answer));
         } else {
             format.print(terminal, &answer, String::new)?;
         }
@@ -88,7 +88,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 }
 
 /// Who has an event, in a line.
-fn told(answer: &Answer) -> String {
+fn summary(answer: &Answer) -> String {
     let Answer { members, have, lack, silent, cannot_say, .. } = answer;
     let mut text = format!("{have} of {members} members have it");
     for (what, names) in [("not yet", lack), ("no answer", silent)] {
@@ -142,7 +142,7 @@ mod tests {
             let members = have + lack.len() + silent.len();
             let (lack, silent, cannot_say) = (names(lack), names(silent), names(cannot_say));
             let answer = Answer { ltime: 1, members, have, lack, silent, cannot_say };
-            assert_eq!(told(&answer), expected);
+            assert_eq!(summary(&answer), expected);
         }
     }
 

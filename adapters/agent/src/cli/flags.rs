@@ -160,12 +160,12 @@ fn in_words_of_go(error: &clap::Error) -> String {
 const NO_BOOLEAN: &str = "no boolean";
 
 pub(crate) fn boolean(text: &str) -> Result<bool, &'static str> {
-    go::truth(text).ok_or(NO_BOOLEAN)
+    go::parse_bool(text).ok_or(NO_BOOLEAN)
 }
 
 /// Reads a number, with the reasons that Go's flags give.
 pub(crate) fn integer(text: &str) -> Result<i64, &'static str> {
-    go::integer(text).map_err(|error| match error {
+    go::parse_int(text).map_err(|error| match error {
         NoInteger::Syntax => "parse error",
         NoInteger::Range => "value out of range",
     })
@@ -178,7 +178,7 @@ pub(crate) fn port(text: &str) -> Result<u16, &'static str> {
 
 /// A flag as packages show it: in manual pages and shell completions.
 #[cfg(test)]
-pub(crate) struct Shown {
+pub(crate) struct FlagHelp {
     /// Without dashes.
     pub(crate) name: String,
     /// What its value is called; `None`: a switch.
@@ -188,8 +188,8 @@ pub(crate) struct Shown {
 
 /// The flags of the agent, sorted by name.
 #[cfg(test)]
-pub(crate) fn of_agent() -> Vec<Shown> {
-    let shown = |[name, value, help]: [&str; 3]| Shown {
+pub(crate) fn of_agent() -> Vec<FlagHelp> {
+    let shown = |[name, value, help]: [&str; 3]| FlagHelp {
         name: name.to_owned(),
         value: Some(value.to_owned()).filter(|value| !value.is_empty()),
         help: help.to_owned(),
@@ -199,16 +199,16 @@ pub(crate) fn of_agent() -> Vec<Shown> {
 
 /// The flags of a client command, sorted by name.
 #[cfg(test)]
-pub(crate) fn shown<F: Parser>() -> Vec<Shown> {
+pub(crate) fn shown<F: Parser>() -> Vec<FlagHelp> {
     let mut command = command::<F>();
     command.build();
-    let mut flags: Vec<Shown> = command.get_arguments().filter_map(shown_flag).collect();
+    let mut flags: Vec<FlagHelp> = command.get_arguments().filter_map(shown_flag).collect();
     flags.sort_by(|a, b| a.name.cmp(&b.name));
     flags
 }
 
 #[cfg(test)]
-fn shown_flag(arg: &clap::Arg) -> Option<Shown> {
+fn shown_flag(arg: &clap::Arg) -> Option<FlagHelp> {
     let name = arg.get_long()?.to_owned();
     let is_switch = arg.get_value_parser().type_id() == std::any::TypeId::of::<bool>();
     let value = arg.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
@@ -218,7 +218,7 @@ fn shown_flag(arg: &clap::Arg) -> Option<Shown> {
     {
         help.push_str(&format!(" [default: {}]", default.display()));
     }
-    Some(Shown { name, value: value.filter(|_| !is_switch), help })
+    Some(FlagHelp { name, value: value.filter(|_| !is_switch), help })
 }
 
 #[cfg(test)]

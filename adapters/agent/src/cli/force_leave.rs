@@ -9,7 +9,7 @@ use super::format::Format;
 use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::operations::remove::{Answer, Request};
-use crate::quote::{Quoted, Tame};
+use crate::quote::{EscapedText, Quoted};
 
 /// What comes before the agent's own words.
 const FAILED: &str = "Error force leaving";
@@ -59,7 +59,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         (Some(answer), Format::Text) => {
             // Scripts read stdout, where Serf says nothing.
-            let _ = writeln!(terminal.stderr, "{}", told(&answer, flags.prune));
+            let _ = writeln!(terminal.stderr, "{}", summary(&answer, flags.prune));
             Ok(answer.status())
         }
         (None, Format::Json) => {
@@ -98,7 +98,7 @@ impl Answer {
 }
 
 /// What has happened, in one line.
-fn told(answer: &Answer, prune: bool) -> String {
+fn summary(answer: &Answer, prune: bool) -> String {
     let Answer { name, status, objected, asked, agree, differ, silent } = answer;
     let state = match status.as_str() {
         _ if *objected => "is alive and has objected: it stays a member",
@@ -108,22 +108,22 @@ fn told(answer: &Answer, prune: bool) -> String {
         "failed" => "has failed",
         _ => "is still held alive",
     };
-    let mut text = format!("{} {state}; {agree} of {asked} members agree", Tame(name));
+    let mut text = format!("{} {state}; {agree} of {asked} members agree", EscapedText(name));
     let list = |text: &mut String, what: &str, names: Vec<String>| {
         if !names.is_empty() {
             text.push_str(&format!("; {what} {}", names.join(", ")));
         }
     };
-    let held = differ.iter().map(|held| format!("{} ({})", Tame(&held.by), held.status));
+    let held = differ.iter().map(|held| format!("{} ({})", EscapedText(&held.by), held.status));
     list(&mut text, "otherwise at", held.collect());
-    list(&mut text, "no answer from", silent.iter().map(|name| Tame(name).to_string()).collect());
+    list(&mut text, "no answer from", silent.iter().map(|name| EscapedText(name).to_string()).collect());
     text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operations::remove::Held;
+    use crate::operations::remove::MemberView;
 
     #[test]
     fn one_line_says_what_has_happened() {
@@ -146,7 +146,7 @@ mod tests {
             (
                 Answer {
                     agree: 1,
-                    differ: vec![Held { by: "a\n".into(), status: "failed".into() }],
+                    differ: vec![MemberView { by: "a\n".into(), status: "failed".into() }],
                     silent: vec!["b".into()],
                     ..answer("left", false)
                 },
@@ -154,7 +154,7 @@ mod tests {
                 "web-1 has left; 1 of 3 members agree; otherwise at a\\n (failed); no answer from b",
             ),
         ] {
-            assert_eq!(told(&answer, prune), expected);
+            assert_eq!(summary(&answer, prune), expected);
         }
     }
 }

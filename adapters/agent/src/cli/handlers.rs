@@ -8,7 +8,7 @@ use super::rpc::{RpcFlags, operate};
 use super::terminal::{Failure, Terminal, no_words};
 use crate::handlers::{Report, read};
 use crate::operations::handlers::Answer;
-use crate::quote::{Quoted, Tame};
+use crate::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -127,7 +127,7 @@ async fn ask(
 
 /// The word that names a handler.
 fn spec(handler: &Report) -> String {
-    Tame(&format!("{}={}", handler.filter, parts(handler).0)).to_string()
+    EscapedText(&format!("{}={}", handler.filter, parts(handler).0)).to_string()
 }
 
 /// What runs, and behind it the bounds that are not the usual ones.

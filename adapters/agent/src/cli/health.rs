@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::format::Format;
 use super::service::check_service;
 use super::terminal::{Failure, Terminal};
-use super::web::{WebFlags, part, text};
+use super::web::{HttpFlags, part, text};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -18,7 +18,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "STATE", default_value = "any")]
     state: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }

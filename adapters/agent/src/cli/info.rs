@@ -10,7 +10,7 @@ use super::handlers::title;
 use super::rpc::{RpcFlags, operate};
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::operations::handlers::Answer;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -53,7 +53,9 @@ fn text(stats: &StatsResponse) -> String {
     let mut text = String::new();
     for (group, values) in stats {
         text.push_str(&format!("{group}:\n"));
-        text.extend(values.iter().map(|(key, value)| format!("\t{} = {}\n", Tame(key), Tame(value))));
+        text.extend(
+            values.iter().map(|(key, value)| format!("\t{} = {}\n", EscapedText(key), EscapedText(value))),
+        );
     }
     text
 }

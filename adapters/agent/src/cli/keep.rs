@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use tidings_client::discovery::{Discovery, Error, Link, Registered, Registration};
+use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus, ServiceHandle};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -14,7 +14,7 @@ use super::child::{self, Child};
 use super::discovery::away;
 use super::signals::{self, Signals};
 use super::terminal::{Failure, Terminal};
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// How long it is tried to withdraw a service while the store is away.
 const WITHDRAWING: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ pub(super) async fn run(
             return Ok(signals::status(signal as i32));
         }
         why = away(discovery, name) => {
-            terminal.warn(format_args!("{why}; '{}' is registered once it answers", Tame(name)));
+            terminal.warn(format_args!("{why}; '{}' is registered once it answers", EscapedText(name)));
             false
         }
     };
@@ -87,12 +87,12 @@ async fn run_until(child: &mut Child, signals: &mut Signals, is_last: fn(Signal)
 
 /// Tells when others do not know the service any more, and when they do again.
 async fn tell(
-    registered: &Registered,
+    registered: &ServiceHandle,
     name: &str,
     mut is_known: bool,
     terminal: &mut Terminal<'_>,
 ) -> Infallible {
-    let (name, mut link) = (Tame(name), registered.link());
+    let (name, mut link) = (EscapedText(name), registered.link());
     let mut lost = None;
     if !is_known && let Err(error) = registered.accepted().await {
         lost = Some(Arc::new(error));
@@ -105,26 +105,32 @@ async fn tell(
             )),
             Some(error) => {
                 let error = error.to_string();
-                terminal.warn(format_args!("others do not know '{name}': {}; trying again", Tame(&error)));
+                terminal
+                    .warn(format_args!("others do not know '{name}': {}; trying again", EscapedText(&error)));
             }
         }
         if !is_known {
-            state(&mut link, |link| matches!(link, Link::Up)).await;
+            state(&mut link, |link| matches!(link, RegistrationStatus::Up)).await;
             terminal.warn(format_args!("'{name}' is registered now"));
         }
-        let is_lost = |link: &Link| match link {
-            Link::Gone(_) => true,
-            Link::Doubtful(error) => **error == Error::Replaced,
+        let is_lost = |link: &RegistrationStatus| match link {
+            RegistrationStatus::Gone(_) => true,
+            RegistrationStatus::Doubtful(error) => **error == Error::Replaced,
             _ => false,
         };
-        if let Link::Gone(error) | Link::Doubtful(error) = state(&mut link, is_lost).await {
+        if let RegistrationStatus::Gone(error) | RegistrationStatus::Doubtful(error) =
+            state(&mut link, is_lost).await
+        {
             (is_known, lost) = (false, Some(error));
         }
     }
 }
 
 /// Waits until a registration stands so.
-async fn state(link: &mut watch::Receiver<Link>, is_so: fn(&Link) -> bool) -> Link {
+async fn state(
+    link: &mut watch::Receiver<RegistrationStatus>,
+    is_so: fn(&RegistrationStatus) -> bool,
+) -> RegistrationStatus {
     match link.wait_for(is_so).await {
         Ok(state) => state.clone(),
         // It is being withdrawn, and nothing will change any more.
@@ -132,11 +138,11 @@ async fn state(link: &mut watch::Receiver<Link>, is_so: fn(&Link) -> bool) -> Li
     }
 }
 
-async fn withdraw(registered: Registered, name: &str, terminal: &mut Terminal<'_>) {
-    let was_known = !matches!(*registered.link().borrow(), Link::Starting);
+async fn withdraw(registered: ServiceHandle, name: &str, terminal: &mut Terminal<'_>) {
+    let was_known = !matches!(*registered.link().borrow(), RegistrationStatus::Starting);
     let is_withdrawn = matches!(timeout(WITHDRAWING, registered.leave()).await, Ok(Ok(())));
     if was_known && !is_withdrawn {
-        let name = Tame(name);
+        let name = EscapedText(name);
         terminal.warn(format_args!("'{name}' could not be withdrawn; the store forgets it after its TTL"));
     }
 }
@@ -166,10 +172,10 @@ mod tests {
     async fn a_service_is_known_while_its_command_runs() {
         let store = Memory::new();
         let mut seen = Discovery::with_store(store.clone()).watch("web");
-        let look = async { seen.present(1, Duration::from_secs(60)).await.map(|_| ()) };
+        let look = async { seen.wait_for_instances(1, Duration::from_secs(60)).await.map(|_| ()) };
         let ((status, said), found) = tokio::join!(keep(&store, 80, "sleep 0.5; exit 7"), look);
         assert!(matches!(status, Ok(7)) && said.is_empty() && found.is_ok(), "{status:?} {said} {found:?}");
-        assert!(Discovery::with_store(store).list("web").await.unwrap().online().is_empty());
+        assert!(Discovery::with_store(store).list("web").await.unwrap().available().is_empty());
     }
 
     #[tokio::test]
@@ -184,13 +190,13 @@ mod tests {
             store.heal();
             let mut seen = Discovery::with_store(store.clone()).watch("web");
             let wait = Duration::from_secs(60);
-            seen.present(1, wait).await.unwrap();
+            seen.wait_for_instances(1, wait).await.unwrap();
             store.cut();
             sleep(2 * TTL).await;
             store.forget();
             store.heal();
             let discovery = Discovery::with_store(store.clone());
-            while discovery.list("web").await.unwrap().online().is_empty() {
+            while discovery.list("web").await.unwrap().available().is_empty() {
                 sleep(Duration::from_millis(10)).await;
             }
             sleep(Duration::from_millis(500)).await;
@@ -221,7 +227,13 @@ mod tests {
             }
         };
         let port = async || {
-            Discovery::with_store(store.clone()).list("web").await.unwrap().online().first().map(|it| it.port)
+            Discovery::with_store(store.clone())
+                .list("web")
+                .await
+                .unwrap()
+                .available()
+                .first()
+                .map(|it| it.port)
         };
         let trouble = async {
             is_up("old").await;

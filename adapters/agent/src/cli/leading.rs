@@ -11,7 +11,7 @@ use tokio::time::interval;
 use super::child::Child;
 use super::signals::Signals;
 use super::terminal::Terminal;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// How often the guard learns that the command may run on.
 const LOOK: Duration = Duration::from_millis(250);
@@ -49,6 +49,10 @@ pub(super) async fn warn(election: &Election, terminal: &mut Terminal<'_>) -> ! 
     let why = election.trouble().await.to_string();
     let is_agent = why.starts_with("tidings://") && why.ends_with("connection refused");
     let advice = " (start an agent there with -http-addr or -dev, or name another store with -store)";
-    terminal.warn(format_args!("{}{}; waiting for it", Tame(&why), if is_agent { advice } else { "" }));
+    terminal.warn(format_args!(
+        "{}{}; waiting for it",
+        EscapedText(&why),
+        if is_agent { advice } else { "" }
+    ));
     std::future::pending().await
 }

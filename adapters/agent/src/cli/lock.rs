@@ -15,10 +15,10 @@ use super::flags::boolean;
 use super::leading::{self, End};
 use super::signals::{self, Signals};
 use super::terminal::{Failure, Terminal};
-use super::web::WebFlags;
+use super::web::HttpFlags;
 use crate::duration;
 use crate::errors::not_started;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Exit status where `-child-exit-code` is given and the command failed.
 const COMMAND_FAILED: u8 = 2;
@@ -78,7 +78,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "NUMBER", default_value = "", hide_default_value = true)]
     monitor_retry: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<OsString>,
 }
@@ -99,12 +99,12 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let vars = |name: &str| flags.web.setting(name, terminal);
     let election = Election::lock(vars, &prefix, flags.n, &session)?.ttl(TTL);
     let mut signals = Signals::with_pause()?;
-    flags.tell(terminal, format_args!("Waiting for the lock '{}'", Tame(&prefix)));
+    flags.tell(terminal, format_args!("Waiting for the lock '{}'", EscapedText(&prefix)));
     match flags.wait(&election, &mut signals, terminal).await? {
         Ok(leadership) => flags.run_under(&prefix, leadership, command, &mut signals, terminal).await,
         Err(Some(signal)) => Ok(signals::status(signal as i32)),
         Err(None) => {
-            let (prefix, patience) = (Tame(&prefix), duration::format(flags.patience()));
+            let (prefix, patience) = (EscapedText(&prefix), duration::format(flags.patience()));
             let _ = writeln!(terminal.stderr, "Error: the lock '{prefix}' was not free within {patience}");
             Ok(NOT_FREE)
         }
@@ -169,13 +169,13 @@ impl Flags {
             Err(error) => {
                 free(&key, leadership, signals, terminal).await;
                 let (name, why) = (words[0].to_string_lossy(), not_started(words[0].as_ref(), &error));
-                return Err(Failure::Line(format!("Error: cannot run '{}': {why}", Tame(&name))));
+                return Err(Failure::Line(format!("Error: cannot run '{}': {why}", EscapedText(&name))));
             }
         };
         let end = loop {
             match leading::watch(&mut child, &leadership, signals).await {
                 End::Signal(Signal::SIGTSTP) => {
-                    child.pause(|| Instant::now() < leadership.sure_until().into());
+                    child.pause(|| Instant::now() < leadership.valid_until().into());
                 }
                 end => break end,
             }
@@ -196,7 +196,7 @@ impl Flags {
                 let _ = writeln!(
                     terminal.stderr,
                     "Error: the lock '{}' is lost, stopping the command",
-                    Tame(&key)
+                    EscapedText(&key)
                 );
                 child.stop(deadline()).await;
                 let _ = timeout(GRACE, leadership.resign()).await;
@@ -219,7 +219,10 @@ async fn free(key: &str, leadership: Leadership, signals: &mut Signals, terminal
         _ = signals.end() => false,
     };
     if !is_freed {
-        terminal.warn(format_args!("the lock '{}' could not be freed; others get it within 45 s", Tame(key)));
+        terminal.warn(format_args!(
+            "the lock '{}' could not be freed; others get it within 45 s",
+            EscapedText(key)
+        ));
     }
 }
 

@@ -15,7 +15,7 @@ use super::interrupt::Interrupt;
 use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
 use super::{table, tag};
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -144,7 +144,7 @@ fn tell(
         return terminal.line(line);
     }
     for line in changes(before.unwrap_or(&BTreeMap::new()), now) {
-        terminal.line(Tame(&line))?;
+        terminal.line(EscapedText(&line))?;
     }
     Ok(())
 }
@@ -174,11 +174,11 @@ fn text(members: &[Member], detailed: bool) -> String {
 /// The JSON form, fields in the order they are written. Without members it holds null.
 #[derive(Serialize)]
 struct Listing<'a> {
-    members: Option<Vec<Listed<'a>>>,
+    members: Option<Vec<MemberRow<'a>>>,
 }
 
 #[derive(Serialize)]
-struct Listed<'a> {
+struct MemberRow<'a> {
     name: &'a str,
     addr: String,
     port: u16,
@@ -196,13 +196,13 @@ struct Protocol {
 
 impl Listing<'_> {
     fn of(members: &[Member]) -> Listing<'_> {
-        Listing { members: (!members.is_empty()).then(|| members.iter().map(Listed::of).collect()) }
+        Listing { members: (!members.is_empty()).then(|| members.iter().map(MemberRow::of).collect()) }
     }
 }
 
-impl Listed<'_> {
-    fn of(member: &Member) -> Listed<'_> {
-        Listed {
+impl MemberRow<'_> {
+    fn of(member: &Member) -> MemberRow<'_> {
+        MemberRow {
             name: &member.name,
             addr: member.gossip_addr().to_string(),
             port: member.port,

@@ -74,17 +74,17 @@ struct Command {
     synopsis: &'static str,
     usage: fn() -> String,
     /// Whose manners it has with these words.
-    manners: fn(&[OsString]) -> Manners,
+    manners: fn(&[OsString]) -> FlagStyle,
     /// What the pages and completions of a package say about its flags.
     #[cfg(test)]
-    flags: fn() -> Vec<flags::Shown>,
+    flags: fn() -> Vec<flags::FlagHelp>,
     /// Runs it with the words behind its name and returns the exit status.
     run: fn(&[OsString], &mut Terminal<'_>) -> u8,
 }
 
 /// Whose manners a client command has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Manners {
+enum FlagStyle {
     /// As Serf has it: its flags stand first, and its errors go to stdout.
     Serf,
     /// Ours: its flags stand anywhere, and its errors go to stderr.
@@ -99,7 +99,7 @@ macro_rules! client {
         client!($manners, $module::Flags, $module::run, $name, $synopsis)
     };
     ($manners:ident, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
-        client!(|_| Manners::$manners, $flags, $run, $name, $synopsis)
+        client!(|_| FlagStyle::$manners, $flags, $run, $name, $synopsis)
     };
     ($manners:expr, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
         Command {
@@ -120,7 +120,7 @@ const COMMANDS: &[Command] = &[
         name: "agent",
         synopsis: "Runs a Tidings agent",
         usage: crate::config::Flags::usage,
-        manners: |_| Manners::Serf,
+        manners: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: flags::of_agent,
         run: |words, _| crate::start::run(words),
@@ -148,7 +148,7 @@ const COMMANDS: &[Command] = &[
         name: "keygen",
         synopsis: "Generates a new encryption key",
         usage: keygen::usage,
-        manners: |_| Manners::Serf,
+        manners: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: Vec::new,
         run: keygen::run,
@@ -198,7 +198,7 @@ const COMMANDS: &[Command] = &[
         name: "version",
         synopsis: "Prints the version of Tidings",
         usage: version::usage,
-        manners: |_| Manners::Serf,
+        manners: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: Vec::new,
         run: version::run,
@@ -266,10 +266,10 @@ impl Command {
     fn asked(&self, args: &[OsString], place: usize) -> usize {
         let behind = place + self.words();
         match (self.manners)(&args[behind..]) {
-            Manners::Verbatim => {
+            FlagStyle::Verbatim => {
                 behind + args[behind..].iter().take_while(|arg| starts_with_dash(arg) && *arg != "--").count()
             }
-            Manners::Serf | Manners::Own => args.len(),
+            FlagStyle::Serf | FlagStyle::Own => args.len(),
         }
     }
 }
@@ -352,12 +352,12 @@ fn tell(terminal: &mut Terminal<'_>, text: &str, status: u8) -> u8 {
 
 /// Parses a client command's flags and runs it to its end.
 fn run_client<F: Parser>(
-    manners: Manners,
+    manners: FlagStyle,
     words: &[OsString],
     terminal: &mut Terminal<'_>,
     run: impl AsyncFnOnce(F, &mut Terminal<'_>) -> Result<u8, Failure>,
 ) -> u8 {
-    let order = if manners == Manners::Own { Order::Any } else { Order::First };
+    let order = if manners == FlagStyle::Own { Order::Any } else { Order::First };
     let flags = match flags::parse::<F>(words, order) {
         Ok(flags) => flags,
         Err(FlagError(message)) => {
@@ -367,7 +367,7 @@ fn run_client<F: Parser>(
             return report::<F>(manners, Failure::Usage(None), terminal);
         }
     };
-    if manners == Manners::Serf {
+    if manners == FlagStyle::Serf {
         for flag in flags::late::<F>(words) {
             terminal
                 .warn(format_args!("{flag} is taken for a word, not a flag: flags stand before all words"));
@@ -384,7 +384,7 @@ fn run_client<F: Parser>(
 }
 
 /// Tells why a command failed, and gives the exit status.
-fn report<F: Parser>(manners: Manners, failure: Failure, terminal: &mut Terminal<'_>) -> u8 {
+fn report<F: Parser>(manners: FlagStyle, failure: Failure, terminal: &mut Terminal<'_>) -> u8 {
     let mut status = 1;
     let text = match failure {
         Failure::Line(line) => line,
@@ -398,8 +398,8 @@ fn report<F: Parser>(manners: Manners, failure: Failure, terminal: &mut Terminal
     };
     match manners {
         // Without a reader there is nothing left to say.
-        Manners::Serf => _ = terminal.line(&text),
-        Manners::Own | Manners::Verbatim => _ = tell(terminal, &text, status),
+        FlagStyle::Serf => _ = terminal.line(&text),
+        FlagStyle::Own | FlagStyle::Verbatim => _ = tell(terminal, &text, status),
     }
     match advice(&text) {
         Some(advice) => tell(terminal, &format!("Hint: {advice}"), status),

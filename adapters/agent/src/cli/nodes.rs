@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{WebFlags, text, worst};
+use super::web::{HttpFlags, text, worst};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -17,7 +17,7 @@ use super::web::{WebFlags, text, worst};
 )]
 pub(crate) struct Flags {
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }

@@ -12,7 +12,7 @@ use super::flags::boolean;
 use super::interrupt::Interrupt;
 use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -96,7 +96,7 @@ async fn has_blocked(client: &Client, terminal: &mut Terminal<'_>) -> bool {
     let mut blocked = findings(client).await.unwrap_or_default();
     blocked.retain(|finding| !finding.past && BLOCKED.contains(&&*finding.trouble));
     for finding in &blocked {
-        let (seen, advice) = (Tame(&finding.seen), Tame(&finding.advice));
+        let (seen, advice) = (EscapedText(&finding.seen), EscapedText(&finding.advice));
         terminal.warn(format_args!("{}: {seen} {advice}", doctor::listed(&finding.members)));
     }
     !blocked.is_empty()
@@ -107,13 +107,14 @@ async fn explain(client: &Client, missing: &[&String], terminal: &mut Terminal<'
     let Some(findings) = findings(client).await else { return };
     for name in missing {
         let about = findings.iter().filter(|finding| finding.members.contains(name));
-        let known: Vec<String> = about.map(|it| format!("{} {}", Tame(&it.seen), Tame(&it.advice))).collect();
+        let known: Vec<String> =
+            about.map(|it| format!("{} {}", EscapedText(&it.seen), EscapedText(&it.advice))).collect();
         let known = if known.is_empty() {
             "All is well with it now: the query or its answer was lost on the way.".to_owned()
         } else {
             known.join(" ")
         };
-        terminal.warn(format_args!("{}: {known}", Tame(name)));
+        terminal.warn(format_args!("{}: {known}", EscapedText(name)));
     }
 }
 

@@ -10,13 +10,13 @@ use tidings_core::Config;
 use super::discovery::StoreFlag;
 use super::flags::{self, Order, boolean, port};
 use super::terminal::{Context as _, Failure, Terminal};
-use super::web::{self, WebClient, WebFlags};
-use super::{Manners, keep, tag};
+use super::web::{self, HttpClient, HttpFlags};
+use super::{FlagStyle, keep, tag};
 use crate::catalog::{Allowed, SCRIPTS_OFF};
 use crate::config::{Defined, Definition, DefinitionKind, parse_as};
 use crate::duration;
 use crate::listen::NOWHERE;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 use crate::store::announce::SERVICE;
 use crate::text;
 
@@ -72,15 +72,15 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TIME", default_value = "10s")]
     interval: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<OsString>,
 }
 
 /// With `-keep`, flags stand before the command, which may have flags of the same names.
-pub(crate) fn manners(words: &[OsString]) -> Manners {
+pub(crate) fn manners(words: &[OsString]) -> FlagStyle {
     let is_keeping = flags::parse::<Flags>(words, Order::First).is_ok_and(|flags| flags.keep);
-    if is_keeping { Manners::Verbatim } else { Manners::Own }
+    if is_keeping { FlagStyle::Verbatim } else { FlagStyle::Own }
 }
 
 impl Flags {
@@ -119,17 +119,17 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         let registered = client.put("/v1/agent/service/register", service.to_string()).await;
         registered.map_err(|failure| match failure {
             Failure::Line(why) if !place.is_empty() => {
-                Failure::Line(format!("Error in {place}: service '{}': {why}", Tame(&name)))
+                Failure::Line(format!("Error in {place}: service '{}': {why}", EscapedText(&name)))
             }
             other => other,
         })?;
-        terminal.line(format_args!("Registered service: {}", Tame(&name)))?;
+        terminal.line(format_args!("Registered service: {}", EscapedText(&name)))?;
     }
     Ok(0)
 }
 
 /// The instances of a file, each with its place, if all of them can be registered.
-async fn read(file: &str, client: &WebClient) -> Result<Vec<(String, Value)>, Failure> {
+async fn read(file: &str, client: &HttpClient) -> Result<Vec<(String, Value)>, Failure> {
     let services: Vec<Definition> = stanzas(file)?
         .into_iter()
         .map(|(key, value)| Definition { kind: DefinitionKind::Service, file: file.into(), key, value })
@@ -139,13 +139,16 @@ async fn read(file: &str, client: &WebClient) -> Result<Vec<(String, Value)>, Fa
     if services.len() > 1
         && let Some(why) = find_refusal(&defined, client).await
     {
-        return Err(Failure::Line(format!("Error in '{file}': {}; nothing was registered", Tame(&why))));
+        return Err(Failure::Line(format!(
+            "Error in '{file}': {}; nothing was registered",
+            EscapedText(&why)
+        )));
     }
     Ok(services.into_iter().map(|it| (it.place(), it.value)).collect())
 }
 
 /// Why the agent would refuse some of the instances, as far as it shows its limits. Consul shows none.
-async fn find_refusal(defined: &Defined, client: &WebClient) -> Option<String> {
+async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> {
     let agent = client.get("/v1/agent/self").await.ok()?;
     let count = |name: &str| agent["Stats"]["registry"][name].as_str()?.parse::<usize>().ok();
     let (held, max) = (count("own_records")?, count("own_records_max")?);

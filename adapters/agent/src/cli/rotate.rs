@@ -29,7 +29,7 @@ const STEPS_MAX: usize = 200;
 
 /// The keys of all members.
 #[derive(Clone, Debug, Default)]
-struct Rings {
+struct KeyUsage {
     members: usize,
     /// How many have each key.
     held: BTreeMap<String, usize>,
@@ -64,7 +64,7 @@ fn mark(key: &str) -> String {
     STANDARD.encode(bytes)
 }
 
-impl Rings {
+impl KeyUsage {
     /// The key that an interrupted rotation was bringing in.
     fn marked(&self) -> Option<&String> {
         let mut marked = self.held.keys().filter(|key| self.held.contains_key(&mark(key)));
@@ -78,7 +78,7 @@ impl Rotation {
     }
 
     /// What is to be done next; `None`: all have this key alone. At each point everybody can read everybody.
-    fn next(&self, rings: &Rings) -> Option<Step> {
+    fn next(&self, rings: &KeyUsage) -> Option<Step> {
         let all_have = |key: &String| rings.held.get(key) == Some(&rings.members);
         let old = rings.held.keys().find(|key| **key != self.key && **key != self.mark);
         let others_used = rings.used.keys().any(|key| *key != self.key);
@@ -132,12 +132,12 @@ impl Cluster {
     }
 
     /// The keys of all members, once all have answered.
-    async fn rings(&self) -> Result<Rings, Halt> {
+    async fn rings(&self) -> Result<KeyUsage, RotationError> {
         let report = self.until_all_answer(async || self.list().await).await?;
-        Ok(Rings { members: report.num_nodes, held: report.keys, used: report.primary_keys })
+        Ok(KeyUsage { members: report.num_nodes, held: report.keys, used: report.primary_keys })
     }
 
-    async fn carry_out(&self, step: &Step, key: &str) -> Result<(), Halt> {
+    async fn carry_out(&self, step: &Step, key: &str) -> Result<(), RotationError> {
         let act = async || {
             let done = match step {
                 Step::Install(key) => self.client.install_key(key).await,
@@ -157,12 +157,12 @@ impl Cluster {
     async fn until_all_answer(
         &self,
         ask: impl AsyncFn() -> Result<KeyReport, Error>,
-    ) -> Result<KeyReport, Halt> {
+    ) -> Result<KeyReport, RotationError> {
         for _ in 0..ROUNDS {
             for _ in 0..TRIES {
-                let report = ask().await.map_err(|error| Halt::Agent(error.to_string()))?;
+                let report = ask().await.map_err(|error| RotationError::Agent(error.to_string()))?;
                 if report.num_err > 0 {
-                    return Err(Halt::Refused(report.messages));
+                    return Err(RotationError::Refused(report.messages));
                 }
                 if report.error.is_empty() {
                     return Ok(report);
@@ -170,10 +170,10 @@ impl Cluster {
             }
             let silent = self.silent().await;
             if !silent.is_empty() {
-                return Err(Halt::Silent(silent));
+                return Err(RotationError::Silent(silent));
             }
         }
-        Err(Halt::Silent(BTreeSet::new()))
+        Err(RotationError::Silent(BTreeSet::new()))
     }
 
     /// The members that live and do not answer.
@@ -193,8 +193,8 @@ impl Cluster {
         silent
     }
 
-    async fn with_status(&self, status: &str) -> Result<BTreeSet<String>, Halt> {
-        let members = self.client.members().await.map_err(|error| Halt::Agent(error.to_string()))?;
+    async fn with_status(&self, status: &str) -> Result<BTreeSet<String>, RotationError> {
+        let members = self.client.members().await.map_err(|error| RotationError::Agent(error.to_string()))?;
         Ok(members.into_iter().filter(|member| member.status == status).map(|member| member.name).collect())
     }
 }
@@ -214,7 +214,7 @@ fn as_report(report: KeyResponse, error: String) -> KeyReport {
 
 /// Why a rotation stops. It can go on from there.
 #[derive(Debug, PartialEq, Eq)]
-enum Halt {
+enum RotationError {
     Agent(String),
     /// What members said.
     Refused(BTreeMap<String, String>),
@@ -225,37 +225,39 @@ enum Halt {
     Restless,
 }
 
-impl std::fmt::Display for Halt {
+impl std::fmt::Display for RotationError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const GOES_ON: &str =
             "Until then all members go on understanding each other; run this again, and it goes on from here";
         let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
         match self {
-            Halt::Agent(error) => f.write_str(error),
-            Halt::Refused(said) if said.values().any(|it| it.contains("encryption not enabled")) => {
+            RotationError::Agent(error) => f.write_str(error),
+            RotationError::Refused(said) if said.values().any(|it| it.contains("encryption not enabled")) => {
                 let names: BTreeSet<String> = said.keys().cloned().collect();
                 write!(f, "no encryption at {}: there is no key to rotate. Turn it on first", list(&names))
             }
-            Halt::Refused(said) => {
+            RotationError::Refused(said) => {
                 f.write_str("members refuse:")?;
                 said.iter().try_for_each(|(name, why)| write!(f, "\n    {name}: {why}"))?;
                 write!(f, "\n{GOES_ON}")
             }
-            Halt::Silent(names) if names.is_empty() => {
+            RotationError::Silent(names) if names.is_empty() => {
                 write!(f, "not all members answer in time, though each can be reached. {GOES_ON}")
             }
-            Halt::Silent(names) => write!(
+            RotationError::Silent(names) => write!(
                 f,
                 "no answer from {}. See to it, or give it up with `tidings force-leave`. {GOES_ON}",
                 list(names)
             ),
-            Halt::Failed(names) => write!(
+            RotationError::Failed(names) => write!(
                 f,
                 "{} failed, and could not come back with the old key alone. Start it again, or give it up with \
                  `tidings force-leave`. {GOES_ON}",
                 list(names)
             ),
-            Halt::Restless => write!(f, "members come and go with other keys all the time. {GOES_ON}"),
+            RotationError::Restless => {
+                write!(f, "members come and go with other keys all the time. {GOES_ON}")
+            }
         }
     }
 }
@@ -289,7 +291,7 @@ pub(super) async fn run(
     let mut report = Report::default();
     let mut say = |line: String| if format == Format::Text { terminal.line(line) } else { Ok(()) };
     let halt = rotate(&cluster, given, &mut report, &mut say).await?.err();
-    report.error = halt.as_ref().map(Halt::to_string).unwrap_or_default();
+    report.error = halt.as_ref().map(RotationError::to_string).unwrap_or_default();
     match (format, halt) {
         (Format::Json, halt) => {
             Ok(format.print(terminal, &report, String::new)?.max(u8::from(halt.is_some())))
@@ -312,7 +314,7 @@ async fn rotate(
     given: Option<String>,
     report: &mut Report,
     say: &mut impl FnMut(String) -> Result<(), Failure>,
-) -> Result<Result<(), Halt>, Failure> {
+) -> Result<Result<(), RotationError>, Failure> {
     // Ends with what stops a rotation.
     macro_rules! or_halt {
         ($result:expr) => {
@@ -341,7 +343,7 @@ async fn rotate(
             // From now on who has the old key alone cannot read the others.
             let failed = or_halt!(cluster.with_status("failed").await);
             if !failed.is_empty() {
-                return Ok(Err(Halt::Failed(failed)));
+                return Ok(Err(RotationError::Failed(failed)));
             }
         }
         or_halt!(cluster.carry_out(&step, &key).await);
@@ -362,7 +364,7 @@ async fn rotate(
         };
         say(format!("    {line}: {0}/{0}{note}", rings.members))?;
     }
-    Ok(Err(Halt::Restless))
+    Ok(Err(RotationError::Restless))
 }
 
 #[cfg(test)]
@@ -381,8 +383,8 @@ mod tests {
     }
 
     impl Members {
-        fn rings(&self, tell_used: bool) -> Rings {
-            let mut rings = Rings { members: self.0.len(), ..Rings::default() };
+        fn rings(&self, tell_used: bool) -> KeyUsage {
+            let mut rings = KeyUsage { members: self.0.len(), ..KeyUsage::default() };
             for ring in &self.0 {
                 ring.iter().for_each(|key| *rings.held.entry(key.clone()).or_default() += 1);
                 if tell_used {
@@ -476,11 +478,11 @@ mod tests {
     #[test]
     fn who_holds_it_up_is_named_with_what_to_do() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let silent = Halt::Silent(names(&["db-1", "db-2"])).to_string();
+        let silent = RotationError::Silent(names(&["db-1", "db-2"])).to_string();
         assert!(silent.starts_with("no answer from db-1, db-2. See to it"), "{silent}");
-        let failed = Halt::Failed(names(&["db-3"])).to_string();
+        let failed = RotationError::Failed(names(&["db-3"])).to_string();
         assert!(failed.contains("`tidings force-leave`") && failed.contains("run this again"), "{failed}");
         let said = [("db-4".to_owned(), "Keyring is empty (encryption not enabled)".to_owned())];
-        assert!(Halt::Refused(said.into()).to_string().starts_with("no encryption at db-4"));
+        assert!(RotationError::Refused(said.into()).to_string().starts_with("no encryption at db-4"));
     }
 }

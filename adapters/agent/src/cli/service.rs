@@ -10,9 +10,9 @@ use super::flags::boolean;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal};
-use super::web::{Trouble, WebClient, WebFlags, list, part, text, worst};
+use super::web::{HttpClient, HttpFlags, RequestError, list, part, text, worst};
 use crate::duration;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// The pause between two requests of `-wait`.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -38,7 +38,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     wait: Option<Duration>,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -57,7 +57,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let found = match flags.wait {
         None => client.get(&path).await?,
         Some(wait) => wait_for_instance(&client, &path, wait).await?.ok_or_else(|| {
-            let (name, wait) = (Tame(name), duration::format(wait));
+            let (name, wait) = (EscapedText(name), duration::format(wait));
             Failure::Nothing(format!(
                 "Error: no usable instance of '{name}' within {wait}; `tidings service {name}` shows all"
             ))
@@ -67,7 +67,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     // An empty list in JSON says it to a program.
     if rows.is_empty() && format == Format::Text {
         check_service(&client, name).await?;
-        return Err(Failure::Nothing(format!("No instance of '{}' is as asked for", Tame(name))));
+        return Err(Failure::Nothing(format!("No instance of '{}' is as asked for", EscapedText(name))));
     }
     format.print(terminal, &found, || table::render(&rows))
 }
@@ -76,17 +76,21 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 ///
 /// # Errors
 /// The agent refuses, or is unreachable at the end of the time.
-async fn wait_for_instance(client: &WebClient, path: &str, wait: Duration) -> Result<Option<Value>, Trouble> {
+async fn wait_for_instance(
+    client: &HttpClient,
+    path: &str,
+    wait: Duration,
+) -> Result<Option<Value>, RequestError> {
     let is_usable = |instance: &Value| worst(&instance["Checks"]) != "critical";
     let (start, mut limit, mut index) = (Instant::now(), wait.max(FIRST_ANSWER), 0);
-    let mut outcome = Err(Trouble::Away(format!("no answer within {}", duration::format(limit))));
+    let mut outcome = Err(RequestError::Unavailable(format!("no answer within {}", duration::format(limit))));
     while let Ok(answer) = timeout(limit, client.wait(path, index)).await {
         (index, outcome) = match answer {
             Ok(answer) if answer.value.as_array().is_some_and(|all| all.iter().any(is_usable)) => {
                 return Ok(Some(answer.value));
             }
             Ok(answer) => (answer.index, Ok(None)),
-            Err(refusal @ Trouble::Refused(_)) => return Err(refusal),
+            Err(refusal @ RequestError::Refused(_)) => return Err(refusal),
             Err(unreachable) => (0, Err(unreachable)),
         };
         sleep(PAUSE).await;
@@ -97,12 +101,13 @@ async fn wait_for_instance(client: &WebClient, path: &str, wait: Duration) -> Re
 }
 
 /// Fails if there is no service of this name: of one that is there, nothing to show is an answer.
-pub(super) async fn check_service(client: &WebClient, name: &str) -> Result<(), Failure> {
+pub(super) async fn check_service(client: &HttpClient, name: &str) -> Result<(), Failure> {
     match client.get("/v1/catalog/services").await?.get(name) {
         Some(_) => Ok(()),
-        None => {
-            Err(Failure::Nothing(format!("Error: no service '{}'; `tidings services` lists all", Tame(name))))
-        }
+        None => Err(Failure::Nothing(format!(
+            "Error: no service '{}'; `tidings services` lists all",
+            EscapedText(name)
+        ))),
     }
 }
 

@@ -3,7 +3,7 @@
 use clap::Parser;
 
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{WebFlags, list};
+use super::web::{HttpFlags, list};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -13,7 +13,7 @@ use super::web::{WebFlags, list};
 )]
 pub(crate) struct Flags {
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }

@@ -8,9 +8,9 @@ use super::format::Format;
 use super::store::Store;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{WebFlags, part, text};
+use super::web::{HttpFlags, part, text};
 use crate::duration;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -23,7 +23,7 @@ pub(crate) struct ListFlags {
     #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
     node: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -69,7 +69,7 @@ pub(crate) struct CreateFlags {
     #[arg(long, value_name = "ID")]
     check: Vec<String>,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -102,7 +102,7 @@ pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> R
 )]
 pub(crate) struct InfoFlags {
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -132,7 +132,7 @@ async fn find(store: &Store, id: &str) -> Result<Value, Failure> {
 }
 
 fn unknown(id: &str) -> Failure {
-    Failure::Nothing(format!("Error: no session '{}'; `tidings session list` lists all", Tame(id)))
+    Failure::Nothing(format!("Error: no session '{}'; `tidings session list` lists all", EscapedText(id)))
 }
 
 /// A field of a session for people.
@@ -160,7 +160,7 @@ fn shown(name: &str, value: &Value) -> String {
 )]
 pub(crate) struct RenewFlags {
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -175,7 +175,7 @@ pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Res
             return Err(unknown(id));
         }
         reply.success()?;
-        terminal.line(format_args!("Renewed session: {}", Tame(id)))?;
+        terminal.line(format_args!("Renewed session: {}", EscapedText(id)))?;
     }
     Ok(0)
 }
@@ -187,7 +187,7 @@ pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Res
 )]
 pub(crate) struct DestroyFlags {
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -202,7 +202,7 @@ pub(crate) async fn destroy(flags: DestroyFlags, terminal: &mut Terminal<'_>) ->
     for id in &flags.words {
         let path = format!("destroy/{}", part(id));
         store.wait(terminal, store.session(Method::PUT, &path, String::new())).await?.success()?;
-        terminal.line(format_args!("Ended session: {}", Tame(id)))?;
+        terminal.line(format_args!("Ended session: {}", EscapedText(id)))?;
     }
     Ok(0)
 }

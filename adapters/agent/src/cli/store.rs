@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::terminal::{Failure, Terminal};
-use super::web::{PATIENCE, Reply, Trouble, WebClient, part};
-use crate::quote::Tame;
+use super::web::{HttpClient, PATIENCE, Reply, RequestError, part};
+use crate::quote::EscapedText;
 
 /// How long an answer may take that holds many keys, or a request with a large value.
 const LONG: Duration = Duration::from_secs(600);
@@ -52,10 +52,11 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn bytes(&self) -> Result<Vec<u8>, Trouble> {
+    pub(super) fn bytes(&self) -> Result<Vec<u8>, RequestError> {
         let decoded = BASE64_STANDARD.decode(self.value.as_deref().unwrap_or_default());
-        decoded
-            .map_err(|error| Trouble::Refused(format!("the value of '{}' is no base64: {error}", self.key)))
+        decoded.map_err(|error| {
+            RequestError::Refused(format!("the value of '{}' is no base64: {error}", self.key))
+        })
     }
 
     /// The session that holds it, if one does.
@@ -90,7 +91,7 @@ pub(super) enum Condition<'a> {
 /// It may start after its clients, and restart: a request that finds no store is repeated for 30 s.
 #[derive(Debug)]
 pub(super) struct Store {
-    client: WebClient,
+    client: HttpClient,
     /// Why the first request had to be repeated.
     missing: watch::Sender<Option<String>>,
 }
@@ -109,12 +110,12 @@ pub(super) fn in_path(bytes: impl AsRef<[u8]>) -> Option<String> {
 }
 
 /// The agent's answer to a condition.
-fn truth(reply: Reply) -> Result<bool, Trouble> {
+fn truth(reply: Reply) -> Result<bool, RequestError> {
     reply.success()?.json()
 }
 
 impl Store {
-    pub(super) fn new(client: WebClient) -> Store {
+    pub(super) fn new(client: HttpClient) -> Store {
         Store { client, missing: watch::Sender::new(None) }
     }
 
@@ -125,7 +126,7 @@ impl Store {
             if missing.changed().await.is_ok() {
                 let why = missing.borrow().clone().unwrap_or_default();
                 let wait = STORE_WAIT.as_secs();
-                terminal.warn(format_args!("{}; trying for {wait} s", Tame(&why)));
+                terminal.warn(format_args!("{}; trying for {wait} s", EscapedText(&why)));
             }
             std::future::pending().await
         };
@@ -142,7 +143,7 @@ impl Store {
         path: &str,
         body: impl Into<Bytes>,
         limit: Duration,
-    ) -> Result<Reply, Trouble> {
+    ) -> Result<Reply, RequestError> {
         let (body, end) = (body.into(), Instant::now() + STORE_WAIT);
         loop {
             let begun = Instant::now();
@@ -157,7 +158,7 @@ impl Store {
     }
 
     /// What stands at a key; nothing if it is not there.
-    pub(super) async fn get(&self, key: &str) -> Result<Option<Entry>, Trouble> {
+    pub(super) async fn get(&self, key: &str) -> Result<Option<Entry>, RequestError> {
         match in_path(key) {
             Some(path) => Ok(self.read(&format!("{path}?")).await?.entries.pop()),
             None => match self.transact(&[json!({ "Verb": "get", "Key": key })]).await? {
@@ -168,7 +169,7 @@ impl Store {
     }
 
     /// All entries whose keys begin so.
-    pub(super) async fn below(&self, prefix: &str) -> Result<Vec<Entry>, Trouble> {
+    pub(super) async fn below(&self, prefix: &str) -> Result<Vec<Entry>, RequestError> {
         let (mut entries, mut next) = (Vec::new(), Some(String::new()));
         while let Some(cursor) = next {
             let page = self.page(prefix, &cursor).await?;
@@ -179,7 +180,7 @@ impl Store {
     }
 
     /// A page of those entries; the cursor of the first is empty. Consul has no pages, and sends all as one.
-    pub(super) async fn page(&self, prefix: &str, cursor: &str) -> Result<Page, Trouble> {
+    pub(super) async fn page(&self, prefix: &str, cursor: &str) -> Result<Page, RequestError> {
         if let Some(path) = in_path(prefix) {
             return self.read(&format!("{path}?recurse=&page={cursor}")).await;
         }
@@ -192,13 +193,13 @@ impl Store {
 
     /// Has the store give all later changes an index above this one. Returns the index that it has reached; 0: it does not
     /// know such a request.
-    pub(super) async fn raise(&self, index: u64) -> Result<u64, Trouble> {
+    pub(super) async fn raise(&self, index: u64) -> Result<u64, RequestError> {
         let path = format!("/v1/txn?above={index}");
         Ok(self.ask(Method::PUT, &path, "[]", PATIENCE).await?.success()?.index)
     }
 
     /// Reads with parameters that stand in the path already.
-    async fn read(&self, path: &str) -> Result<Page, Trouble> {
+    async fn read(&self, path: &str) -> Result<Page, RequestError> {
         let reply = self.ask(Method::GET, &format!("/v1/kv/{path}"), "", LONG).await?;
         let (index, next) = (reply.index, reply.next_page.clone());
         // An agent without a store says 501, and one that knows no such path says why in its body.
@@ -208,7 +209,7 @@ impl Store {
     }
 
     /// The keys that begin so, each cut behind the first separator that follows.
-    pub(super) async fn keys(&self, prefix: &str, separator: &str) -> Result<Vec<String>, Trouble> {
+    pub(super) async fn keys(&self, prefix: &str, separator: &str) -> Result<Vec<String>, RequestError> {
         let Some(path) = in_path(prefix) else {
             let mut keys: Vec<String> = self
                 .below(prefix)
@@ -234,10 +235,10 @@ impl Store {
         value: Vec<u8>,
         flags: u64,
         condition: Condition<'_>,
-    ) -> Result<bool, Trouble> {
+    ) -> Result<bool, RequestError> {
         let Some(path) = in_path(key) else {
-            let key =
-                str::from_utf8(key).map_err(|_| Trouble::Refused("the key is not valid UTF-8".to_owned()))?;
+            let key = str::from_utf8(key)
+                .map_err(|_| RequestError::Refused("the key is not valid UTF-8".to_owned()))?;
             return self.put_by_transaction(key, &value, flags, condition).await;
         };
         let condition = match condition {
@@ -249,9 +250,9 @@ impl Store {
         let size = value.len();
         match self.ask(Method::PUT, &format!("/v1/kv/{path}?flags={flags}{condition}"), value, LONG).await {
             // An agent refuses it before it is sent, and may not wait for all of it.
-            Err(Trouble::Away(why)) if size > VALUE_MAX => {
-                Err(Trouble::Refused(format!("{why}; the value has {size} bytes, agents take {VALUE_MAX}")))
-            }
+            Err(RequestError::Unavailable(why)) if size > VALUE_MAX => Err(RequestError::Refused(format!(
+                "{why}; the value has {size} bytes, agents take {VALUE_MAX}"
+            ))),
             reply => truth(reply?),
         }
     }
@@ -262,7 +263,7 @@ impl Store {
         value: &[u8],
         flags: u64,
         condition: Condition<'_>,
-    ) -> Result<bool, Trouble> {
+    ) -> Result<bool, RequestError> {
         let mut operation = set(key, &BASE64_STANDARD.encode(value), flags);
         let (verb, name, argument) = match condition {
             Condition::Always => ("set", "Index", json!(0)),
@@ -276,7 +277,7 @@ impl Store {
     }
 
     /// Deletes a key; false: it has changed since this index.
-    pub(super) async fn delete(&self, key: &str, index: Option<u64>) -> Result<bool, Trouble> {
+    pub(super) async fn delete(&self, key: &str, index: Option<u64>) -> Result<bool, RequestError> {
         let Some(path) = in_path(key) else {
             let operation = match index {
                 Some(index) => json!({ "Verb": "delete-cas", "Key": key, "Index": index }),
@@ -289,7 +290,7 @@ impl Store {
     }
 
     /// Deletes all keys that begin so.
-    pub(super) async fn delete_below(&self, prefix: &str) -> Result<bool, Trouble> {
+    pub(super) async fn delete_below(&self, prefix: &str) -> Result<bool, RequestError> {
         match in_path(prefix) {
             Some(path) => {
                 truth(self.ask(Method::DELETE, &format!("/v1/kv/{path}?recurse="), "", LONG).await?)
@@ -299,14 +300,14 @@ impl Store {
     }
 
     /// Carries out one operation; false: its condition does not hold.
-    async fn holds(&self, operation: Value) -> Result<bool, Trouble> {
+    async fn holds(&self, operation: Value) -> Result<bool, RequestError> {
         const UNMET: [&str; 4] = ["index is stale", "already held", "lock delay", "lock isn't held"];
         match self.transact(&[operation]).await? {
             Ok(_) => Ok(true),
             Err(errors) if errors.iter().any(|error| UNMET.iter().any(|words| error.contains(words))) => {
                 Ok(false)
             }
-            Err(errors) => Err(Trouble::Refused(errors.join("; "))),
+            Err(errors) => Err(RequestError::Refused(errors.join("; "))),
         }
     }
 
@@ -314,7 +315,7 @@ impl Store {
     pub(super) async fn transact(
         &self,
         operations: &[Value],
-    ) -> Result<Result<Vec<Entry>, Vec<String>>, Trouble> {
+    ) -> Result<Result<Vec<Entry>, Vec<String>>, RequestError> {
         let body: Vec<Value> = operations.iter().map(|operation| json!({ "KV": operation })).collect();
         let reply = self.ask(Method::PUT, "/v1/txn", Value::from(body).to_string(), LONG).await?;
         if reply.status == StatusCode::CONFLICT {
@@ -326,7 +327,12 @@ impl Store {
     }
 
     /// Sends something about a session, or reads of it.
-    pub(super) async fn session(&self, method: Method, path: &str, body: String) -> Result<Reply, Trouble> {
+    pub(super) async fn session(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<Reply, RequestError> {
         self.ask(method, &format!("/v1/session/{path}"), body, PATIENCE).await
     }
 

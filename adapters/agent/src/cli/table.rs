@@ -1,6 +1,6 @@
 //! Columns.
 
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Renders rows in left-aligned columns with two spaces between them.
 ///
@@ -8,7 +8,7 @@ use crate::quote::Tame;
 /// whole is cut off, as Serf's commands do, so rows that end in empty cells keep their padding
 /// unless they are the last. What is in a cell stays in it: names and tags are chosen by others.
 pub(crate) fn render(rows: &[Vec<String>]) -> String {
-    let tame = |cell: &String| Tame(cell).to_string();
+    let tame = |cell: &String| EscapedText(cell).to_string();
     let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(tame).collect()).collect();
     let mut widths = Vec::new();
     for row in &rows {

@@ -15,7 +15,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::Manners;
+use super::FlagStyle;
 use super::changes::changes;
 use super::child;
 use super::discovery::StoreFlag;
@@ -25,9 +25,9 @@ use super::interrupt::Interrupt;
 use super::service::row;
 use super::signals::Signals;
 use super::terminal::{Failure, Terminal};
-use super::web::{Trouble, WebClient, WebFlags, part, text};
+use super::web::{HttpClient, HttpFlags, RequestError, part, text};
 use crate::errors::not_started;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// The time until an agent that went away is asked again.
 const RETRY: Duration = Duration::from_secs(1);
@@ -47,7 +47,7 @@ pub(crate) struct Flags {
     #[command(flatten)]
     store: StoreFlag,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<OsString>,
 }
@@ -59,14 +59,14 @@ fn name_and_command(words: &[OsString]) -> Option<(&str, &[OsString])> {
 }
 
 /// Flags may follow the name, unless a command does: that may have flags of the same names.
-pub(crate) fn manners(words: &[OsString]) -> Manners {
+pub(crate) fn manners(words: &[OsString]) -> FlagStyle {
     let words = flags::parse::<Flags>(words, Order::First).map(|flags| flags.words).unwrap_or_default();
     let is_flag = |word: &str| word.starts_with(|c| c == '-' || crate::text::meant(c).is_some());
     match name_and_command(&words) {
         Some((name, [program, ..])) if !is_flag(name) && !is_flag(&program.to_string_lossy()) => {
-            Manners::Verbatim
+            FlagStyle::Verbatim
         }
-        _ => Manners::Own,
+        _ => FlagStyle::Own,
     }
 }
 
@@ -99,7 +99,7 @@ async fn print_changes(
             Format::Json => terminal.line(&found)?,
             Format::Text => {
                 for line in lines(&known.unwrap_or_default(), &found) {
-                    terminal.line(Tame(&line))?;
+                    terminal.line(EscapedText(&line))?;
                 }
             }
         }
@@ -129,7 +129,7 @@ async fn run_on_changes(
             Ok(process) => process,
             Err(error) => {
                 let why = not_started(command[0].as_ref(), &error);
-                writeln!(terminal.stderr, "Error: cannot run '{}': {why}", Tame(&program))?;
+                writeln!(terminal.stderr, "Error: cannot run '{}': {why}", EscapedText(&program))?;
                 return Ok(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 });
             }
         };
@@ -145,7 +145,7 @@ async fn run_on_changes(
         };
         writer.abort();
         if status != 0 {
-            let program = Tame(&program);
+            let program = EscapedText(&program);
             terminal.warn(format_args!(
                 "'{program}' ended with status {status}; it runs again at the next change"
             ));
@@ -174,7 +174,7 @@ fn essentials(found: &Value) -> BTreeMap<Vec<String>, [&Value; 3]> {
 enum Source {
     /// An agent's HTTP interface, whose answers have more to say than a store has.
     Agent {
-        client: WebClient,
+        client: HttpClient,
         path: String,
         index: u64,
     },
@@ -224,10 +224,10 @@ impl Source {
                     }
                 }
                 // What has answered once will do so again, if only after a restart with other settings.
-                Err(trouble @ Trouble::Refused(_)) if known.is_none() => return Err(trouble.into()),
-                Err(Trouble::Away(why) | Trouble::Refused(why)) => {
+                Err(trouble @ RequestError::Refused(_)) if known.is_none() => return Err(trouble.into()),
+                Err(RequestError::Unavailable(why) | RequestError::Refused(why)) => {
                     if !std::mem::replace(&mut is_unreachable, true) {
-                        let (what, why) = (self.failed(), Tame(&why));
+                        let (what, why) = (self.failed(), EscapedText(&why));
                         writeln!(terminal.stderr, "{what}: {why}; asking again until it answers")?;
                     }
                     tokio::time::sleep(RETRY).await;
@@ -240,7 +240,7 @@ impl Source {
     ///
     /// # Errors
     /// There will be none.
-    async fn next(&mut self) -> Result<Result<Value, Trouble>, Failure> {
+    async fn next(&mut self) -> Result<Result<Value, RequestError>, Failure> {
         match self {
             Source::Agent { client, path, index } => match client.wait(path, *index).await {
                 Ok(answer) => {
@@ -254,9 +254,9 @@ impl Source {
                 }
             },
             Source::Store(watch) => match watch.next().await {
-                Some(Ok(Event::Stale(error))) => Ok(Err(Trouble::Away(error.to_string()))),
+                Some(Ok(Event::Stale(error))) => Ok(Err(RequestError::Unavailable(error.to_string()))),
                 Some(Ok(_)) => {
-                    Ok(Ok(watch.view().online().iter().map(|instance| listed(instance)).collect()))
+                    Ok(Ok(watch.view().available().iter().map(|instance| listed(instance)).collect()))
                 }
                 Some(Err(error)) => Err(error.into()),
                 None => Err(Failure::Silent),
@@ -322,11 +322,11 @@ mod tests {
     #[test]
     fn flags_behind_a_command_are_its_own() {
         for (line, expected) in [
-            ("web -format=json", Manners::Own),
-            ("service -format=json web", Manners::Own),
-            ("web -token t -- ls -l", Manners::Own),
-            ("-token t web ls -format=json", Manners::Verbatim),
-            ("service web ls -l", Manners::Verbatim),
+            ("web -format=json", FlagStyle::Own),
+            ("service -format=json web", FlagStyle::Own),
+            ("web -token t -- ls -l", FlagStyle::Own),
+            ("-token t web ls -format=json", FlagStyle::Verbatim),
+            ("service web ls -l", FlagStyle::Verbatim),
         ] {
             assert_eq!(manners(&line.split(' ').map(OsString::from).collect::<Vec<_>>()), expected, "{line}");
         }

@@ -30,7 +30,7 @@ const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// Where the agent serves HTTP, and what it wants to see.
 #[derive(Debug, Args)]
-pub(crate) struct WebFlags {
+pub(crate) struct HttpFlags {
     /// Address of the agent's HTTP interface, port 8500 if none; https://ADDR if it is served over TLS
     /// (or set $CONSUL_HTTP_SSL to true)
     /// [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]
@@ -52,9 +52,9 @@ pub(crate) struct WebFlags {
     format: String,
 }
 
-impl WebFlags {
+impl HttpFlags {
     /// The interface; flags beat the environment.
-    pub(crate) fn client(&self, terminal: &Terminal<'_>) -> Result<WebClient, Failure> {
+    pub(crate) fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
         let (secure, addr) = self.server(terminal);
         let token = self.token.clone();
         let token = token.or_else(|| terminal.variable(&["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"]));
@@ -65,8 +65,8 @@ impl WebFlags {
         let security = secure.then_some(Security { ca: authorities, identity: None });
         let client = Client::new(addr, security, ANSWER_MAX);
         match token.map(|token| HeaderValue::from_str(&token)) {
-            None => Ok(WebClient(client)),
-            Some(Ok(token)) => Ok(WebClient(client.with_header(TOKEN, token))),
+            None => Ok(HttpClient(client)),
+            Some(Ok(token)) => Ok(HttpClient(client.with_header(TOKEN, token))),
             Some(Err(_)) => Err(Failure::Line("The token has characters that no header can hold".to_owned())),
         }
     }
@@ -79,7 +79,7 @@ impl WebFlags {
         if let Some(path) = socket_path(&addr) {
             return (false, format!("unix://{}", path.display()));
         }
-        let wants_tls = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::truth(&text));
+        let wants_tls = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::parse_bool(&text));
         let (secure, addr) = match addr.split_once("://") {
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("https") => (true, addr),
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("http") => (false, addr),
@@ -142,7 +142,7 @@ fn with_port(addr: &str) -> String {
 
 /// An agent's HTTP interface.
 #[derive(Debug)]
-pub(crate) struct WebClient(Client);
+pub(crate) struct HttpClient(Client);
 
 /// An answer as it came, whatever its status.
 #[derive(Debug)]
@@ -160,12 +160,16 @@ impl Reply {
     ///
     /// # Errors
     /// What the agent says instead.
-    pub(crate) fn success(self) -> Result<Reply, Trouble> {
+    pub(crate) fn success(self) -> Result<Reply, RequestError> {
         if self.status == StatusCode::OK {
             return Ok(self);
         }
         let is_passing = matches!(self.status.as_u16(), 408 | 429 | 500..);
-        Err(if is_passing { Trouble::Away(self.words()) } else { Trouble::Refused(self.words()) })
+        Err(if is_passing {
+            RequestError::Unavailable(self.words())
+        } else {
+            RequestError::Refused(self.words())
+        })
     }
 
     /// What it says, its status, and what to do.
@@ -189,24 +193,24 @@ impl Reply {
         self.status == StatusCode::INTERNAL_SERVER_ERROR && self.body.starts_with(b"No cluster leader")
     }
 
-    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Trouble> {
+    pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, RequestError> {
         serde_json::from_slice(&self.body)
-            .map_err(|error| Trouble::Refused(format!("it answers no JSON: {error}")))
+            .map_err(|error| RequestError::Refused(format!("it answers no JSON: {error}")))
     }
 }
 
 /// Why an agent did not do what it was asked for.
 #[derive(Debug)]
-pub(crate) enum Trouble {
+pub(crate) enum RequestError {
     /// Nobody answers, or the agent cannot say: the same may work a moment later.
-    Away(String),
+    Unavailable(String),
     /// It says no, and would say so again.
     Refused(String),
 }
 
-impl From<Trouble> for Failure {
-    fn from(trouble: Trouble) -> Failure {
-        let (Trouble::Away(words) | Trouble::Refused(words)) = trouble;
+impl From<RequestError> for Failure {
+    fn from(trouble: RequestError) -> Failure {
+        let (RequestError::Unavailable(words) | RequestError::Refused(words)) = trouble;
         Failure::because("Error querying agent", words)
     }
 }
@@ -224,14 +228,14 @@ pub(crate) fn part(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
-impl WebClient {
+impl HttpClient {
     /// Reads what stands under a path.
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
         Ok(self.within(Method::GET, path, String::new(), PATIENCE).await?.value)
     }
 
     /// Reads, once there is something newer than `index` or the agent has waited long enough.
-    pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<Answer, Trouble> {
+    pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<Answer, RequestError> {
         let wait = Duration::from_secs(60);
         let joint = if path.contains('?') { '&' } else { '?' };
         let path = format!("{path}{joint}index={index}&wait=60s");
@@ -250,7 +254,7 @@ impl WebClient {
         path: &str,
         body: String,
         limit: Duration,
-    ) -> Result<Answer, Trouble> {
+    ) -> Result<Answer, RequestError> {
         let reply = self.ask(method, path, body, limit).await?.success()?;
         let value = if reply.body.is_empty() { Value::Null } else { reply.json()? };
         Ok(Answer { index: reply.index, value })
@@ -266,7 +270,7 @@ impl WebClient {
         path: &str,
         body: impl Into<Bytes>,
         limit: Duration,
-    ) -> Result<Reply, Trouble> {
+    ) -> Result<Reply, RequestError> {
         let asked = self.0.ask(method, path, body, limit).await;
         let reply = asked.map_err(|error| {
             let advice = if error.contains("connection refused") || error.contains("connect: no such file") {
@@ -276,7 +280,7 @@ impl WebClient {
             } else {
                 ""
             };
-            Trouble::Away(format!("{error}{advice}"))
+            RequestError::Unavailable(format!("{error}{advice}"))
         })?;
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =
@@ -333,7 +337,7 @@ mod tests {
         ] {
             let env = |name: &str| (name == "CONSUL_HTTP_SSL").then(|| variable.to_owned());
             let terminal = Terminal { stdout: &mut Vec::new(), stderr: &mut Vec::new(), env: &env };
-            let flags = WebFlags {
+            let flags = HttpFlags {
                 http_addr: Some(addr.into()),
                 http_ca_file: None,
                 token: None,

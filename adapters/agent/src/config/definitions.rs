@@ -11,7 +11,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
 
 use super::error::ConfigError;
-use crate::catalog::{self, Allowed, Bad, Fields, Registration};
+use crate::catalog::{self, Allowed, Fields, Registration, RegistrationError};
 
 /// What a stanza defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -144,7 +144,7 @@ struct Registered {
     checks: Vec<CheckSpec>,
 }
 
-fn registered(definition: &Definition, allowed: Allowed) -> Result<Registered, Bad> {
+fn registered(definition: &Definition, allowed: Allowed) -> Result<Registered, RegistrationError> {
     let fields = Fields::of(definition.value.clone(), &[])?;
     match definition.kind {
         DefinitionKind::Service => {

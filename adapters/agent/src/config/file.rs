@@ -64,15 +64,15 @@ pub(super) fn read_sources(
 
 /// The files of a directory, by name.
 #[derive(Default)]
-struct Listed {
+struct ConfigFiles {
     configuration: Vec<PathBuf>,
     /// Files that somebody may take for configuration.
     others: Vec<PathBuf>,
 }
 
-fn list(dir: &Path) -> Result<Listed, String> {
+fn list(dir: &Path) -> Result<ConfigFiles, String> {
     let failed = |error: io::Error| FileError::new("open", dir, error).to_string();
-    let mut listed = Listed::default();
+    let mut listed = ConfigFiles::default();
     for entry in fs::read_dir(dir).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         let path = entry.path();

@@ -153,7 +153,7 @@ fn surplus(word: &str, switch: Option<&str>) -> FlagError {
     if !word.starts_with('-') && name != word {
         return FlagError::Value(format!("{what}: it begins with a typographic dash; write -{name}"));
     }
-    FlagError::Value(match switch.filter(|_| go::truth(word).is_some()) {
+    FlagError::Value(match switch.filter(|_| go::parse_bool(word).is_some()) {
         Some(name) => format!("{what}: write -{name}={word}"),
         None => format!("{what}: the agent takes flags alone"),
     })
@@ -220,15 +220,19 @@ impl Flags {
         match name {
             "config-file" => self.sources.push(Source::File(PathBuf::from(&value))),
             "config-dir" => self.sources.push(Source::Dir(PathBuf::from(&value))),
-            "check-config" => self.is_check = go::truth(&value).ok_or_else(|| wrong("boolean ", &value))?,
+            "check-config" => {
+                self.is_check = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
+            }
             _ => {}
         }
         match self.settings.slot(flag.key) {
             None => {}
             Some(Slot::Text(place) | Slot::Choice(place)) => *place = text::trimmed(&value).to_owned(),
             Some(Slot::Texts(place) | Slot::Handlers(place)) => place.push(text::trimmed(&value).to_owned()),
-            Some(Slot::Bool(place)) => *place = go::truth(&value).ok_or_else(|| wrong("boolean ", &value))?,
-            Some(Slot::Int(place)) => *place = go::integer(&value).map_err(|_| wrong("", &value))?,
+            Some(Slot::Bool(place)) => {
+                *place = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
+            }
+            Some(Slot::Int(place)) => *place = go::parse_int(&value).map_err(|_| wrong("", &value))?,
             Some(Slot::Duration(place)) => {
                 *place =
                     duration::parse(&value).map_err(|error| FlagError::Value(format!("Error: {error}")))?;

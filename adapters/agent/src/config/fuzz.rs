@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::definitions::Defined;
 use super::keys::decode_key;
-use super::resolve::Live;
+use super::resolve::ReloadableConfig;
 use super::{file, hcl};
 use crate::catalog::Allowed;
 use crate::duration;
@@ -24,7 +24,7 @@ pub fn configuration(bytes: &[u8]) {
     let Ok(settings) = file::decode(text) else { return };
     let mut merged = settings.clone();
     merged.merge(settings.clone());
-    let _ = Live::new(&settings);
+    let _ = ReloadableConfig::new(&settings);
     let Ok(defined) = Defined::read(&settings.definitions, Allowed::ALL) else { return };
     let (mut services, mut checks) = (BTreeMap::new(), BTreeMap::new());
     for each in Defined::parse_each(&Defined::render([&defined])) {

@@ -35,7 +35,10 @@ pub use self::keys::{decode_key, render_keyring};
 pub use self::mdns::{MdnsConfig, MdnsSettings};
 pub(crate) use self::net::resolve_with_port;
 pub use self::registry::{HttpConfig, RegistryConfig, RestConfig, StoreConfig};
-pub use self::resolve::{AgentConfig, Live, resolve};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::resolve::Live;
+pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 pub use self::settings::Settings;
 pub use self::tags::render_tags;
 pub use self::timings::TimingSettings;

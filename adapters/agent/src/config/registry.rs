@@ -253,7 +253,7 @@ pub(super) fn allowed(settings: &Settings) -> Result<Allowed, ConfigError> {
 fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
     let wrong = |reason| Err(ConfigError::Setting { key: "store", reason });
     let etcd = || EtcdConfig::new(&settings.store, &settings.etcd).map(StoreConfig::Etcd);
-    match (go::truth(&settings.store), &*settings.store) {
+    match (go::parse_bool(&settings.store), &*settings.store) {
         (None, "") if !settings.etcd.endpoints.is_empty() => etcd().map(Some).or_else(wrong),
         (None, address) if EtcdConfig::is_address(address) => etcd().map(Some).or_else(wrong),
         (None, "") if settings.dev => Ok(Some(StoreConfig::Memory)),

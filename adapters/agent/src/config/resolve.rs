@@ -75,12 +75,12 @@ pub struct AgentConfig {
     /// The registry, and where it is served.
     pub registry: RegistryConfig,
     /// The part that a reload may change.
-    pub live: Live,
+    pub live: ReloadableConfig,
 }
 
 /// The part of the configuration that a reload takes over.
 #[derive(Clone, Debug)]
-pub struct Live {
+pub struct ReloadableConfig {
     /// Lowest level of the log lines that are shown, or why the text given is none.
     pub log_level: Result<Level, String>,
     /// Scripts that run on events.
@@ -99,6 +99,10 @@ pub struct Live {
     pub defined: Arc<Defined>,
 }
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ReloadableConfig`")]
+pub type Live = ReloadableConfig;
+
 /// Checks settings and turns them into a configuration. Warnings and news go to `notice`, one line
 /// each, in the order they come up.
 ///
@@ -106,7 +110,7 @@ pub struct Live {
 /// The first thing that is wrong.
 pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<AgentConfig, ConfigError> {
     settings.warn_of_unread(notice);
-    let live = Live::new(settings)?;
+    let live = ReloadableConfig::new(settings)?;
     let given = if settings.bind.is_empty() { None } else { Some(net::resolve_address(&settings.bind)) };
     if !settings.interface.is_empty() {
         let ip = given
@@ -202,12 +206,12 @@ fn sink(key: &'static str, addr: &str) -> Result<Option<String>, ConfigError> {
     Ok(Some(addr.to_owned()).filter(|addr| !addr.is_empty()))
 }
 
-impl Live {
+impl ReloadableConfig {
     /// Takes the reloadable part out of settings.
     ///
     /// # Errors
     /// An event handler's filter is none, or a service or check cannot be registered as it is written.
-    pub fn new(settings: &Settings) -> Result<Live, ConfigError> {
+    pub fn new(settings: &Settings) -> Result<ReloadableConfig, ConfigError> {
         let mut handlers = Vec::new();
         for spec in &settings.event_handlers {
             let parsed = EventScript::parse(spec).map_err(|e| format!("Invalid event script: {e}"));
@@ -220,7 +224,7 @@ impl Live {
         let level = if settings.log_level.is_empty() { "INFO" } else { &settings.log_level };
         let mut allowed = registry::allowed(settings)?;
         allowed.scripts |= settings.enable_local_script_checks;
-        Ok(Live {
+        Ok(ReloadableConfig {
             log_level: Level::parse(level).ok_or_else(|| {
                 let valid = "[TRACE DEBUG INFO WARN ERR]";
                 format!("Invalid log level: {}. Valid log levels are: {valid}", level.to_uppercase())

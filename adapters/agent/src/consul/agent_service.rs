@@ -16,9 +16,9 @@ use tokio::time::Instant;
 
 use super::ConsulApi;
 use super::json;
-use super::reading::Wanted;
-use crate::catalog::decode::{self, Fields, Undecodable};
-use crate::catalog::registration::{self, Bad};
+use super::reading::ListFilter;
+use crate::catalog::decode::{self, DecodeError, Fields};
+use crate::catalog::registration::{self, RegistrationError};
 use crate::catalog::{Watch, warnings};
 use crate::filter::selectors;
 use crate::go;
@@ -52,14 +52,15 @@ pub(super) fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
     }
 }
 
-fn read_fields(body: &[u8]) -> Result<Fields, Undecodable> {
+fn read_fields(body: &[u8]) -> Result<Fields, DecodeError> {
     Fields::of(decode::body(body)?, &[])
 }
 
 pub(super) async fn register_service(api: &ConsulApi, request: &Request) -> Answer {
     let Request { params, body, .. } = request;
-    let read =
-        |body| -> Result<_, Bad> { registration::own_service(read_fields(body)?, api.registry.allowed) };
+    let read = |body| -> Result<_, RegistrationError> {
+        registration::own_service(read_fields(body)?, api.registry.allowed)
+    };
     match read(body) {
         Err(bad) => bad.into(),
         Ok(registration) => {
@@ -85,13 +86,14 @@ pub(super) fn warned(api: &ConsulApi, answer: Answer, warnings: Vec<String>) -> 
 
 /// Whether a parameter that may stand alone is on.
 fn is_on(text: &str) -> bool {
-    text.is_empty() || go::truth(text) == Some(true)
+    text.is_empty() || go::parse_bool(text) == Some(true)
 }
 
 pub(super) async fn register_check(api: &ConsulApi, request: &Request) -> Answer {
     let body = &request.body;
-    let read =
-        |body| -> Result<_, Bad> { registration::lone_check(read_fields(body)?, api.registry.allowed) };
+    let read = |body| -> Result<_, RegistrationError> {
+        registration::lone_check(read_fields(body)?, api.registry.allowed)
+    };
     match read(body) {
         Err(bad) => bad.into(),
         Ok(spec) => ask(api, RegistryCommand::RegisterCheck(spec)).await,
@@ -137,7 +139,7 @@ async fn tell(api: &ConsulApi, id: &str, status: Health, output: String) -> Answ
 }
 
 /// How a check fares, in a word, and what came of it.
-pub(super) fn read_report(body: &[u8]) -> Result<(String, String), Undecodable> {
+pub(super) fn read_report(body: &[u8]) -> Result<(String, String), DecodeError> {
     let mut fields = read_fields(body)?;
     Ok((fields.text(&["Status"])?, fields.text(&["Output"])?))
 }
@@ -146,7 +148,7 @@ pub(super) async fn update_check(api: &ConsulApi, request: &Request) -> Answer {
     let Request { argument: id, body, .. } = request;
     let (word, output) = match read_report(body) {
         Ok(read) => read,
-        Err(error) => return Bad::Body(error).into(),
+        Err(error) => return RegistrationError::Body(error).into(),
     };
     match Health::from_word(&word) {
         None => Answer::bad(format!("Invalid check status: '{word}'")),
@@ -169,7 +171,7 @@ pub(super) async fn maintain_node(api: &ConsulApi, request: &Request) -> Answer 
 async fn maintain(api: &ConsulApi, params: &Params, service: Option<&str>) -> Answer {
     let enable = match params.get("enable") {
         None | Some("") => return Answer::bad("Missing value for enable"),
-        Some(text) => match go::truth(text) {
+        Some(text) => match go::parse_bool(text) {
             Some(enable) => enable,
             None => return Answer::bad(format!("Invalid value for enable: {text:?}")),
         },
@@ -185,7 +187,7 @@ fn own<T>(api: &ConsulApi, look: impl FnOnce(&Node) -> T) -> Option<T> {
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = Wanted::of(params, selectors::SERVICE)?;
+    let wanted = ListFilter::of(params, selectors::SERVICE)?;
     let all = own(api, |node| {
         let services = node.services().filter_map(|shown| {
             let id = &**shown.id();
@@ -256,7 +258,7 @@ async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
 
 pub(super) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = Wanted::of(params, selectors::CHECK)?;
+    let wanted = ListFilter::of(params, selectors::CHECK)?;
     let all = own_checks(api).await.into_iter().filter(|(_, check)| wanted.passes(check));
     Ok(Answer::json(all.collect::<Map<String, Value>>().into()))
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use http::{HeaderName, HeaderValue, StatusCode};
 
-use crate::web::Written;
+use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body};
 
 const ENTRIES_MAX: usize = 4096;
@@ -24,10 +24,10 @@ const ASKED_MAX: usize = 1 << 10;
 
 /// The last answers.
 #[derive(Default)]
-pub(super) struct Cache(Mutex<Kept>);
+pub(super) struct Cache(Mutex<CachedAnswers>);
 
 #[derive(Default)]
-struct Kept {
+struct CachedAnswers {
     answers: HashMap<String, Entry>,
     bytes: usize,
 }
@@ -37,7 +37,7 @@ struct Entry {
     /// What the part of the catalog that it shows had come to, at the latest, when it was built.
     stamp: u64,
     headers: Vec<(HeaderName, HeaderValue)>,
-    body: Arc<Written>,
+    body: Arc<EncodedJson>,
 }
 
 impl Cache {
@@ -62,7 +62,7 @@ impl Cache {
         }
         if kept.answers.len() >= ENTRIES_MAX || kept.bytes + len > BYTES_MAX {
             // Those that are asked for come back at once.
-            *kept = Kept::default();
+            *kept = CachedAnswers::default();
         }
         kept.bytes += len;
         if let Some(before) = kept.answers.insert(asked, entry) {

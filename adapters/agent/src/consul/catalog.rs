@@ -11,7 +11,7 @@ use tidings_core::registry::service::Text;
 use super::ConsulApi;
 use super::json::{self, CheckEntry};
 use super::near::Near;
-use super::reading::{Wanted, read};
+use super::reading::{ListFilter, read};
 use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::SERVICE;
@@ -29,7 +29,7 @@ pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
 
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = Wanted::of(params, selectors::NODE)?;
+    let wanted = ListFilter::of(params, selectors::NODE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
         let mut nodes: Vec<_> = catalog.nodes().filter(|node| wanted.node(node)).collect();
@@ -51,7 +51,7 @@ pub(super) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Nod
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = Wanted::of(&params.clone().without(&["filter"]), selectors::NODE)?;
+    let wanted = ListFilter::of(&params.clone().without(&["filter"]), selectors::NODE)?;
     read(api, params, |catalog| {
         let index = catalog.services_index();
         if !params.has("node-meta") {
@@ -84,7 +84,7 @@ pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
     if name.is_empty() {
         return Err(Answer::bad("Missing service name"));
     }
-    let wanted = Wanted::of(params, selectors::CATALOG_SERVICE)?;
+    let wanted = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
         let mut found: Vec<_> = catalog.service(name).filter(|it| wanted.instance(it)).collect();
@@ -124,7 +124,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
     if name.is_empty() {
         return Err(Answer::bad("Missing node name"));
     }
-    let wanted = Wanted::of(params, selectors::SERVICE)?;
+    let wanted = ListFilter::of(params, selectors::SERVICE)?;
     read(api, params, |catalog| {
         let Some(node) = node_named(catalog, name) else {
             return (catalog.node_index(name), answer::written(&()));
@@ -186,7 +186,7 @@ fn health_checks(
     params: &Params,
     checks: impl for<'a> Fn(&'a Catalog) -> (u64, Vec<CheckEntry<'a>>),
 ) -> Result<Answer, Answer> {
-    let wanted = Wanted::of(params, selectors::CHECK)?;
+    let wanted = ListFilter::of(params, selectors::CHECK)?;
     read(api, params, |catalog| {
         let (index, checks) = checks(catalog);
         let on_wanted_node =
@@ -204,9 +204,9 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
     let passing = match params.get("passing") {
         None => false,
         Some("") => true,
-        Some(text) => go::truth(text).ok_or_else(|| Answer::bad("Invalid value for ?passing"))?,
+        Some(text) => go::parse_bool(text).ok_or_else(|| Answer::bad("Invalid value for ?passing"))?,
     };
-    let wanted = Wanted::of(params, selectors::HEALTH_SERVICE)?;
+    let wanted = ListFilter::of(params, selectors::HEALTH_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
         let mut found: Vec<_> = catalog

@@ -11,14 +11,14 @@ use tidings_core::registry::service::{Service, Text};
 
 use super::ConsulApi;
 use super::agent_service::{ask, warned};
-use crate::catalog::decode::{self, Fields, Undecodable, positive};
-use crate::catalog::registration::{self, Allowed, Bad};
+use crate::catalog::decode::{self, DecodeError, Fields, positive};
+use crate::catalog::registration::{self, Allowed, RegistrationError};
 use crate::catalog::{warning_of, warnings};
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
-fn refused(words: &str) -> Bad {
-    Bad::Refused(words.into())
+fn refused(words: &str) -> RegistrationError {
+    RegistrationError::Refused(words.into())
 }
 
 pub(super) async fn register(api: &ConsulApi, request: &Request) -> Answer {
@@ -78,14 +78,14 @@ fn truth(answer: Answer) -> Answer {
 }
 
 /// The data centre asked for, and what is to be written there.
-pub(super) fn read_write(body: &[u8]) -> Result<(String, Write), Bad> {
+pub(super) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationError> {
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     let (id, node, address) = (fields.text(&["ID"])?, fields.text(&["Node"])?, fields.text(&["Address"])?);
     let datacenter = fields.text(&["Datacenter"])?;
     let tagged = fields.pairs(&["TaggedAddresses", "tagged_addresses"])?;
     let meta = fields.pairs(&["NodeMeta", "node_meta"])?;
     let service = fields.object(&["Service"])?;
-    let skip = fields.truth(&["SkipNodeUpdate"])?;
+    let skip = fields.boolean(&["SkipNodeUpdate"])?;
     let mut checks = fields.objects(&["Check"])?;
     checks.extend(fields.objects(&["Checks"])?);
     for unused in [&["Token"], &["WriteRequest"], &["Entry"], &["EnterpriseMeta"]] {
@@ -99,7 +99,8 @@ pub(super) fn read_write(body: &[u8]) -> Result<(String, Write), Bad> {
         return Err(refused("Must provide address if SkipNodeUpdate is not set"));
     }
     check_id(&id)?;
-    registration::check_meta(&meta).map_err(|what| Bad::Refused(format!("Invalid node metadata: {what}")))?;
+    registration::check_meta(&meta)
+        .map_err(|what| RegistrationError::Refused(format!("Invalid node metadata: {what}")))?;
     let info = (!skip || !address.is_empty()).then(|| NodeInfo {
         id: id.as_str().into(),
         address: address.as_str().into(),
@@ -109,13 +110,13 @@ pub(super) fn read_write(body: &[u8]) -> Result<(String, Write), Bad> {
         ..NodeInfo::default()
     });
     let service = service.map(external_service).transpose()?;
-    let checks = checks.into_iter().map(external_check).collect::<Result<_, Bad>>()?;
+    let checks = checks.into_iter().map(external_check).collect::<Result<_, RegistrationError>>()?;
     Ok((datacenter, Write { node: node.as_str().into(), info, service, checks }))
 }
 
 /// An ID of a node is a UUID or empty.
-fn check_id(id: &str) -> Result<(), Bad> {
-    let wrong = |what: &str| Err(Bad::Refused(format!("Bad node ID: {what}")));
+fn check_id(id: &str) -> Result<(), RegistrationError> {
+    let wrong = |what: &str| Err(RegistrationError::Refused(format!("Bad node ID: {what}")));
     if id.is_empty() {
         return Ok(());
     }
@@ -131,7 +132,7 @@ fn check_id(id: &str) -> Result<(), Bad> {
 
 /// As at an agent, but the name has another key, and weights of zero, which clients send that were given
 /// none, are the usual ones.
-fn external_service(mut fields: Fields) -> Result<(Text, Service), Bad> {
+fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationError> {
     let name = fields.text(&["Service", "Name"])?;
     let weights = fields.object(&["Weights"])?.filter(|weights| !weights.is_blank());
     let mut map = fields.into_map();
@@ -146,7 +147,9 @@ fn external_service(mut fields: Fields) -> Result<(Text, Service), Bad> {
     let read = registration::service(Fields::from_map(map), Allowed::default());
     let read = read.map_err(|bad| match bad {
         // Consul answers 500 to what it refuses here; ports it does not check.
-        Bad::Words(words) if !words.starts_with("Invalid Port") => Bad::Refused(words),
+        RegistrationError::Words(words) if !words.starts_with("Invalid Port") => {
+            RegistrationError::Refused(words)
+        }
         other => other,
     })?;
     let tagged = read.service.tagged_addresses;
@@ -157,14 +160,13 @@ fn external_service(mut fields: Fields) -> Result<(Text, Service), Bad> {
 }
 
 /// Of the instance it is about, name and tags are known where it is registered.
-fn external_check(mut fields: Fields) -> Result<(Text, Check), Bad> {
+fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError> {
     let (id, name) = (fields.text(&["CheckID", "ID", "check_id"])?, fields.text(&["Name"])?);
     let id = if id.is_empty() { name.clone() } else { id };
     let status = match &*fields.text(&["Status"])? {
         "" => Health::Critical,
-        word => {
-            Health::from_word(word).ok_or_else(|| Bad::Words(format!("Invalid check status: '{word}'")))?
-        }
+        word => Health::from_word(word)
+            .ok_or_else(|| RegistrationError::Words(format!("Invalid check status: '{word}'")))?,
     };
     let service_id = fields.text(&["ServiceID", "service_id"])?;
     let (notes, output) = (fields.text(&["Notes"])?, fields.text(&["Output"])?);
@@ -201,7 +203,7 @@ fn kind_of(definition: &Definition) -> &'static str {
     }
 }
 
-fn definition(mut fields: Fields) -> Result<Box<Definition>, Undecodable> {
+fn definition(mut fields: Fields) -> Result<Box<Definition>, DecodeError> {
     let text = |text: String| Text::from(text.as_str());
     let header = fields.lists(&["Header"])?;
     let header =
@@ -211,7 +213,7 @@ fn definition(mut fields: Fields) -> Result<Box<Definition>, Undecodable> {
         http: text(fields.text(&["HTTP"])?),
         method: text(fields.text(&["Method"])?),
         body: text(fields.text(&["Body"])?),
-        tls_skip_verify: fields.truth(&["TLSSkipVerify", "tls_skip_verify"])?,
+        tls_skip_verify: fields.boolean(&["TLSSkipVerify", "tls_skip_verify"])?,
         tcp: text(fields.text(&["TCP"])?),
         interval: positive(fields.nanos(&["Interval", "IntervalDuration", "interval"])?),
         timeout: positive(fields.nanos(&["Timeout", "TimeoutDuration", "timeout"])?),
@@ -224,8 +226,8 @@ fn definition(mut fields: Fields) -> Result<Box<Definition>, Undecodable> {
 }
 
 /// The data centre asked for, and what is to be removed there.
-pub(super) fn read_erase(body: &[u8]) -> Result<(String, Erase), Bad> {
-    let read = |body| -> Result<_, Undecodable> {
+pub(super) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationError> {
+    let read = |body| -> Result<_, DecodeError> {
         let mut fields = Fields::of(decode::body(body)?, &[])?;
         let datacenter = fields.text(&["Datacenter"])?;
         Ok((datacenter, fields.text(&["Node"])?, fields.text(&["ServiceID"])?, fields.text(&["CheckID"])?))

@@ -64,7 +64,7 @@ pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
 fn refusal(error: OperationError) -> Answer {
     let status = match error {
         OperationError::Unknown(_) => StatusCode::NOT_FOUND,
-        OperationError::Request(_) | OperationError::Endless(_) => StatusCode::BAD_REQUEST,
+        OperationError::Request(_) | OperationError::Streaming(_) => StatusCode::BAD_REQUEST,
         OperationError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
     };
     Answer::error(status, error.to_string())

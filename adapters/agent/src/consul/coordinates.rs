@@ -13,8 +13,8 @@ use super::catalog_write::as_spelt;
 use super::positions::TOLD_MAX;
 use super::{ConsulApi, json, reading};
 use crate::catalog::decode::{self, Fields};
-use crate::catalog::registration::Bad;
-use crate::web::Written;
+use crate::catalog::registration::RegistrationError;
+use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
@@ -43,14 +43,14 @@ pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
     Ok(Answer::done())
 }
 
-pub(super) fn read(body: &[u8]) -> Result<(String, Coordinate), Bad> {
+pub(super) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationError> {
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     let node = fields.text(&["Node"])?;
     let mut told = fields.object(&["Coord"])?.unwrap_or_default();
     let number = |value: Option<Value>| value.as_ref().map_or(Some(0.0), Value::as_f64);
     let vec = told.take(&["Vec"]).unwrap_or_default();
     let vec: Option<Vec<f64>> = vec.as_array().and_then(|list| list.iter().map(Value::as_f64).collect());
-    let incompatible = || Bad::Refused("incompatible coordinate".to_owned());
+    let incompatible = || RegistrationError::Refused("incompatible coordinate".to_owned());
     let coordinate = Coordinate {
         vec: vec.and_then(|vec| vec.try_into().ok()).ok_or_else(incompatible)?,
         error: number(told.take(&["Error"])).ok_or_else(incompatible)?,
@@ -122,7 +122,7 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answe
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
     let (index, all) = awaited(api, params).await?;
-    Ok(reading::state(index, Body::Written(Written::new(all))))
+    Ok(reading::state(index, Body::Written(EncodedJson::new(all))))
 }
 
 pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {

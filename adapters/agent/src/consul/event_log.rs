@@ -14,7 +14,7 @@ use tidings_core::{Event, LamportTime, UserEvent};
 use tidings_tokio::Notice;
 use tokio::sync::watch;
 
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 
 /// What stands before a name in gossip.
 pub(super) const PREFIX: &str = "consul:event:";
@@ -83,7 +83,7 @@ impl Fired {
     }
 
     /// Whether it is meant for this agent.
-    fn is_for(&self, directory: &Directory) -> bool {
+    fn is_for(&self, directory: &LiveCatalog) -> bool {
         let me = &directory.node().config().name;
         if !compile(&self.node).is_ok_and(|filter| filter.is_match(me.as_bytes())) {
             return false;
@@ -141,7 +141,7 @@ impl EventLog {
     }
 
     /// Takes events until the node ends.
-    pub(super) async fn follow(self, directory: Directory) {
+    pub(super) async fn follow(self, directory: LiveCatalog) {
         let mut events = directory.node().subscribe();
         while let Some(notice) = events.next().await {
             let Notice::Event(event) = notice else { continue };

@@ -14,11 +14,11 @@ use super::ConsulApi;
 use super::reading;
 use super::router::{cleaned, moved, not_allowed};
 use crate::quote::Quoted;
-use crate::store::{PAGE_BYTES, Reading, Since, StoreError, What, page_size};
+use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{self, Params};
 use crate::web::request::{Head, Request};
-use crate::web::{Limits, Written};
+use crate::web::{EncodedJson, Limits};
 
 /// Below it are the keys.
 pub(super) const KEYS: &str = "/v1/kv/";
@@ -74,7 +74,7 @@ pub(super) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Answer> {
 /// An entry as the API shows it.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(super) struct Shown<'a> {
+pub(super) struct EntryJson<'a> {
     lock_index: u64,
     key: Cow<'a, str>,
     /// In pages, a key that is not UTF-8.
@@ -89,9 +89,9 @@ pub(super) struct Shown<'a> {
     modify_index: u64,
 }
 
-impl<'a> From<&'a Entry> for Shown<'a> {
+impl<'a> From<&'a Entry> for EntryJson<'a> {
     fn from(entry: &'a Entry) -> Self {
-        Shown {
+        EntryJson {
             lock_index: entry.lock_index,
             key: String::from_utf8_lossy(&entry.key),
             key_base64: None,
@@ -114,7 +114,7 @@ impl Serialize for Listing<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.entries.iter().map(|entry| {
             let is_binary = self.is_page && str::from_utf8(&entry.key).is_err();
-            Shown { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry.into() }
+            EntryJson { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry.into() }
         }))
     }
 }
@@ -130,18 +130,22 @@ impl From<StoreError> for Answer {
 }
 
 /// Reads from the store; who asks for something newer than an index waits for it.
-pub(super) async fn look(api: &ConsulApi, params: &Params, what: What) -> Result<Reading, Answer> {
+pub(super) async fn read_store(
+    api: &ConsulApi,
+    params: &Params,
+    what: ReadTarget,
+) -> Result<ReadResult, Answer> {
     let stale = params.consistency().map_err(Answer::bad)? == "stale";
     let since = params.waiting().map_err(Answer::bad)?.and_then(|waiting| match waiting.since {
-        params::Since::Index(index) => Some(Since { index, end: waiting.end() }),
+        params::Since::Index(index) => Some(WaitOptions { index, end: waiting.end() }),
         params::Since::Hash(_) => None,
     });
     Ok(api.keeper()?.read(what, since, stale).await?)
 }
 
 /// What was read, as JSON.
-pub(super) fn told(index: u64, list: &impl Serialize) -> Answer {
-    reading::state(index.max(1), Body::Written(Written::new(answer::written(list))))
+pub(super) fn with_index(index: u64, list: &impl Serialize) -> Answer {
+    reading::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
 }
 
 async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Answer> {
@@ -150,18 +154,18 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
         return Err(Answer::bad("Missing key name"));
     }
     let what = match params.get("page") {
-        _ if keys => What::Names(key.clone()),
+        _ if keys => ReadTarget::Names(key.clone()),
         Some(cursor) if recurse => return page(api, params, key, cursor).await,
-        _ if recurse => What::Below(key.clone()),
-        _ => What::Key(key.clone()),
+        _ if recurse => ReadTarget::Prefix(key.clone()),
+        _ => ReadTarget::Key(key.clone()),
     };
-    let Reading { index, entries, .. } = look(api, params, what).await?;
+    let ReadResult { index, entries, .. } = read_store(api, params, what).await?;
     if entries.is_empty() {
         return Ok(Answer { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) });
     }
     if keys {
         let separator = params.get("separator").unwrap_or_default();
-        return Ok(told(index, &names(&entries, key.len(), separator.as_bytes())));
+        return Ok(with_index(index, &names(&entries, key.len(), separator.as_bytes())));
     }
     if params.has("raw") && !recurse {
         let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();
@@ -171,21 +175,22 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
             .with("x-content-type-options", "nosniff")
             .with("content-security-policy", "sandbox"));
     }
-    Ok(told(index, &Listing { entries: &entries, is_page: false }))
+    Ok(with_index(index, &Listing { entries: &entries, is_page: false }))
 }
 
 /// One page of the entries below a prefix, and the cursor of the next one.
 async fn page(api: &ConsulApi, params: &Params, prefix: Bytes, cursor: &str) -> Result<Answer, Answer> {
     let invalid = |_| Answer::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
     let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
-    let Reading { index, entries, .. } = look(api, params, What::Page { prefix, from }).await?;
+    let ReadResult { index, entries, .. } =
+        read_store(api, params, ReadTarget::Page { prefix, from }).await?;
     let is_full = entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
     let (true, [.., last, next]) = (is_full, &entries[..]) else {
-        return Ok(told(index, &Listing { entries: &entries, is_page: true }));
+        return Ok(with_index(index, &Listing { entries: &entries, is_page: true }));
     };
     // The shortest cursor between the two: a key may be longer than a URL.
     let shared = last.key.iter().zip(&next.key).take_while(|(a, b)| a == b).count();
-    let answer = told(index, &Listing { entries: &entries[..entries.len() - 1], is_page: true });
+    let answer = with_index(index, &Listing { entries: &entries[..entries.len() - 1], is_page: true });
     Ok(answer.with("x-tidings-next-page", URL_SAFE_NO_PAD.encode(&next.key[..=shared])))
 }
 

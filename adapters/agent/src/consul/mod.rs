@@ -55,16 +55,16 @@ use tokio::sync::{mpsc, watch};
 
 use self::cache::Cache;
 use self::event_log::EventLog;
-use self::parts::Parts;
-use self::positions::Positions;
+use self::parts::EntryCache;
+use self::positions::ExternalCoordinates;
 use self::query_store::Queries;
 pub use self::server::{ReloadRequest, Server, Setup};
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
 use crate::dns::Counts;
 use crate::operations::Operator;
-use crate::store::Keeper;
+use crate::store::StoreBackend;
 use crate::store::elsewhere::Forwarder;
 use crate::web::Answer;
 
@@ -72,17 +72,17 @@ use crate::web::Answer;
 pub(crate) struct ConsulApi {
     config: HttpConfig,
     registry: RegistryConfig,
-    directory: Directory,
+    directory: LiveCatalog,
     control: Control,
     dns_port: Option<u16>,
     dns_counts: Arc<Counts>,
     events: EventLog,
     cache: Cache,
-    parts: Parts,
+    parts: EntryCache,
     queries: Queries,
-    positions: Positions,
+    positions: ExternalCoordinates,
     /// Where keys and sessions are kept; `None`: not by this agent.
-    keeper: Option<Arc<Keeper>>,
+    keeper: Option<Arc<StoreBackend>>,
     /// To the agent that keeps them for all.
     forwarder: Forwarder,
     reload: mpsc::Sender<ReloadRequest>,
@@ -106,7 +106,7 @@ impl ConsulApi {
     ///
     /// # Errors
     /// The answer of an agent that keeps none.
-    fn keeper(&self) -> Result<&Keeper, Answer> {
+    fn keeper(&self) -> Result<&StoreBackend, Answer> {
         self.keeper.as_deref().ok_or_else(absent::store)
     }
 

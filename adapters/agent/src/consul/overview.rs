@@ -11,7 +11,7 @@ use tidings_core::registry::check::Health;
 
 use super::catalog::is_shown;
 use super::{ConsulApi, kv};
-use crate::store::What;
+use crate::store::ReadTarget;
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
 
@@ -54,12 +54,12 @@ pub(super) async fn services(api: &ConsulApi, _: &Request) -> Answer {
 
 /// The keys that sessions hold, by session; those without any are not named.
 pub(super) async fn locks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let found = kv::look(api, &request.params, What::Below(Bytes::new())).await?;
+    let found = kv::read_store(api, &request.params, ReadTarget::Prefix(Bytes::new())).await?;
     let mut held = BTreeMap::<String, Vec<Cow<'_, str>>>::new();
     for entry in &found.entries {
         if let Some(session) = entry.session {
             held.entry(session.to_string()).or_default().push(String::from_utf8_lossy(&entry.key));
         }
     }
-    Ok(kv::told(found.index, &held))
+    Ok(kv::with_index(found.index, &held))
 }

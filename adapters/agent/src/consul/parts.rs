@@ -20,10 +20,10 @@ use crate::web::answer::WRITABLE;
 const BYTES_MAX: usize = 8 << 20;
 
 #[derive(Default)]
-pub(super) struct Parts(Mutex<Kept>);
+pub(super) struct EntryCache(Mutex<CachedEntries>);
 
 #[derive(Default)]
-struct Kept {
+struct CachedEntries {
     /// By the hash of node and ID.
     entries: HashMap<u64, Part, RandomState>,
     bytes: usize,
@@ -37,7 +37,7 @@ struct Part {
     json: Bytes,
 }
 
-impl Parts {
+impl EntryCache {
     /// The health of these instances, as a list in JSON. `with_times`: each entry has `RegisteredAt` as well.
     pub(super) fn health(&self, instances: &[Instance<'_>], datacenter: &str, with_times: bool) -> Bytes {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,7 +60,7 @@ impl Parts {
     }
 }
 
-impl Kept {
+impl CachedEntries {
     fn write(&mut self, out: &mut Vec<u8>, instance: &Instance<'_>, datacenter: &str) {
         let (node, id) = (instance.node.name(), instance.shown.id());
         let (key, version) = (self.hashes.hash_one((&**node, &**id)), self.version(instance));

@@ -12,7 +12,7 @@ pub(super) const TOLD_MAX: usize = 16 << 10;
 
 /// The coordinates of nodes that are no members, as this agent was told them. They go with the process.
 #[derive(Default)]
-pub(super) struct Positions {
+pub(super) struct ExternalCoordinates {
     told: Mutex<BTreeMap<String, Coordinate>>,
     pub(super) latest: Mutex<Latest>,
 }
@@ -26,7 +26,7 @@ pub(super) struct Latest {
     pub(super) all: Bytes,
 }
 
-impl Positions {
+impl ExternalCoordinates {
     pub(super) fn all(&self) -> BTreeMap<String, Coordinate> {
         self.told.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

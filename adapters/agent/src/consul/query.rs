@@ -17,7 +17,7 @@ use super::reading;
 use super::router::not_allowed;
 use super::template;
 use crate::catalog::decode::{self, Fields};
-use crate::catalog::registration::Bad;
+use crate::catalog::registration::RegistrationError;
 use crate::web::answer::{self, Answer};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
@@ -44,7 +44,7 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
     }
     if let Some(name) = of("/explain") {
         let query = resolved(api, name)?;
-        return Ok(told(
+        return Ok(with_index(
             json!({ "Query": query, "Index": 0, "LastContact": 0, "KnownLeader": true, "ConsistencyLevel": "leader" }),
             1,
         ));
@@ -86,8 +86,8 @@ fn missing(id: &str) -> String {
     format!("Cannot modify non-existent prepared query: '{id}'")
 }
 
-fn told(value: Value, index: u64) -> Answer {
-    reading::told((index, answer::written(&value)), "leader")
+fn with_index(value: Value, index: u64) -> Answer {
+    reading::with_headers((index, answer::written(&value)), "leader")
 }
 
 /// What there is now, or once something has changed.
@@ -101,7 +101,7 @@ async fn blocking(api: &ConsulApi, params: &Params, look: impl Fn() -> Value) ->
         let _ = tokio::time::timeout_at(end, changed.wait_for(|now| *now != index)).await;
     }
     let index = *changed.borrow();
-    Ok(told(look(), index))
+    Ok(with_index(look(), index))
 }
 
 async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
@@ -150,8 +150,8 @@ fn put(
 }
 
 /// A query as it is shown, with everything that was left out.
-pub(super) fn read(body: &[u8]) -> Result<Value, Bad> {
-    let invalid = |words: &str| Bad::Refused(format!("Invalid prepared query: {words}"));
+pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
+    let invalid = |words: &str| RegistrationError::Refused(format!("Invalid prepared query: {words}"));
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
     if !fields.text(&["Session"])?.is_empty() {
@@ -161,7 +161,7 @@ pub(super) fn read(body: &[u8]) -> Result<Value, Bad> {
     let template = json!({
         "Type": template.text(&["Type"])?,
         "Regexp": template.text(&["Regexp"])?,
-        "RemoveEmptyTags": template.truth(&["RemoveEmptyTags"])?,
+        "RemoveEmptyTags": template.boolean(&["RemoveEmptyTags"])?,
     });
     let mut service = fields.object(&["Service"])?.unwrap_or_default();
     let of = service.text(&["Service"])?;
@@ -172,7 +172,7 @@ pub(super) fn read(body: &[u8]) -> Result<Value, Bad> {
     let mut dns = fields.object(&["DNS"])?.unwrap_or_default();
     let ttl = dns.text(&["TTL"])?;
     if !ttl.is_empty() && !matches!(crate::duration::parse_nanos(&ttl), Ok(0..)) {
-        return Err(Bad::Refused(format!(
+        return Err(RegistrationError::Refused(format!(
             "Bad DNS TTL '{ttl}': it must be a duration such as 10s, and not negative"
         )));
     }
@@ -196,13 +196,13 @@ pub(super) fn read(body: &[u8]) -> Result<Value, Bad> {
                 "NearestN": failover.number(&["NearestN"])?.unwrap_or(0),
                 "Datacenters": list(failover.texts(&["Datacenters"])?),
             },
-            "OnlyPassing": service.truth(&["OnlyPassing"])?,
+            "OnlyPassing": service.boolean(&["OnlyPassing"])?,
             "IgnoreCheckIDs": list(service.texts(&["IgnoreCheckIDs"])?),
             "Near": service.text(&["Near"])?,
             "Tags": list(service.texts(&["Tags"])?),
             "NodeMeta": map(service.pairs(&["NodeMeta"])?),
             "ServiceMeta": map(service.pairs(&["ServiceMeta"])?),
-            "Connect": service.truth(&["Connect"])?,
+            "Connect": service.boolean(&["Connect"])?,
         },
         "DNS": { "TTL": ttl },
     });
@@ -237,9 +237,9 @@ async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer,
         near.sort(&mut found, |it| it.node.name());
         found.iter().map(|it| json::value(&json::health(it, &api.registry.datacenter))).collect()
     };
-    nodes.retain(|entry| fares_well(entry, wanted, only_passing) && is_wanted(entry, wanted));
+    nodes.retain(|entry| is_healthy(entry, wanted, only_passing) && is_wanted(entry, wanted));
     nodes.truncate(limit);
-    Ok(told(
+    Ok(with_index(
         json!({
             "Service": service,
             "Nodes": nodes,
@@ -256,7 +256,7 @@ async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer,
 }
 
 /// Whether nothing is known against an instance, but by checks that do not count.
-fn fares_well(entry: &Value, wanted: &Value, only_passing: bool) -> bool {
+fn is_healthy(entry: &Value, wanted: &Value, only_passing: bool) -> bool {
     let ignored = wanted["IgnoreCheckIDs"].as_array();
     let counts = |check: &&Value| ignored.is_none_or(|ids| !ids.contains(&check["CheckID"]));
     let well =

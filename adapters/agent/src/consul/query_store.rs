@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::template::is_template;
-use crate::dice::Dice;
+use crate::dice::SharedRng;
 use crate::files;
 
 /// Queries kept at most.
@@ -24,7 +24,7 @@ pub(super) struct Queries {
     /// One change at a time, so that memory and disk agree.
     turn: tokio::sync::Mutex<()>,
     /// Without chance, instances stay in their order.
-    pub(super) dice: Option<Dice>,
+    pub(super) dice: Option<SharedRng>,
 }
 
 fn own_name(query: &Value) -> &str {
@@ -43,7 +43,7 @@ impl Queries {
             changed: watch::Sender::new(u64::try_from(now).unwrap_or(u64::MAX / 2)),
             path,
             turn: tokio::sync::Mutex::default(),
-            dice: Dice::seeded().ok(),
+            dice: SharedRng::seeded().ok(),
         }
     }
 

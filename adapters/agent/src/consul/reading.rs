@@ -14,7 +14,7 @@ use super::ConsulApi;
 use super::json;
 use crate::catalog::Watch;
 use crate::filter::{Filter, schema};
-use crate::web::Written;
+use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body, WRITABLE};
 use crate::web::params::Params;
 
@@ -38,7 +38,7 @@ pub(super) fn read(
     look: impl FnOnce(&Catalog) -> Read,
 ) -> Result<Answer, Answer> {
     let consistency = params.consistency().map_err(Answer::bad)?;
-    Ok(told(look(&api.directory.catalog()), consistency))
+    Ok(with_headers(look(&api.directory.catalog()), consistency))
 }
 
 /// Reads, and reads again after each change of a part of the catalog, until there is something newer than the client knows
@@ -75,8 +75,9 @@ fn index_of(answer: &Answer) -> Option<u64> {
 }
 
 /// What was read, with the header lines that say so.
-pub(super) fn told((index, json): Read, consistency: &str) -> Answer {
-    state(index.max(1), Body::Written(Written::new(json))).with("x-consul-effective-consistency", consistency)
+pub(super) fn with_headers((index, json): Read, consistency: &str) -> Answer {
+    state(index.max(1), Body::Written(EncodedJson::new(json)))
+        .with("x-consul-effective-consistency", consistency)
 }
 
 /// An answer that says which state of the catalog it shows.
@@ -88,13 +89,13 @@ pub(super) fn state(index: u64, body: Body) -> Answer {
 }
 
 /// What a client wants to see of a list.
-pub(super) struct Wanted {
+pub(super) struct ListFilter {
     filter: Filter,
     node_meta: Vec<(String, String)>,
     tags: Vec<String>,
 }
 
-impl Wanted {
+impl ListFilter {
     /// Reads it from the parameters.
     ///
     /// # Errors
@@ -106,7 +107,7 @@ impl Wanted {
             Some((key, value)) => (key.to_owned(), value.to_owned()),
             None => (text.to_owned(), String::new()),
         };
-        Ok(Wanted {
+        Ok(ListFilter {
             filter,
             node_meta: params.all("node-meta").map(pair).collect(),
             tags: params.all("tag").filter(|tag| !tag.is_empty()).map(str::to_lowercase).collect(),

@@ -9,10 +9,10 @@ use super::routes::{self, Endpoint};
 use super::{ConsulApi, absent, control, kv, page, reading, txn};
 use crate::catalog::Watch;
 use crate::log::Log;
-use crate::store::elsewhere::Answerer;
-use crate::web::access::{Access, is_foreign};
+use crate::store::elsewhere::ForwardResult;
+use crate::web::access::{Access, is_cross_origin};
 use crate::web::answer::{Answer, Body};
-use crate::web::params::{self, Params, Since, Waiting};
+use crate::web::params::{self, BlockingQuery, Params, Since};
 use crate::web::request::{Api, Head, Request};
 
 /// Earlier versions registered services with such characters.
@@ -49,7 +49,7 @@ impl Api for ConsulApi {
             return None;
         }
         let commands = head.method != Method::GET && control::has(head.path);
-        if self.config.token.is_none() && commands && is_foreign(head.headers) {
+        if self.config.token.is_none() && commands && is_cross_origin(head.headers) {
             return Some(Answer::error(StatusCode::FORBIDDEN, FOREIGN));
         }
         let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
@@ -98,9 +98,9 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     // What is kept in memory is for this agent alone, and etcd is reached by each of them.
     if endpoint.stored && (api.keeper.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
-            Answerer::Here => {}
-            Answerer::Nobody => return absent::store(),
-            Answerer::Elsewhere(answer) => return answer,
+            ForwardResult::Here => {}
+            ForwardResult::Nobody => return absent::store(),
+            ForwardResult::Elsewhere(answer) => return answer,
         }
     }
     let Some(watched) = endpoint.watched else {
@@ -115,7 +115,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     let request = Request { params: request.params.without(&["index", "wait", "hash"]), ..request };
     let now = || look_up(api, endpoint, &watch, &request);
     match waiting {
-        Some(waiting @ Waiting { since: Since::Index(index), .. }) => {
+        Some(waiting @ BlockingQuery { since: Since::Index(index), .. }) => {
             reading::wait(api, watch.clone(), index, waiting.end(), now).await
         }
         _ => now().await,

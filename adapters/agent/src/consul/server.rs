@@ -12,11 +12,11 @@ use tokio::task::JoinHandle;
 use super::ConsulApi;
 use super::cache::Cache;
 use super::event_log::EventLog;
-use super::parts::Parts;
+use super::parts::EntryCache;
 use super::passed_on;
-use super::positions::Positions;
+use super::positions::ExternalCoordinates;
 use super::query_store::Queries;
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
 use crate::dns::Counts;
@@ -37,7 +37,7 @@ pub struct Setup {
     /// What may be registered, and the name of the data centre.
     pub registry: RegistryConfig,
     /// The catalog, which the server keeps up to date.
-    pub directory: Directory,
+    pub directory: LiveCatalog,
     /// The agent's operations on its node.
     pub control: Control,
     /// The port of the agent's DNS server, which clients are told; `None`: it has none.
@@ -51,7 +51,7 @@ pub struct Setup {
     /// Requests to read the configuration again. Without a receiver they are refused.
     pub reload: mpsc::Sender<ReloadRequest>,
     /// Keys, sessions and locks; the default: this agent has none.
-    pub store: store::Handle,
+    pub store: store::StoreHandle,
 }
 
 /// A running HTTP server. Dropped, it takes no more connections, and ends those there are.
@@ -117,9 +117,9 @@ impl Server {
             dns_counts,
             events,
             cache: Cache::default(),
-            parts: Parts::default(),
+            parts: EntryCache::default(),
             queries: Queries::new(queries),
-            positions: Positions::default(),
+            positions: ExternalCoordinates::default(),
             keeper: store.0,
             forwarder,
             reload,

@@ -11,12 +11,12 @@ use tokio::time::Instant;
 
 use super::ConsulApi;
 use super::catalog_write::as_spelt;
-use super::kv::{NO_UUID, look, told};
+use super::kv::{NO_UUID, read_store, with_index};
 use super::router::not_allowed;
-use crate::catalog::decode::{self, Fields, Undecodable};
-use crate::catalog::registration::Bad;
+use crate::catalog::decode::{self, DecodeError, Fields};
+use crate::catalog::registration::RegistrationError;
 use crate::duration;
-use crate::store::What;
+use crate::store::ReadTarget;
 use crate::store::ends::{SERF_HEALTH, health};
 use crate::uuid;
 use crate::web::answer::Answer;
@@ -26,7 +26,7 @@ const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 const LEASE_MIN: Duration = Duration::from_secs(1);
 /// How long it may take until an agent knows what was registered at another one.
-const HEARSAY: Duration = Duration::from_millis(300);
+const PROPAGATION_DELAY: Duration = Duration::from_millis(300);
 /// Of sessions that do not say.
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 /// Numbers below this are seconds, others nanoseconds.
@@ -49,16 +49,16 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
             Ok(Answer::json(true.into()))
         }
         "renew" => match api.keeper()?.renew(id(argument)?).await? {
-            Some(session) => Ok(Answer::json(json!([Shown::from(&session)]))),
+            Some(session) => Ok(Answer::json(json!([SessionJson::from(&session)]))),
             None => Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found"))),
         },
-        "info" => list(api, request, What::Session(id(argument)?), |_| true).await,
+        "info" => list(api, request, ReadTarget::Session(id(argument)?), |_| true).await,
         "node" if argument.is_empty() => Err(Answer::bad("Missing node name")),
         "node" => {
             let node = as_spelt(api, argument.into());
-            list(api, request, What::Sessions, |session| *session.node == *node).await
+            list(api, request, ReadTarget::Sessions, |session| *session.node == *node).await
         }
-        _ => list(api, request, What::Sessions, |_| true).await,
+        _ => list(api, request, ReadTarget::Sessions, |_| true).await,
     }
 }
 
@@ -72,18 +72,18 @@ fn id(text: &str) -> Result<SessionId, Answer> {
 async fn list(
     api: &ConsulApi,
     request: &Request,
-    what: What,
+    what: ReadTarget,
     wanted: impl Fn(&Session) -> bool,
 ) -> Result<Answer, Answer> {
-    let found = look(api, &request.params, what).await?;
-    let sessions: Vec<_> = found.sessions.iter().filter(|it| wanted(it)).map(Shown::from).collect();
-    Ok(told(found.index, &sessions))
+    let found = read_store(api, &request.params, what).await?;
+    let sessions: Vec<_> = found.sessions.iter().filter(|it| wanted(it)).map(SessionJson::from).collect();
+    Ok(with_index(found.index, &sessions))
 }
 
 /// A session as the API shows it.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Shown<'a> {
+struct SessionJson<'a> {
     #[serde(rename = "ID")]
     id: String,
     name: &'a str,
@@ -101,10 +101,10 @@ struct Shown<'a> {
     modify_index: u64,
 }
 
-impl<'a> From<&'a Session> for Shown<'a> {
+impl<'a> From<&'a Session> for SessionJson<'a> {
     fn from(it: &'a Session) -> Self {
         let of_services = it.service_checks.iter().map(|id| json!({ "ID": id, "Namespace": "" }));
-        Shown {
+        SessionJson {
             id: it.id.to_string(),
             name: &it.name,
             node: &it.node,
@@ -132,12 +132,13 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     }
     api.directory.settled().await;
     // What a client has just registered at the agent that it asked is known here a moment later.
-    let heard = Instant::now() + if request.passed_on_by.is_some() { HEARSAY } else { Duration::ZERO };
+    let heard =
+        Instant::now() + if request.passed_on_by.is_some() { PROPAGATION_DELAY } else { Duration::ZERO };
     while let Err(refusal) = check(api, &mut session) {
         if Instant::now() >= heard {
             return Err(refusal);
         }
-        tokio::time::sleep(HEARSAY / 10).await;
+        tokio::time::sleep(PROPAGATION_DELAY / 10).await;
     }
     let (id, node) = (session.id.to_string(), session.node.clone());
     api.keeper()?.begin(session).await?;
@@ -178,8 +179,8 @@ pub(super) struct New {
 ///
 /// # Errors
 /// It is shorter than a second or longer than a day, or something else is to end it.
-fn lease(session: Session, text: String) -> Result<Session, Bad> {
-    let wrong = |words: String| Err(Bad::Words(words));
+fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
+    let wrong = |words: String| Err(RegistrationError::Words(words));
     let time = match duration::parse(&text) {
         Ok(time) if (LEASE_MIN..=TTL_MAX).contains(&time) => time,
         Ok(_) => return wrong(format!("Lease '{text}' must be between 1s and 24h")),
@@ -198,7 +199,7 @@ fn lease(session: Session, text: String) -> Result<Session, Bad> {
 ///
 /// # Errors
 /// What is wrong with it, as clients know it.
-pub(super) fn read(body: &[u8]) -> Result<New, Bad> {
+pub(super) fn read(body: &[u8]) -> Result<New, RegistrationError> {
     let mut fields = match body {
         [] => Fields::default(),
         _ => Fields::of(decode::body(body)?, &[])?,
@@ -208,14 +209,14 @@ pub(super) fn read(body: &[u8]) -> Result<New, Bad> {
     let behavior = match &*fields.text(&["Behavior"])? {
         "" | "release" => Behavior::Release,
         "delete" => Behavior::Delete,
-        other => return Err(Bad::Refused(format!("Invalid Behavior setting '{other}'"))),
+        other => return Err(RegistrationError::Refused(format!("Invalid Behavior setting '{other}'"))),
     };
     let ttl_text = fields.text(&["TTL"])?;
     let (node_checks, service_checks, checks) = checks(&mut fields)?;
     let lease_text = fields.text(&["Lease"])?;
-    let id = uuid::random().map_err(|error| Bad::Refused(error.to_string()))?;
+    let id = uuid::random().map_err(|error| RegistrationError::Refused(error.to_string()))?;
     let session = Session {
-        id: id.parse().map_err(|_| Bad::Refused(NO_UUID.into()))?,
+        id: id.parse().map_err(|_| RegistrationError::Refused(NO_UUID.into()))?,
         name,
         node,
         lock_delay,
@@ -235,9 +236,9 @@ pub(super) fn read(body: &[u8]) -> Result<New, Bad> {
 }
 
 /// Text, or a number of seconds or of nanoseconds.
-fn lock_delay(fields: &mut Fields) -> Result<Duration, Bad> {
+fn lock_delay(fields: &mut Fields) -> Result<Duration, RegistrationError> {
     const NAMES: decode::Names = &["LockDelay", "lock_delay"];
-    let wrong = |error| Undecodable::Duration { names: NAMES, error };
+    let wrong = |error| DecodeError::Duration { names: NAMES, error };
     let nanos = match fields.take(NAMES) {
         None => return Ok(LOCK_DELAY),
         Some(Value::Number(number)) => match number.as_i64() {
@@ -251,19 +252,22 @@ fn lock_delay(fields: &mut Fields) -> Result<Duration, Bad> {
         Some(other) => return Err(wrong(format!("time: invalid duration {other}")).into()),
     };
     let nanos = u64::try_from(nanos);
-    nanos.map(Duration::from_nanos).map_err(|_| Bad::Words("LockDelay must not be negative".into()))
+    nanos
+        .map(Duration::from_nanos)
+        .map_err(|_| RegistrationError::Words("LockDelay must not be negative".into()))
 }
 
 /// When a session ends by itself; zero: never.
-fn ttl(text: &str) -> Result<Duration, Bad> {
+fn ttl(text: &str) -> Result<Duration, RegistrationError> {
     if text.is_empty() {
         return Ok(Duration::ZERO);
     }
     let nanos = duration::parse_nanos(text)
-        .map_err(|error| Bad::Refused(format!("Session TTL '{text}' invalid: {error}")))?;
+        .map_err(|error| RegistrationError::Refused(format!("Session TTL '{text}' invalid: {error}")))?;
     let ttl = u64::try_from(nanos).map(Duration::from_nanos).ok();
-    ttl.filter(|ttl| ttl.is_zero() || (TTL_MIN..=TTL_MAX).contains(ttl))
-        .ok_or_else(|| Bad::Refused(format!("Invalid Session TTL '{nanos}', must be between [10s=24h0m0s]")))
+    ttl.filter(|ttl| ttl.is_zero() || (TTL_MIN..=TTL_MAX).contains(ttl)).ok_or_else(|| {
+        RegistrationError::Refused(format!("Invalid Session TTL '{nanos}', must be between [10s=24h0m0s]"))
+    })
 }
 
 /// IDs of checks of the node, of services, and of both as older clients name them.
@@ -271,7 +275,7 @@ type Checks = (Vec<String>, Vec<String>, Vec<String>);
 
 /// A list that is empty or `null` is one without `serfHealth`, which a session has that does not say. Of the lists
 /// for the node and for both, an empty one empties the other.
-fn checks(fields: &mut Fields) -> Result<Checks, Undecodable> {
+fn checks(fields: &mut Fields) -> Result<Checks, DecodeError> {
     let by_default = || vec![SERF_HEALTH.to_owned()];
     let mut list = |names: decode::Names| {
         if fields.has(names) { fields.texts(names) } else { Ok(by_default()) }

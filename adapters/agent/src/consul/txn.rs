@@ -7,14 +7,14 @@ use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 use tidings_core::store::{Condition, Operation};
 
-use super::kv::{NO_UUID, Shown, number};
+use super::kv::{EntryJson, NO_UUID, number};
 use super::router::not_allowed;
 use super::txn_registry::{self, Step};
 use super::{ConsulApi, absent};
-use crate::catalog::decode::{self, Fields, Names, Undecodable};
+use crate::catalog::decode::{self, DecodeError, Fields, Names};
 use crate::quote::Quoted;
 use crate::store::INDEX_MAX;
-use crate::store::elsewhere::Answerer;
+use crate::store::elsewhere::ForwardResult;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
@@ -22,7 +22,7 @@ const OPERATIONS_MAX: usize = 64;
 
 /// What a transaction asks for.
 #[derive(Default)]
-pub(super) struct Asked {
+pub(super) struct TransactionRequest {
     keys: Vec<Operation>,
     /// Where each of them stands in the request.
     places: Vec<usize>,
@@ -37,7 +37,7 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     }
     request.params.consistency().map_err(Answer::bad)?;
     let asked = read(&request.body)?;
-    let Asked { keys, places, mut registry, writes } = asked;
+    let TransactionRequest { keys, places, mut registry, writes } = asked;
     if !registry.is_empty() {
         api.directory.settled().await;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
@@ -60,7 +60,9 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
         results = forward_keys(api, request, &places).await?;
     } else if !keys.is_empty() || registry.is_empty() {
         match api.keeper()?.transact(keys).await? {
-            Ok(entries) => results.extend(entries.iter().map(|entry| json!({ "KV": Shown::from(entry) }))),
+            Ok(entries) => {
+                results.extend(entries.iter().map(|entry| json!({ "KV": EntryJson::from(entry) })))
+            }
             Err(failed) => {
                 let failed = failed.into_iter().map(|it| (places[it.at], it.failure.to_string()));
                 return Ok(failure(failed, writes));
@@ -92,30 +94,30 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
     }
     let keys = Request { body: body.to_string().into(), ..request.clone() };
     match api.forwarder.answer(false, &keys).await {
-        Answerer::Elsewhere(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+        ForwardResult::Elsewhere(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
             let outcome: Value =
                 serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;
             Ok(outcome["Results"].as_array().cloned().unwrap_or_default())
         }
-        Answerer::Elsewhere(refusal) => Err(refusal),
-        Answerer::Here | Answerer::Nobody => Err(absent::store()),
+        ForwardResult::Elsewhere(refusal) => Err(refusal),
+        ForwardResult::Here | ForwardResult::Nobody => Err(absent::store()),
     }
 }
 
 /// The answer to a transaction that was carried out.
 pub(super) fn done(results: Vec<Value>, writes: bool) -> Answer {
-    Answer::json(told(json!({ "Results": results, "Errors": null }), writes))
+    Answer::json(with_read_metadata(json!({ "Results": results, "Errors": null }), writes))
 }
 
 /// The answer to one that was not, with the place and the reason of each operation that failed.
 pub(super) fn failure(failed: impl Iterator<Item = (usize, String)>, writes: bool) -> Answer {
     let errors: Vec<Value> = failed.map(|(at, what)| json!({ "OpIndex": at, "What": what })).collect();
-    let answer = told(json!({ "Results": null, "Errors": errors }), writes);
+    let answer = with_read_metadata(json!({ "Results": null, "Errors": errors }), writes);
     Answer { status: StatusCode::CONFLICT, ..Answer::json(answer) }
 }
 
 /// Who only reads is told of which state, as by other look-ups.
-fn told(mut answer: Value, writes: bool) -> Value {
+fn with_read_metadata(mut answer: Value, writes: bool) -> Value {
     if !writes {
         answer["Index"] = json!(0);
         answer["LastContact"] = json!(0);
@@ -129,18 +131,18 @@ fn told(mut answer: Value, writes: bool) -> Value {
 ///
 /// # Errors
 /// The answer to one that makes no sense as a whole.
-pub(super) fn read(body: &[u8]) -> Result<Asked, Answer> {
-    let wrong = |error: Undecodable| Answer::bad(format!("Failed to parse body: {error}"));
+pub(super) fn read(body: &[u8]) -> Result<TransactionRequest, Answer> {
+    let wrong = |error: DecodeError| Answer::bad(format!("Failed to parse body: {error}"));
     let list = match decode::body(body).map_err(wrong)? {
         Value::Array(list) => list,
         Value::Null => Vec::new(),
         other => {
             let kind = if other.is_object() { "object" } else { "value" };
             let words = format!("json: cannot unmarshal {kind} into Go value of type api.TxnOps");
-            return Err(wrong(Undecodable::Json(words)));
+            return Err(wrong(DecodeError::Json(words)));
         }
     };
-    let mut asked = Asked::default();
+    let mut asked = TransactionRequest::default();
     let count = list.len();
     for (at, value) in list.into_iter().enumerate() {
         step(at, value, &mut asked).map_err(wrong)?;
@@ -153,7 +155,7 @@ pub(super) fn read(body: &[u8]) -> Result<Asked, Answer> {
 }
 
 /// Of several kinds in one step, the first counts.
-fn step(at: usize, value: Value, asked: &mut Asked) -> Result<(), Undecodable> {
+fn step(at: usize, value: Value, asked: &mut TransactionRequest) -> Result<(), DecodeError> {
     let mut fields = Fields::of(value, &[])?;
     let key = fields.object(&["KV"])?;
     let others = txn_registry::read(&mut fields)?;
@@ -171,7 +173,7 @@ fn step(at: usize, value: Value, asked: &mut Asked) -> Result<(), Undecodable> {
 }
 
 /// An operation on keys, and whether its verb is one that writes.
-fn operation(mut fields: Fields) -> Result<(Operation, bool), Undecodable> {
+fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
     let (verb, key) = (fields.text(&["Verb"])?, Bytes::from(fields.text(&["Key"])?));
     let value = value(&fields.text(&["Value"])?)?;
     let flags = unsigned(&mut fields, &["Flags"])?;
@@ -210,7 +212,7 @@ fn operation(mut fields: Fields) -> Result<(Operation, bool), Undecodable> {
     Ok((operation, writes))
 }
 
-fn value(text: &str) -> Result<Bytes, Undecodable> {
+fn value(text: &str) -> Result<Bytes, DecodeError> {
     let read = STANDARD.decode(text);
     read.map(Bytes::from).map_err(|error| {
         use base64::DecodeError::{InvalidByte, InvalidLastSymbol};
@@ -218,15 +220,15 @@ fn value(text: &str) -> Result<Bytes, Undecodable> {
             InvalidByte(place, _) | InvalidLastSymbol { offset: place, .. } => place,
             _ => text.len(),
         };
-        Undecodable::Json(format!("illegal base64 data at input byte {place}"))
+        DecodeError::Json(format!("illegal base64 data at input byte {place}"))
     })
 }
 
 /// A whole number of 64 bits without a sign; 0 if absent.
-fn unsigned(fields: &mut Fields, names: Names) -> Result<u64, Undecodable> {
+fn unsigned(fields: &mut Fields, names: Names) -> Result<u64, DecodeError> {
     match fields.take(names) {
         None => Ok(0),
-        Some(value) => value.as_u64().ok_or_else(|| Undecodable::Type {
+        Some(value) => value.as_u64().ok_or_else(|| DecodeError::Type {
             names,
             found: if value.is_number() { format!("number {value}") } else { "value".into() },
             wanted: "uint64",

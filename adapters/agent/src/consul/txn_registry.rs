@@ -13,8 +13,8 @@ use super::agent_service::{ask, refusal};
 use super::catalog_write::{as_spelt, read_erase, read_write};
 use super::json as shown;
 use super::txn::whole;
-use crate::catalog::Bad;
-use crate::catalog::decode::{Fields, Undecodable};
+use crate::catalog::RegistrationError;
+use crate::catalog::decode::{DecodeError, Fields};
 use crate::quote::Quoted;
 use crate::web::answer::{Answer, Body};
 
@@ -39,7 +39,7 @@ pub(super) struct Step {
 }
 
 /// Takes an operation of one of these kinds out of a step.
-pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, Undecodable> {
+pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
     let (node, service) = (fields.object(&["Node"])?, fields.object(&["Service"])?);
     let (kind, mut outer) = match (node, service, fields.object(&["Check"])?) {
         (Some(outer), ..) => (Kind::Node, outer),
@@ -146,7 +146,7 @@ fn batches(mut left: &[(usize, Step)]) -> impl Iterator<Item = &[(usize, Step)]>
 }
 
 /// The command for a group of operations; `None`: it only reads.
-fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Bad> {
+fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, RegistrationError> {
     let first = &batch[0].1;
     Ok(match &*first.verb {
         "set" | "cas" => {

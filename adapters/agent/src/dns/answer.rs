@@ -10,12 +10,12 @@ use tidings_core::registry::check::Health;
 use super::Set;
 use super::fit::{RECORD_MIN, least};
 use super::name::Name;
-use super::question::{Subject, subject};
+use super::question::{QueryTarget, subject};
 use super::reach::{FOLLOWED_MAX, Reached, Target};
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::zone::{Domain, Zone};
 use crate::config::DnsConfig;
-use crate::dice::Dice;
+use crate::dice::SharedRng;
 
 /// Agents that are named as servers of the zone, besides the one that answers.
 const OTHER_SERVERS: usize = 2;
@@ -29,7 +29,7 @@ const PLAIN: &str = "rfc1035-";
 pub(super) enum Outcome {
     Reply(Reply),
     /// It is not ours to answer, but perhaps others can; without others this is the answer.
-    Elsewhere(Reply),
+    NotAuthoritative(Reply),
 }
 
 /// An instance that may be used, and how it fares.
@@ -67,7 +67,7 @@ pub(super) struct Lookup<'a> {
     /// Where the names lie that are told: the domain of the question.
     pub(super) domain: &'a Domain,
     pub(super) config: &'a DnsConfig,
-    pub(super) dice: &'a Dice,
+    pub(super) dice: &'a SharedRng,
     /// Records that could ever fit into the answer.
     pub(super) records_max: usize,
 }
@@ -76,26 +76,26 @@ impl Lookup<'_> {
     /// The answer to a question, everything that belongs to it.
     pub(super) fn answer(&self, name: &Name, kind: u16) -> Outcome {
         Outcome::Reply(match subject(self.zone, name) {
-            Subject::Foreign => return Outcome::Elsewhere(Reply::failed(Rcode::Refused)),
+            QueryTarget::Foreign => return Outcome::NotAuthoritative(Reply::failed(Rcode::Refused)),
             _ if matches!(kind, kind::AXFR | kind::IXFR) => Reply::failed(Rcode::NotImp),
-            Subject::Reverse(addr) => return self.reverse(name, addr, kind),
-            Subject::Zone => self.apex(kind),
-            Subject::Between => self.nothing_of_this_type(),
-            Subject::Node(node) => match self.catalog.node_in_any_spelling(&node) {
+            QueryTarget::Reverse(addr) => return self.reverse(name, addr, kind),
+            QueryTarget::Zone => self.apex(kind),
+            QueryTarget::Between => self.nothing_of_this_type(),
+            QueryTarget::Node(node) => match self.catalog.node_in_any_spelling(&node) {
                 Some(node) => self.node(name, node, kind),
                 // Names of nodes may have dots.
                 None if self.catalog.has_nodes_below(&node) => self.nothing_of_this_type(),
                 None => self.nothing(),
             },
-            Subject::Service { name: service, tag } => self.service(name, &service, tag.as_deref(), kind),
-            subject @ (Subject::Address(_) | Subject::Server) => {
+            QueryTarget::Service { name: service, tag } => self.service(name, &service, tag.as_deref(), kind),
+            subject @ (QueryTarget::Address(_) | QueryTarget::Server) => {
                 let mut reached = Reached::new(kind, self.records_max);
                 if asks_for_address(kind) {
                     self.follow(&subject, 0, &mut reached);
                 }
                 self.found(reached.records(name))
             }
-            Subject::Nothing => self.nothing(),
+            QueryTarget::Nothing => self.nothing(),
         })
     }
 
@@ -148,7 +148,7 @@ impl Lookup<'_> {
     fn reverse(&self, owner: &Name, addr: Option<IpAddr>, kind: u16) -> Outcome {
         // Where the zone begins that this would be in is not known here, so that no SOA record can say it.
         let empty = Reply::of(Vec::new());
-        let Some(addr) = addr else { return Outcome::Elsewhere(empty) };
+        let Some(addr) = addr else { return Outcome::NotAuthoritative(empty) };
         let node = || self.domain.node(self.catalog.nodes_at(addr).next()?.name());
         let service = || self.domain.service(&self.catalog.instances_at(addr).next()?.service.name);
         match node().or_else(service) {
@@ -157,7 +157,7 @@ impl Lookup<'_> {
                 Outcome::Reply(Reply::of(vec![Record { owner, ttl, data: Data::Ptr(name) }]))
             }
             Some(_) => Outcome::Reply(empty),
-            None => Outcome::Elsewhere(Reply { rcode: Rcode::NxDomain, ..empty }),
+            None => Outcome::NotAuthoritative(Reply { rcode: Rcode::NxDomain, ..empty }),
         }
     }
 

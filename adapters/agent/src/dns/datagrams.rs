@@ -19,12 +19,12 @@ pub(super) struct Datagrams(UdpSocket);
 
 /// The client's address, and the own address that it asked.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Asker {
+pub(super) struct ClientAddrs {
     from: SocketAddr,
-    at: Option<system::Here>,
+    at: Option<system::LocalAddr>,
 }
 
-impl Asker {
+impl ClientAddrs {
     /// How an answer reaches it.
     pub(super) fn transport(&self) -> Transport {
         if self.from.ip().to_canonical().is_loopback() { Transport::Local } else { Transport::Udp }
@@ -50,12 +50,12 @@ impl Datagrams {
     ///
     /// # Errors
     /// None has ([`io::ErrorKind::WouldBlock`]), or the system fails.
-    pub(super) fn try_receive(&self, buffer: &mut [u8]) -> io::Result<(usize, Asker)> {
+    pub(super) fn try_receive(&self, buffer: &mut [u8]) -> io::Result<(usize, ClientAddrs)> {
         self.0.try_io(Interest::READABLE, || system::receive(&self.0, buffer))
     }
 
     /// Sends an answer. One that cannot be sent is lost, as any datagram may be.
-    pub(super) async fn answer(&self, mut asker: Asker, answer: &[u8]) {
+    pub(super) async fn answer(&self, mut asker: ClientAddrs, answer: &[u8]) {
         loop {
             match self.0.try_io(Interest::WRITABLE, || system::send(&self.0, asker, answer)) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -84,11 +84,11 @@ mod addressed {
     };
     use tokio::net::UdpSocket;
 
-    use super::Asker;
+    use super::ClientAddrs;
 
     /// The address a datagram was sent to.
     #[derive(Clone, Copy, Debug)]
-    pub(super) enum Here {
+    pub(super) enum LocalAddr {
         V4(in_pktinfo),
         V6(in6_pktinfo),
     }
@@ -101,7 +101,7 @@ mod addressed {
         Ok(())
     }
 
-    pub(super) fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Asker)> {
+    pub(super) fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, ClientAddrs)> {
         let mut space = nix::cmsg_space!(in6_pktinfo);
         let mut slices = [IoSliceMut::new(buffer)];
         let flags = MsgFlags::empty();
@@ -113,14 +113,16 @@ mod addressed {
                 // So does Linux for a query that arrived while the agent started, before `prepare`.
                 let is_unset = cfg!(target_vendor = "apple") || at.ipi_spec_dst.s_addr == 0;
                 let own = if is_unset { at.ipi_addr } else { at.ipi_spec_dst };
-                Some(Here::V4(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: own, ..at }))
+                Some(LocalAddr::V4(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: own, ..at }))
             }
-            ControlMessageOwned::Ipv6PacketInfo(at) => Some(Here::V6(in6_pktinfo { ipi6_ifindex: 0, ..at })),
+            ControlMessageOwned::Ipv6PacketInfo(at) => {
+                Some(LocalAddr::V6(in6_pktinfo { ipi6_ifindex: 0, ..at }))
+            }
             _ => None,
         });
         let from = message.address.as_ref().and_then(address);
         let from = from.ok_or_else(|| io::Error::other("a datagram without a sender"))?;
-        Ok((message.bytes, Asker { from, at }))
+        Ok((message.bytes, ClientAddrs { from, at }))
     }
 
     fn address(of: &SockaddrStorage) -> Option<SocketAddr> {
@@ -131,10 +133,10 @@ mod addressed {
         Some(SocketAddrV6::new(addr.ip(), addr.port(), addr.flowinfo(), addr.scope_id()).into())
     }
 
-    pub(super) fn send(socket: &UdpSocket, asker: Asker, answer: &[u8]) -> io::Result<usize> {
+    pub(super) fn send(socket: &UdpSocket, asker: ClientAddrs, answer: &[u8]) -> io::Result<usize> {
         let at = asker.at.as_ref().map(|at| match at {
-            Here::V4(at) => ControlMessage::Ipv4PacketInfo(at),
-            Here::V6(at) => ControlMessage::Ipv6PacketInfo(at),
+            LocalAddr::V4(at) => ControlMessage::Ipv4PacketInfo(at),
+            LocalAddr::V6(at) => ControlMessage::Ipv6PacketInfo(at),
         });
         let to = SockaddrStorage::from(asker.from);
         let slices = [IoSlice::new(answer)];
@@ -152,7 +154,7 @@ mod plain {
     use super::Asker;
 
     #[derive(Clone, Copy, Debug)]
-    pub(super) enum Here {}
+    pub(super) enum LocalAddr {}
 
     pub(super) fn prepare(_: &UdpSocket) -> io::Result<()> {
         Ok(())

@@ -36,25 +36,25 @@ pub(super) enum Transport {
 
 /// What there is room for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Room {
+pub(super) struct SizeLimit {
     pub(super) bytes: usize,
     /// Answers of those that are counted.
     pub(super) answers: Option<usize>,
 }
 
-impl Room {
+impl SizeLimit {
     /// What a client has room for.
-    pub(super) fn of(request: &Request, transport: Transport, config: &DnsConfig) -> Room {
+    pub(super) fn of(request: &Request, transport: Transport, config: &DnsConfig) -> SizeLimit {
         let most = match transport {
-            Transport::Tcp => return Room { bytes: STREAM_MAX, answers: None },
+            Transport::Tcp => return SizeLimit { bytes: STREAM_MAX, answers: None },
             Transport::Udp => config.max_udp_size.unwrap_or(DATAGRAM_AWAY),
             Transport::Local => config.max_udp_size.unwrap_or(DATAGRAM_MAX),
         };
         let payload = request.edns.as_ref().map_or(DATAGRAM, |edns| usize::from(edns.payload));
         if payload <= DATAGRAM {
-            Room { bytes: DATAGRAM, answers: Some(config.udp_answer_limit) }
+            SizeLimit { bytes: DATAGRAM, answers: Some(config.udp_answer_limit) }
         } else {
-            Room { bytes: payload.min(most), answers: None }
+            SizeLimit { bytes: payload.min(most), answers: None }
         }
     }
 
@@ -68,7 +68,7 @@ impl Room {
 pub(super) fn fitted(
     request: &Request,
     reply: &Reply,
-    room: Room,
+    room: SizeLimit,
     style: Style,
     truncation: Truncation,
 ) -> Vec<u8> {
@@ -95,7 +95,13 @@ pub(super) fn fitted(
 
 /// The most answers that fit, and the message with them. Of the additional records only addresses of names in
 /// these answers are kept.
-fn most(request: &Request, reply: &Reply, answers: &[Record], room: Room, style: Style) -> (usize, Vec<u8>) {
+fn most(
+    request: &Request,
+    reply: &Reply,
+    answers: &[Record],
+    room: SizeLimit,
+    style: Style,
+) -> (usize, Vec<u8>) {
     let with = |count: usize| {
         let answers = &answers[..count];
         encode(request, &Part { reply, answers, additionals: addresses(reply, answers) }, style)
@@ -212,7 +218,8 @@ mod tests {
         ];
         for (payload, transport, truncation, expected) in cases {
             let request = request(payload);
-            let bytes = fitted(&request, &reply, Room::of(&request, transport, &config()), STYLE, truncation);
+            let bytes =
+                fitted(&request, &reply, SizeLimit::of(&request, transport, &config()), STYLE, truncation);
             let message = Message::from_vec(&bytes).unwrap();
             let additionals = message.additionals.len() + usize::from(message.edns.is_some());
             let found = (message.answers.len(), additionals, bytes.len(), message.metadata.truncation);
@@ -227,7 +234,7 @@ mod tests {
         let reply = Reply { additionals: vec![record.clone(); 100], ..Reply::of(vec![record]) };
         let request = request(None);
         let fitted = |transport| {
-            let room = Room::of(&request, transport, &config());
+            let room = SizeLimit::of(&request, transport, &config());
             let bytes = fitted(&request, &reply, room, STYLE, Truncation::BySize);
             let message = Message::from_vec(&bytes).unwrap();
             (message.answers.len(), message.additionals.len(), message.metadata.truncation)
@@ -239,24 +246,24 @@ mod tests {
     #[test]
     fn what_a_client_takes_is_believed_within_reason() {
         let mut config = config();
-        let small = Room { bytes: 512, answers: Some(3) };
+        let small = SizeLimit { bytes: 512, answers: Some(3) };
         for (payload, transport, expected) in [
             (None, Transport::Udp, small),
             (Some(0), Transport::Local, small),
-            (Some(1000), Transport::Udp, Room { bytes: 1000, answers: None }),
-            (Some(65_535), Transport::Udp, Room { bytes: 1232, answers: None }),
-            (Some(65_535), Transport::Local, Room { bytes: 65_507, answers: None }),
-            (None, Transport::Tcp, Room { bytes: 65_535, answers: None }),
+            (Some(1000), Transport::Udp, SizeLimit { bytes: 1000, answers: None }),
+            (Some(65_535), Transport::Udp, SizeLimit { bytes: 1232, answers: None }),
+            (Some(65_535), Transport::Local, SizeLimit { bytes: 65_507, answers: None }),
+            (None, Transport::Tcp, SizeLimit { bytes: 65_535, answers: None }),
         ] {
             assert_eq!(
-                Room::of(&request(payload), transport, &config),
+                SizeLimit::of(&request(payload), transport, &config),
                 expected,
                 "{payload:?} {transport:?}"
             );
         }
         config.max_udp_size = Some(4096);
         for transport in [Transport::Udp, Transport::Local] {
-            assert_eq!(Room::of(&request(Some(8192)), transport, &config).bytes, 4096);
+            assert_eq!(SizeLimit::of(&request(Some(8192)), transport, &config).bytes, 4096);
         }
     }
 }

@@ -12,7 +12,7 @@ use tidings_core::{Command, Config, Input, Node, Time, Token};
 use super::answer::{Lookup, Outcome};
 use super::decode::HEAD;
 use super::encode::{Style, query};
-use super::fit::{Room, Transport, fitted};
+use super::fit::{SizeLimit, Transport, fitted};
 use super::multicast;
 use super::name::Name;
 use super::recursor;
@@ -20,7 +20,7 @@ use super::request::{Parsed, Request, parse};
 use super::zone::Zone;
 use crate::config::Truncation;
 use crate::config::{DnsConfig, ServiceTtl, Soa};
-use crate::dice::Dice;
+use crate::dice::SharedRng;
 
 /// The instances: service, ID, tag, address. The names of many are one, so that answers
 /// do not fit; an address may be a name, ours or another's, and even lead back to itself.
@@ -67,8 +67,8 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
     let truncation = if mode & 2 == 0 { Truncation::Said } else { Truncation::BySize };
     let zone = Zone::new("consul", Some("alt.test"), "dc1", "fuzzed").expect("short names");
     let config = config(mode);
-    let room = Room::of(request, transport, &config);
-    let dice = Dice::new(u64::from(mode));
+    let room = SizeLimit::of(request, transport, &config);
+    let dice = SharedRng::new(u64::from(mode));
     let domain = zone.domain_of(&request.name);
     let lookup = Lookup {
         catalog: catalog(),
@@ -78,7 +78,8 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
         dice: &dice,
         records_max: room.records(),
     };
-    let (Outcome::Reply(reply) | Outcome::Elsewhere(reply)) = lookup.answer(&request.name, request.kind);
+    let (Outcome::Reply(reply) | Outcome::NotAuthoritative(reply)) =
+        lookup.answer(&request.name, request.kind);
     let reply = reply.with_one_alias();
     let style = Style { compress: config.compression, recursion: mode & 8 != 0, question: true };
     let answer = fitted(request, &reply, room, style, truncation);

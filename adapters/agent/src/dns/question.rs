@@ -8,7 +8,7 @@ use super::zone::Zone;
 
 /// What a name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Subject {
+pub(super) enum QueryTarget {
     /// A node, by its name in small letters.
     Node(String),
     /// The instances of a service, by its name in small letters; those that have a tag.
@@ -30,25 +30,25 @@ pub(super) enum Subject {
 }
 
 /// Finds out what a name asks for.
-pub(super) fn subject(zone: &Zone, name: &Name) -> Subject {
+pub(super) fn subject(zone: &Zone, name: &Name) -> QueryTarget {
     let Some(before) = zone.labels_before(name) else { return outside(name) };
     let mut labels: Vec<String> = Vec::with_capacity(before);
     for label in name.labels().take(before) {
         // What is registered is text, and a dot in a label is none between two.
         match str::from_utf8(label) {
             Ok(text) if !text.contains('.') => labels.push(text.to_lowercase()),
-            _ => return Subject::Nothing,
+            _ => return QueryTarget::Nothing,
         }
     }
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
-    within(&labels, &zone.datacenter).unwrap_or(Subject::Nothing)
+    within(&labels, &zone.datacenter).unwrap_or(QueryTarget::Nothing)
 }
 
-fn within(labels: &[&str], datacenter: &str) -> Option<Subject> {
+fn within(labels: &[&str], datacenter: &str) -> Option<QueryTarget> {
     match labels {
-        [] => return Some(Subject::Zone),
-        ["ns"] => return Some(Subject::Server),
-        labels if is_between(labels, datacenter) => return Some(Subject::Between),
+        [] => return Some(QueryTarget::Zone),
+        ["ns"] => return Some(QueryTarget::Server),
+        labels if is_between(labels, datacenter) => return Some(QueryTarget::Between),
         _ => {}
     }
     // The last word that names a kind, or the last label with `_`: then the kind is left out.
@@ -62,7 +62,7 @@ fn within(labels: &[&str], datacenter: &str) -> Option<Subject> {
     }
     let (last, before) = parts.split_last()?;
     match kind {
-        "node" => Some(Subject::Node(parts.join("."))),
+        "node" => Some(QueryTarget::Node(parts.join("."))),
         "service" => Some(service(last, before)),
         "addr" if before.is_empty() => address(last),
         // Prepared queries and meshes are not here.
@@ -91,25 +91,25 @@ fn is_between(labels: &[&str], datacenter: &str) -> bool {
 /// Words that say what stands before them.
 const KINDS: [&str; 6] = ["service", "node", "addr", "query", "connect", "ingress"];
 
-fn service(last: &str, before: &[&str]) -> Subject {
+fn service(last: &str, before: &[&str]) -> QueryTarget {
     if let ([name], Some(tag)) = (before, last.strip_prefix('_'))
         && let Some(name) = name.strip_prefix('_')
     {
         // RFC 2782: what stands for the protocol is a tag, unless it is the usual one.
         let tag = Some(tag).filter(|tag| *tag != "tcp").map(str::to_owned);
-        return Subject::Service { name: name.to_owned(), tag };
+        return QueryTarget::Service { name: name.to_owned(), tag };
     }
     let tag = (!before.is_empty()).then(|| before.join("."));
-    Subject::Service { name: last.to_owned(), tag }
+    QueryTarget::Service { name: last.to_owned(), tag }
 }
 
-fn address(digits: &str) -> Option<Subject> {
+fn address(digits: &str) -> Option<QueryTarget> {
     if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;
     }
     let v4 = || u32::from_str_radix(digits, 16).ok().map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)));
     let v6 = || u128::from_str_radix(digits, 16).ok().map(|bits| IpAddr::V6(Ipv6Addr::from_bits(bits)));
-    Some(Subject::Address(match digits.len() {
+    Some(QueryTarget::Address(match digits.len() {
         8 => v4(),
         32 => v6(),
         _ => None,
@@ -117,28 +117,28 @@ fn address(digits: &str) -> Option<Subject> {
 }
 
 /// A name outside of the zone may be an address, to be turned into a name.
-fn outside(name: &Name) -> Subject {
+fn outside(name: &Name) -> QueryTarget {
     let labels: Vec<&[u8]> = name.labels().collect();
-    let Some((digits, suffix)) = labels.split_last_chunk::<2>() else { return Subject::Foreign };
+    let Some((digits, suffix)) = labels.split_last_chunk::<2>() else { return QueryTarget::Foreign };
     let is = |label: &[u8], word: &str| label.eq_ignore_ascii_case(word.as_bytes());
     if !is(suffix[1], "arpa") {
-        return Subject::Foreign;
+        return QueryTarget::Foreign;
     }
     let text = |label: &[u8]| str::from_utf8(label).ok().map(str::to_owned);
     if is(suffix[0], "in-addr") {
         let parts: Option<Vec<u8>> =
             digits.iter().rev().map(|label| text(label)?.parse::<u8>().ok()).collect();
         let octets = parts.and_then(|parts| <[u8; 4]>::try_from(parts).ok());
-        return Subject::Reverse(octets.map(IpAddr::from));
+        return QueryTarget::Reverse(octets.map(IpAddr::from));
     }
     if is(suffix[0], "ip6") {
         let digit =
             |label: &&[u8]| u128::from_str_radix(&text(label).filter(|text| text.len() == 1)?, 16).ok();
         let bits = digits.iter().rev().try_fold(0_u128, |bits, label| Some(bits << 4 | digit(label)?));
         let whole = digits.len() == 32;
-        return Subject::Reverse(bits.filter(|_| whole).map(|bits| Ipv6Addr::from_bits(bits).into()));
+        return QueryTarget::Reverse(bits.filter(|_| whole).map(|bits| Ipv6Addr::from_bits(bits).into()));
     }
-    Subject::Foreign
+    QueryTarget::Foreign
 }
 
 #[cfg(test)]
@@ -149,27 +149,27 @@ mod tests {
         Zone::new("internal.example", Some("alt"), "dc1", "alpha").unwrap()
     }
 
-    fn of(name: &str) -> Subject {
+    fn of(name: &str) -> QueryTarget {
         subject(&zone(), &Name::parse(name).unwrap())
     }
 
     #[test]
     fn names_within_the_zone_are_understood() {
-        let node = |name: &str| Subject::Node(name.into());
-        let service = |name: &str, tag: &str| Subject::Service {
+        let node = |name: &str| QueryTarget::Node(name.into());
+        let service = |name: &str, tag: &str| QueryTarget::Service {
             name: name.into(),
             tag: (!tag.is_empty()).then(|| tag.into()),
         };
-        let v4 = || Subject::Address(Some(IpAddr::from([10, 1, 1, 1])));
+        let v4 = || QueryTarget::Address(Some(IpAddr::from([10, 1, 1, 1])));
         let cases = [
             ("alpha.node", node("alpha")),
             ("ALPHA.Node.DC1", node("alpha")),
             ("my_node.x.node", node("my_node.x")),
-            ("alpha.node.dc9", Subject::Nothing),
-            ("node", Subject::Between),
+            ("alpha.node.dc9", QueryTarget::Nothing),
+            ("node", QueryTarget::Between),
             ("web.service", service("web", "")),
             ("web.service.dc1", service("web", "")),
-            ("web.service.x.dc1", Subject::Nothing),
+            ("web.service.x.dc1", QueryTarget::Nothing),
             ("Primary.Web.service", service("web", "primary")),
             ("v1.2.dotty.service", service("dotty", "v1.2")),
             ("ta_g.under_score.service", service("under_score", "ta_g")),
@@ -184,9 +184,9 @@ mod tests {
             ("x._web._tcp.service", service("_tcp", "x._web")),
             ("node.service", service("node", "")),
             ("service.service", service("service", "")),
-            ("service", Subject::Between),
-            ("service.dc1", Subject::Between),
-            ("service.dc9", Subject::Nothing),
+            ("service", QueryTarget::Between),
+            ("service.dc1", QueryTarget::Between),
+            ("service.dc9", QueryTarget::Nothing),
             ("web.service.dc1.dc", service("web", "")),
             ("v1.web.service.dc1.dc", service("web", "v1")),
             ("_web._tcp.service.dc1.dc", service("web", "")),
@@ -194,58 +194,58 @@ mod tests {
             ("web.service.default.ns.default.ap.dc1.dc", service("web", "")),
             ("alpha.node.default.ap.dc1.dc", node("alpha")),
             ("0a010101.addr.dc1.dc", v4()),
-            ("web.service.dc9.dc", Subject::Nothing),
-            ("web.service.other.ns", Subject::Nothing),
-            ("web.service.dc", Subject::Nothing),
-            ("dc", Subject::Between),
-            ("dc1.dc", Subject::Between),
-            ("ap.dc1.dc", Subject::Between),
-            ("service.default.ns.dc1.dc", Subject::Between),
+            ("web.service.dc9.dc", QueryTarget::Nothing),
+            ("web.service.other.ns", QueryTarget::Nothing),
+            ("web.service.dc", QueryTarget::Nothing),
+            ("dc", QueryTarget::Between),
+            ("dc1.dc", QueryTarget::Between),
+            ("ap.dc1.dc", QueryTarget::Between),
+            ("service.default.ns.dc1.dc", QueryTarget::Between),
             ("0a010101.addr", v4()),
             ("0A010101.ADDR.dc1", v4()),
-            ("20010db8000000000000000000000001.addr", Subject::Address("2001:db8::1".parse().ok())),
-            ("0a01.addr", Subject::Address(None)),
-            ("zzzzzzzz.addr", Subject::Nothing),
-            ("+a010101.addr", Subject::Nothing),
-            ("x.0a010101.addr", Subject::Nothing),
-            ("webq.query", Subject::Nothing),
-            ("web.connect", Subject::Nothing),
-            ("web.ingress", Subject::Nothing),
-            ("ns", Subject::Server),
-            ("x.ns", Subject::Nothing),
-            ("dc1", Subject::Between),
-            ("foo.bar", Subject::Nothing),
+            ("20010db8000000000000000000000001.addr", QueryTarget::Address("2001:db8::1".parse().ok())),
+            ("0a01.addr", QueryTarget::Address(None)),
+            ("zzzzzzzz.addr", QueryTarget::Nothing),
+            ("+a010101.addr", QueryTarget::Nothing),
+            ("x.0a010101.addr", QueryTarget::Nothing),
+            ("webq.query", QueryTarget::Nothing),
+            ("web.connect", QueryTarget::Nothing),
+            ("web.ingress", QueryTarget::Nothing),
+            ("ns", QueryTarget::Server),
+            ("x.ns", QueryTarget::Nothing),
+            ("dc1", QueryTarget::Between),
+            ("foo.bar", QueryTarget::Nothing),
         ];
         for (name, expected) in cases {
             for zone in ["internal.example", "ALT", "Internal.EXAMPLE."] {
                 assert_eq!(of(&format!("{name}.{zone}")), expected, "{name}");
             }
         }
-        assert_eq!((of("alt"), of("internal.example")), (Subject::Zone, Subject::Zone));
-        assert_eq!(of("web.service.consul"), Subject::Foreign);
+        assert_eq!((of("alt"), of("internal.example")), (QueryTarget::Zone, QueryTarget::Zone));
+        assert_eq!(of("web.service.consul"), QueryTarget::Foreign);
         let odd = |label: &[u8]| Name::of_labels([label, b"node", b"alt"]).unwrap();
-        assert_eq!(subject(&zone(), &odd(b"a.b")), Subject::Nothing);
-        assert_eq!(subject(&zone(), &odd(b"\xff\xfe")), Subject::Nothing);
+        assert_eq!(subject(&zone(), &odd(b"a.b")), QueryTarget::Nothing);
+        assert_eq!(subject(&zone(), &odd(b"\xff\xfe")), QueryTarget::Nothing);
     }
 
     #[test]
     fn addresses_are_turned_into_names() {
         let v6 = "1.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa";
         let cases = [
-            ("1.1.0.127.in-addr.arpa", Subject::Reverse(Some(IpAddr::from([127, 0, 1, 1])))),
-            ("1.1.0.127.IN-ADDR.Arpa", Subject::Reverse(Some(IpAddr::from([127, 0, 1, 1])))),
-            (v6, Subject::Reverse("2001:db8::1".parse().ok())),
-            (&v6[2..], Subject::Reverse(None)),
-            ("1.0.127.in-addr.arpa", Subject::Reverse(None)),
-            ("256.1.0.127.in-addr.arpa", Subject::Reverse(None)),
-            ("in-addr.arpa", Subject::Reverse(None)),
-            ("arpa", Subject::Foreign),
-            ("x.arpa", Subject::Foreign),
-            ("example.com", Subject::Foreign),
+            ("1.1.0.127.in-addr.arpa", QueryTarget::Reverse(Some(IpAddr::from([127, 0, 1, 1])))),
+            ("1.1.0.127.IN-ADDR.Arpa", QueryTarget::Reverse(Some(IpAddr::from([127, 0, 1, 1])))),
+            (v6, QueryTarget::Reverse("2001:db8::1".parse().ok())),
+            (&v6[2..], QueryTarget::Reverse(None)),
+            ("1.0.127.in-addr.arpa", QueryTarget::Reverse(None)),
+            ("256.1.0.127.in-addr.arpa", QueryTarget::Reverse(None)),
+            ("in-addr.arpa", QueryTarget::Reverse(None)),
+            ("arpa", QueryTarget::Foreign),
+            ("x.arpa", QueryTarget::Foreign),
+            ("example.com", QueryTarget::Foreign),
         ];
         for (name, expected) in cases {
             assert_eq!(of(name), expected, "{name}");
         }
-        assert_eq!(subject(&zone(), &Name::of_labels([]).unwrap()), Subject::Foreign);
+        assert_eq!(subject(&zone(), &Name::of_labels([]).unwrap()), QueryTarget::Foreign);
     }
 }

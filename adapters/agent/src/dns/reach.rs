@@ -10,7 +10,7 @@ use tidings_core::registry::catalog::{Instance, Node};
 use super::Set;
 use super::answer::{Lookup, Usable};
 use super::name::Name;
-use super::question::{Subject, subject};
+use super::question::{QueryTarget, subject};
 use super::record::{Data, Record, kind};
 
 /// Names that are followed from one to the next.
@@ -101,7 +101,7 @@ impl Lookup<'_> {
         match place {
             Target::At(addr) if is_asked(reached.kind, addr) => reached.put(Data::of(addr)),
             Target::Named(name) => match subject(self.zone, &name) {
-                Subject::Foreign | Subject::Reverse(_) => reached.put(Data::Cname(name)),
+                QueryTarget::Foreign | QueryTarget::Reverse(_) => reached.put(Data::Cname(name)),
                 // Names may lead back to where they came from.
                 subject if depth < DEPTH && reached.followed < FOLLOWED_MAX => {
                     reached.followed += 1;
@@ -114,14 +114,14 @@ impl Lookup<'_> {
     }
 
     /// What is reached under a name of the zone.
-    pub(super) fn follow(&self, subject: &Subject, depth: usize, reached: &mut Reached) {
+    pub(super) fn follow(&self, subject: &QueryTarget, depth: usize, reached: &mut Reached) {
         let node = match subject {
-            Subject::Service { name, tag } => {
+            QueryTarget::Service { name, tag } => {
                 return self.follow_all(name, &self.instances(name, tag.as_deref()), depth, reached);
             }
-            Subject::Node(node) => self.catalog.node_in_any_spelling(node),
-            Subject::Server => self.catalog.node(&self.zone.agent),
-            Subject::Address(Some(addr)) => {
+            QueryTarget::Node(node) => self.catalog.node_in_any_spelling(node),
+            QueryTarget::Server => self.catalog.node(&self.zone.agent),
+            QueryTarget::Address(Some(addr)) => {
                 reached.ttl = reached.ttl.min(self.config.node_ttl);
                 return self.reach(Target::At(*addr), depth, reached);
             }

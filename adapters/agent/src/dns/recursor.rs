@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::decode::{Content, Decoder, HEAD, Received};
 use super::encode::query;
-use super::fit::{Room, Transport};
+use super::fit::{SizeLimit, Transport};
 use super::name::Name;
 use super::record::{Edns, IN, Rcode, Record};
 use super::request::{Request, bit};
@@ -62,7 +62,7 @@ impl Recursors {
         &self,
         request: &Request,
         transport: Transport,
-        room: Room,
+        room: SizeLimit,
     ) -> Option<Vec<u8>> {
         let payload = u16::try_from(room.bytes).unwrap_or(u16::MAX);
         let edns = request.edns.clone().map(|edns| Edns { payload: edns.payload.min(payload), ..edns });

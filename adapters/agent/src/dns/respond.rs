@@ -8,25 +8,25 @@ use tokio::task::JoinSet;
 use super::answer::{Lookup, Outcome, asks_for_address, soa};
 use super::counts::{self, Counts};
 use super::encode::Style;
-use super::fit::{Room, Transport, fitted};
+use super::fit::{SizeLimit, Transport, fitted};
 use super::name::Name;
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::recursor::Recursors;
 use super::request::{Parsed, Request, parse};
 use super::zone::Zone;
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
-use crate::dice::Dice;
+use crate::dice::SharedRng;
 
 /// Names of others that are looked up for one answer.
 const FOREIGN_MAX: usize = 8;
 
 /// Answers questions from the catalog, and what it does not know with the help of other servers.
 pub(super) struct Responder {
-    pub(super) directory: Directory,
+    pub(super) directory: LiveCatalog,
     pub(super) zone: Zone,
     pub(super) config: DnsConfig,
-    pub(super) dice: Arc<Dice>,
+    pub(super) dice: Arc<SharedRng>,
     pub(super) recursors: Arc<Recursors>,
     pub(super) counts: Arc<Counts>,
 }
@@ -37,22 +37,22 @@ pub(super) enum Response {
     Nothing,
     Ready(Vec<u8>),
     /// What others say, or what they can add; or what this agent knows once it knows what others know.
-    Later(Pending),
+    Later(PendingQuestion),
 }
 
 /// A question that cannot be answered at once.
-pub(super) struct Pending {
+pub(super) struct PendingQuestion {
     request: Request,
     transport: Transport,
-    known: Known,
+    known: Resolution,
 }
 
 /// What is known here of the answer.
-enum Known {
+enum Resolution {
     /// Nothing yet: the agent has just started.
     Early,
     /// Nothing: it is for others to answer.
-    Theirs,
+    NotAuthoritative,
     /// All but what others can add.
     Reply(Reply),
 }
@@ -91,18 +91,19 @@ impl Responder {
         };
         let others = !self.recursors.is_empty();
         match outcome {
-            Outcome::Reply(_) if !self.directory.is_settled() => {
-                (Response::Later(Pending { request, transport, known: Known::Early }), None)
+            Outcome::Reply(_) if !self.directory.is_synced() => {
+                (Response::Later(PendingQuestion { request, transport, known: Resolution::Early }), None)
             }
-            Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => {
-                (Response::Later(Pending { request, transport, known: Known::Reply(reply) }), None)
-            }
+            Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => (
+                Response::Later(PendingQuestion { request, transport, known: Resolution::Reply(reply) }),
+                None,
+            ),
             Outcome::Reply(reply) => (self.ready(&request, transport, reply), None),
-            Outcome::Elsewhere(_) if others => {
-                let pending = Pending { request, transport, known: Known::Theirs };
+            Outcome::NotAuthoritative(_) if others => {
+                let pending = PendingQuestion { request, transport, known: Resolution::NotAuthoritative };
                 (Response::Later(pending), Some(counts::QueryKind::Others))
             }
-            Outcome::Elsewhere(reply) => {
+            Outcome::NotAuthoritative(reply) => {
                 let counted = (reply.rcode == Rcode::Refused).then_some(counts::QueryKind::Refused);
                 (self.ready(&request, transport, reply), counted)
             }
@@ -113,8 +114,8 @@ impl Responder {
         Response::Ready(self.written(request, transport, reply))
     }
 
-    fn room(&self, request: &Request, transport: Transport) -> Room {
-        Room::of(request, transport, &self.config)
+    fn room(&self, request: &Request, transport: Transport) -> SizeLimit {
+        SizeLimit::of(request, transport, &self.config)
     }
 
     fn written(&self, request: &Request, transport: Transport, reply: Reply) -> Vec<u8> {
@@ -125,16 +126,16 @@ impl Responder {
     }
 
     /// The answer from the catalog alone, when too many questions wait for other servers.
-    pub(super) fn alone(&self, pending: Pending) -> Vec<u8> {
-        let Pending { request, transport, known } = pending;
-        let reply = if let Known::Reply(reply) = known { reply } else { Reply::failed(Rcode::ServFail) };
+    pub(super) fn alone(&self, pending: PendingQuestion) -> Vec<u8> {
+        let PendingQuestion { request, transport, known } = pending;
+        let reply = if let Resolution::Reply(reply) = known { reply } else { Reply::failed(Rcode::ServFail) };
         self.written(&request, transport, reply)
     }
 
     /// Waits until the agent knows what others know, and asks others. What they do not say in time is left
     /// out.
-    pub(super) async fn finish(&self, mut pending: Pending) -> Vec<u8> {
-        if let Known::Early = pending.known {
+    pub(super) async fn finish(&self, mut pending: PendingQuestion) -> Vec<u8> {
+        if let Resolution::Early = pending.known {
             self.directory.settled().await;
             match self.answered(pending.request, pending.transport).0 {
                 Response::Later(later) => pending = later,
@@ -143,13 +144,13 @@ impl Responder {
             }
         }
         match &mut pending.known {
-            Known::Early | Known::Theirs => {
-                let Pending { request, transport, .. } = &pending;
+            Resolution::Early | Resolution::NotAuthoritative => {
+                let PendingQuestion { request, transport, .. } = &pending;
                 let room = self.room(request, *transport);
                 let answer = self.recursors.forward(request, *transport, room).await;
                 answer.unwrap_or_else(|| self.alone(pending))
             }
-            Known::Reply(reply) => {
+            Resolution::Reply(reply) => {
                 self.complete(reply, &pending.request).await;
                 self.alone(pending)
             }

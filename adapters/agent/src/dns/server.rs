@@ -20,9 +20,9 @@ use super::fit::Transport;
 use super::recursor::Recursors;
 use super::respond::{Responder, Response};
 use super::zone::Zone;
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
-use crate::dice::Dice;
+use crate::dice::SharedRng;
 use crate::errors::ListenError;
 
 /// Datagrams answered before others get their turn.
@@ -99,7 +99,7 @@ pub struct NamesTooLong(pub String);
 /// What a server serves.
 pub struct Setup {
     /// The catalog. This server does not keep it up to date.
-    pub directory: Directory,
+    pub directory: LiveCatalog,
     /// How.
     pub config: DnsConfig,
     /// The domain of its names.
@@ -140,7 +140,7 @@ impl Server {
     /// Outside a tokio runtime.
     pub fn start(sockets: Sockets, setup: Setup) -> io::Result<Server> {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
-        let dice = Arc::new(Dice::seeded().map_err(|error| io::Error::other(error.to_string()))?);
+        let dice = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
         let responder =
             responder(directory, config, (&domain, &datacenter), dice, counts).map_err(io::Error::other)?;
         let udp = UdpSocket::from_std(sockets.udp)?;
@@ -183,10 +183,10 @@ impl Server {
 
 /// What questions are answered from, in a domain and a data centre.
 fn responder(
-    directory: Directory,
+    directory: LiveCatalog,
     config: DnsConfig,
     (domain, datacenter): (&str, &str),
-    dice: Arc<Dice>,
+    dice: Arc<SharedRng>,
     counts: Arc<Counts>,
 ) -> Result<Responder, NamesTooLong> {
     let agent = directory.node().config().name.clone();

@@ -8,7 +8,7 @@ use crate::quote::Quoted;
 /// # Errors
 /// What is wrong with it.
 pub(super) fn number(text: &str) -> Result<i64, String> {
-    go::integer(text).map_err(|error| format!("strconv.ParseInt: parsing {}: {error}", Quoted(text)))
+    go::parse_int(text).map_err(|error| format!("strconv.ParseInt: parsing {}: {error}", Quoted(text)))
 }
 
 /// Reads true or false.
@@ -16,7 +16,7 @@ pub(super) fn number(text: &str) -> Result<i64, String> {
 /// # Errors
 /// What is wrong with it.
 pub(super) fn truth(text: &str) -> Result<bool, String> {
-    go::truth(text).ok_or_else(|| format!("strconv.ParseBool: parsing {}: invalid syntax", Quoted(text)))
+    go::parse_bool(text).ok_or_else(|| format!("strconv.ParseBool: parsing {}: invalid syntax", Quoted(text)))
 }
 
 #[cfg(test)]

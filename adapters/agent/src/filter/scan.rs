@@ -47,7 +47,7 @@ pub enum SyntaxError {
 
 /// A piece that would have fitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wanted {
+enum ExpectedToken {
     Text(&'static str),
     /// One character of a class, which is shown like this.
     Class(&'static str),
@@ -66,7 +66,7 @@ pub(super) struct Scanner<'a> {
     /// The last place where something did not fit.
     furthest: usize,
     /// What did not fit there.
-    wanted: Vec<Wanted>,
+    wanted: Vec<ExpectedToken>,
 }
 
 impl<'a> Scanner<'a> {
@@ -94,13 +94,13 @@ impl<'a> Scanner<'a> {
 
     pub(super) fn text(&mut self, text: &'static str) -> bool {
         let fits = self.rest().starts_with(text);
-        self.take(fits, text.len(), Wanted::Text(text))
+        self.take(fits, text.len(), ExpectedToken::Text(text))
     }
 
     /// Reads an ASCII character of a class, which messages show like this.
     pub(super) fn class(&mut self, shown: &'static str, fits: impl Fn(u8) -> bool) -> bool {
         let fits = self.rest().bytes().next().is_some_and(|byte| byte.is_ascii() && fits(byte));
-        self.take(fits, 1, Wanted::Class(shown))
+        self.take(fits, 1, ExpectedToken::Class(shown))
     }
 
     /// Reads as many characters of a class as there are, and says whether there were any.
@@ -118,7 +118,7 @@ impl<'a> Scanner<'a> {
     /// Whether it stands at the end.
     pub(super) fn end(&mut self) -> bool {
         let fits = self.rest().is_empty();
-        self.take(fits, 0, Wanted::End)
+        self.take(fits, 0, ExpectedToken::End)
     }
 
     /// Reads text without looking at it.
@@ -126,7 +126,7 @@ impl<'a> Scanner<'a> {
         self.at += bytes;
     }
 
-    fn take(&mut self, fits: bool, bytes: usize, wanted: Wanted) -> bool {
+    fn take(&mut self, fits: bool, bytes: usize, wanted: ExpectedToken) -> bool {
         if fits {
             self.at += bytes;
         } else if self.at >= self.furthest {
@@ -157,13 +157,13 @@ impl<'a> Scanner<'a> {
             .wanted
             .iter()
             .filter_map(|wanted| match wanted {
-                Wanted::Text(text) => Some(format!("{text:?}")),
-                Wanted::Class(shown) => Some((*shown).to_owned()),
-                Wanted::End => None,
+                ExpectedToken::Text(text) => Some(format!("{text:?}")),
+                ExpectedToken::Class(shown) => Some((*shown).to_owned()),
+                ExpectedToken::End => None,
             })
             .collect();
         expected.sort_unstable();
-        if self.wanted.contains(&Wanted::End) {
+        if self.wanted.contains(&ExpectedToken::End) {
             expected.push("EOF".to_owned());
         }
         let expected = match expected.split_last() {

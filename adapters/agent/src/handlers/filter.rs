@@ -4,7 +4,7 @@ use std::fmt;
 
 use tidings_core::{Event, MemberEventKind};
 
-use super::plan::{self, Action, Plan};
+use super::plan::{self, Action, HandlerSpec};
 
 /// One element of a filter: a kind of event, and perhaps its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl EventScript {
     ///
     /// # Errors
     /// The word that names no event.
-    pub(super) fn list(filter: &str, plan: &Plan) -> Result<Vec<EventScript>, String> {
+    pub(super) fn list(filter: &str, plan: &HandlerSpec) -> Result<Vec<EventScript>, String> {
         let filters = words(filter)
             .map(EventFilter::parse_for_handler)
             .collect::<Result<Vec<_>, _>>()
@@ -152,8 +152,9 @@ impl EventScript {
     }
 
     /// What runs. A script that was made by hand may be read as nothing else.
-    pub(super) fn plan(&self) -> Plan {
-        Plan::parse(&self.script).unwrap_or_else(|_| Plan::new(Action::Script(self.script.clone())))
+    pub(super) fn plan(&self) -> HandlerSpec {
+        HandlerSpec::parse(&self.script)
+            .unwrap_or_else(|_| HandlerSpec::new(Action::Script(self.script.clone())))
     }
 
     /// What runs, for people: a script, or where events are sent.

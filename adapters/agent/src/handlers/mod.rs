@@ -28,6 +28,6 @@ mod set;
 mod socket;
 
 pub use self::filter::{EventFilter, EventScript, InvalidFilter};
-pub(crate) use self::plan::{Plan, read};
+pub(crate) use self::plan::{HandlerSpec, read};
 pub(crate) use self::set::Report;
 pub use self::set::{Handlers, Job};

@@ -1,25 +1,25 @@
 //! What came of one run of a handler.
 
-use crate::output::Output;
+use crate::output::OutputTail;
 
 /// How a run ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Outcome {
-    pub(super) output: Output,
+    pub(super) output: OutputTail,
     /// `exit status 3`; `None`: it succeeded.
     pub(super) failure: Option<String>,
 }
 
 impl Outcome {
     pub(super) fn failed(why: impl Into<String>) -> Outcome {
-        Outcome { output: Output::default(), failure: Some(why.into()) }
+        Outcome { output: OutputTail::default(), failure: Some(why.into()) }
     }
 }
 
 impl From<Result<Vec<u8>, String>> for Outcome {
     fn from(result: Result<Vec<u8>, String>) -> Outcome {
         match result {
-            Ok(answer) => Outcome { output: Output::whole(answer), failure: None },
+            Ok(answer) => Outcome { output: OutputTail::whole(answer), failure: None },
             Err(why) => Outcome::failed(why),
         }
     }

@@ -34,7 +34,7 @@ pub(crate) enum Action {
 
 /// What runs on events, and within which bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Plan {
+pub(crate) struct HandlerSpec {
     pub(crate) action: Action,
     /// A run that takes longer is ended and has failed; `None`: it may take as long as it likes.
     pub(crate) timeout: Option<Duration>,
@@ -83,20 +83,20 @@ impl fmt::Display for Action {
     }
 }
 
-impl Plan {
+impl HandlerSpec {
     /// With the usual bounds.
-    pub(crate) fn new(action: Action) -> Plan {
+    pub(crate) fn new(action: Action) -> HandlerSpec {
         let timeout = if matches!(action, Action::Script(_)) { None } else { Some(PATIENCE) };
-        Plan { action, timeout, concurrency: 1, retry: 0, queue: QUEUE }
+        HandlerSpec { action, timeout, concurrency: 1, retry: 0, queue: QUEUE }
     }
 
     /// Reads what is written behind a filter: a script, a URL, `unix:PATH` or an object.
     ///
     /// # Errors
     /// What is wrong with the object or the URL.
-    pub(crate) fn parse(text: &str) -> Result<Plan, String> {
+    pub(crate) fn parse(text: &str) -> Result<HandlerSpec, String> {
         if !is_object(text) {
-            return Ok(Plan::new(Action::parse(text)?));
+            return Ok(HandlerSpec::new(Action::parse(text)?));
         }
         match parse_object(text)? {
             (None, plan) => Ok(plan),
@@ -108,7 +108,7 @@ impl Plan {
     ///
     /// # Errors
     /// The first key that is wrong, and what it may be.
-    pub(crate) fn from_object(object: Map<String, Value>) -> Result<(Option<String>, Plan), String> {
+    pub(crate) fn from_object(object: Map<String, Value>) -> Result<(Option<String>, HandlerSpec), String> {
         let mut fields = Fields(object);
         let filter = fields.text("filter")?;
         let actions = [
@@ -120,8 +120,8 @@ impl Plan {
         let (Some(action), None) = (actions.next(), actions.next()) else {
             return Err("a handler has one of 'script', 'http' and 'socket'".to_owned());
         };
-        let usual = Plan::new(action?);
-        let plan = Plan {
+        let usual = HandlerSpec::new(action?);
+        let plan = HandlerSpec {
             timeout: fields.duration("timeout")?.or(usual.timeout),
             concurrency: fields.number("concurrency", 1..=CONCURRENCY_MAX)?.unwrap_or(usual.concurrency),
             retry: fields.number("retry", 0..=RETRY_MAX)?.unwrap_or(usual.retry),
@@ -136,7 +136,7 @@ impl Plan {
 
     /// The bounds that are not the usual ones, by their keys.
     pub(crate) fn bounds(&self) -> Map<String, Value> {
-        let usual = Plan::new(self.action.clone());
+        let usual = HandlerSpec::new(self.action.clone());
         let timeout = self.timeout.map(|timeout| duration::format(timeout).into());
         let bounds = [
             ("timeout", timeout.filter(|_| self.timeout != usual.timeout)),
@@ -170,7 +170,7 @@ impl Plan {
             Action::Http(url) => url.to_string(),
             action => action.to_string(),
         };
-        if Plan::parse(&plain).as_ref() == Ok(self) {
+        if HandlerSpec::parse(&plain).as_ref() == Ok(self) {
             plain
         } else {
             Value::Object(self.object()).to_string()
@@ -178,7 +178,7 @@ impl Plan {
     }
 
     /// Whether this is meant by somebody who names `other`: bounds count if there are any.
-    pub(super) fn is_meant_by(&self, other: &Plan) -> bool {
+    pub(super) fn is_meant_by(&self, other: &HandlerSpec) -> bool {
         // What was shown may come back, without its password.
         let same = self.action == other.action || self.action.shown() == other.action.shown();
         same && (other.bounds().is_empty() || self.bounds() == other.bounds())
@@ -189,7 +189,7 @@ impl Plan {
 ///
 /// # Errors
 /// What is wrong with the object or the URL.
-pub(crate) fn read(spec: &str) -> Result<(Option<String>, Plan), String> {
+pub(crate) fn read(spec: &str) -> Result<(Option<String>, HandlerSpec), String> {
     if is_object(spec) {
         return parse_object(spec);
     }
@@ -197,12 +197,12 @@ pub(crate) fn read(spec: &str) -> Result<(Option<String>, Plan), String> {
         Some((filter, action)) => (Some(filter.to_owned()), action),
         None => (None, spec),
     };
-    Ok((filter, Plan::parse(action)?))
+    Ok((filter, HandlerSpec::parse(action)?))
 }
 
-fn parse_object(text: &str) -> Result<(Option<String>, Plan), String> {
+fn parse_object(text: &str) -> Result<(Option<String>, HandlerSpec), String> {
     match text::json(text).map_err(|error| text::explained(text, &error))? {
-        Value::Object(object) => Plan::from_object(object),
+        Value::Object(object) => HandlerSpec::from_object(object),
         other => Err(format!("{other} is no object")),
     }
 }
@@ -294,7 +294,7 @@ mod tests {
         ] {
             assert_eq!(read_as(spec), Ok((filter.map(str::to_owned), object.to_owned())), "{spec}");
             let (_, plan) = read(spec).unwrap();
-            assert_eq!(Plan::parse(&plan.text()), Ok(plan), "{spec}");
+            assert_eq!(HandlerSpec::parse(&plan.text()), Ok(plan), "{spec}");
         }
     }
 
@@ -334,10 +334,10 @@ mod tests {
     fn passwords_are_not_shown_and_what_is_shown_names_the_handler() {
         let (_, plan) = read("http://u:secret@h/x").unwrap();
         assert_eq!(plan.action.to_string(), "http://u:***@h/x");
-        assert!(plan.is_meant_by(&Plan::parse("http://u:***@h/x").unwrap()));
-        assert!(!plan.is_meant_by(&Plan::parse("http://u:***@h/y").unwrap()));
-        let slow = Plan::parse(r#"{"script": "a", "timeout": "5s"}"#).unwrap();
-        let named = |text: &str| slow.is_meant_by(&Plan::parse(text).unwrap());
+        assert!(plan.is_meant_by(&HandlerSpec::parse("http://u:***@h/x").unwrap()));
+        assert!(!plan.is_meant_by(&HandlerSpec::parse("http://u:***@h/y").unwrap()));
+        let slow = HandlerSpec::parse(r#"{"script": "a", "timeout": "5s"}"#).unwrap();
+        let named = |text: &str| slow.is_meant_by(&HandlerSpec::parse(text).unwrap());
         assert!(named("a") && named(r#"{"script": "a", "timeout": "5s"}"#));
         assert!(!named(r#"{"script": "a", "timeout": "6s"}"#) && !named("b"));
     }

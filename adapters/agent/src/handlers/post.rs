@@ -10,17 +10,17 @@ use url::{Position, Url};
 
 use super::outcome::Outcome;
 use crate::checks::http as web;
-use crate::output::Output;
+use crate::output::OutputTail;
 
 /// The server, and what is asked of it. Its connections are kept from one event to the next.
-pub(super) struct Post {
+pub(super) struct Webhook {
     client: Client,
     path: String,
 }
 
-impl Post {
+impl Webhook {
     /// Of an answer `answer_max` bytes are taken; a longer one is an error.
-    pub(super) fn new(url: &Url, answer_max: usize) -> Post {
+    pub(super) fn new(url: &Url, answer_max: usize) -> Webhook {
         let host = url.host_str().unwrap_or_default();
         let port = url.port_or_known_default().unwrap_or_default();
         let security = (url.scheme() == "https").then(Security::default);
@@ -31,7 +31,7 @@ impl Post {
             let basic = HeaderValue::from_str(&web::basic(url)).expect("base64 fits a header");
             client = client.with_header(AUTHORIZATION, basic);
         }
-        Post { client, path: url[Position::BeforePath..Position::AfterQuery].to_owned() }
+        Webhook { client, path: url[Position::BeforePath..Position::AfterQuery].to_owned() }
     }
 
     /// Sends an event; the output is the body of the answer.
@@ -39,7 +39,7 @@ impl Post {
         match self.client.ask(Method::POST, &self.path, body, patience).await {
             Ok(reply) => {
                 let failure = (!reply.status.is_success()).then(|| format!("status {}", reply.status));
-                Outcome { output: Output::whole(reply.body.into()), failure }
+                Outcome { output: OutputTail::whole(reply.body.into()), failure }
             }
             Err(error) => Outcome::failed(error),
         }

@@ -15,13 +15,13 @@ use super::answers::Reply;
 use super::counts::Counts;
 use super::input::{self, Trigger};
 use super::outcome::Outcome;
-use super::plan::{Action, PATIENCE, Plan};
-use super::post::Post;
+use super::plan::{Action, HandlerSpec, PATIENCE};
+use super::post::Webhook;
 use super::script::{self, Task};
 use super::socket::Socket;
 use crate::duration;
 use crate::log::Log;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Bytes kept of what a script writes.
 const OUTPUT_MAX: usize = 8192;
@@ -34,7 +34,7 @@ const FIRST_GAP: Duration = Duration::from_secs(1);
 const LONGEST_GAP: Duration = Duration::from_secs(60);
 
 /// What handlers have around them.
-pub(super) struct Around {
+pub(super) struct HandlerContext {
     pub(super) node: Handle,
     pub(super) log: Log,
     /// Closed when the handlers end.
@@ -51,7 +51,7 @@ pub(super) struct Totals {
 }
 
 /// An event on its way through a queue.
-pub(super) struct Turn {
+pub(super) struct QueuedEvent {
     pub(super) trigger: Arc<Trigger>,
     /// The own member when it happened.
     pub(super) own: Member,
@@ -61,22 +61,22 @@ pub(super) struct Turn {
 
 /// A handler. It has no task while nothing happens.
 pub(super) struct Queue {
-    pub(super) plan: Plan,
-    taker: Taker,
-    around: Arc<Around>,
+    pub(super) plan: HandlerSpec,
+    taker: EventSink,
+    around: Arc<HandlerContext>,
     state: Mutex<State>,
 }
 
 /// What takes events, with the connections it keeps.
-enum Taker {
+enum EventSink {
     Script(String),
-    Http(Post),
+    Http(Webhook),
     Socket(Socket),
 }
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<Turn>,
+    waiting: VecDeque<QueuedEvent>,
     /// Tasks that take events, `concurrency` at most. While there are fewer, nothing waits.
     running: usize,
     /// Events dropped since the queue was last empty.
@@ -86,11 +86,11 @@ struct State {
 }
 
 impl Queue {
-    pub(super) fn new(plan: Plan, around: Arc<Around>) -> Queue {
+    pub(super) fn new(plan: HandlerSpec, around: Arc<HandlerContext>) -> Queue {
         let taker = match &plan.action {
-            Action::Script(script) => Taker::Script(script.clone()),
-            Action::Http(url) => Taker::Http(Post::new(url, ANSWER_MAX)),
-            Action::Socket(path) => Taker::Socket(Socket::new(path.clone(), ANSWER_MAX)),
+            Action::Script(script) => EventSink::Script(script.clone()),
+            Action::Http(url) => EventSink::Http(Webhook::new(url, ANSWER_MAX)),
+            Action::Socket(path) => EventSink::Socket(Socket::new(path.clone(), ANSWER_MAX)),
         };
         Queue { plan, taker, around, state: Mutex::default() }
     }
@@ -107,7 +107,7 @@ impl Queue {
     }
 
     /// Takes an event as soon as those before it have been taken.
-    pub(super) fn push(self: &Arc<Self>, turn: Turn) {
+    pub(super) fn push(self: &Arc<Self>, turn: QueuedEvent) {
         let mut state = self.lock();
         if state.is_closed {
             return;
@@ -127,7 +127,8 @@ impl Queue {
         }
         if let Some(change) = turn.trigger.service() {
             // Each change has all instances, so the newest one makes an earlier one needless.
-            let is_outdated = |it: &&mut Turn| it.trigger.service().is_some_and(|it| it.name == change.name);
+            let is_outdated =
+                |it: &&mut QueuedEvent| it.trigger.service().is_some_and(|it| it.name == change.name);
             if let Some(outdated) = state.waiting.iter_mut().find(is_outdated) {
                 *outdated = turn;
                 return;
@@ -164,7 +165,7 @@ impl Queue {
     }
 
     /// Takes events until none waits.
-    async fn work(&self, first: Turn) {
+    async fn work(&self, first: QueuedEvent) {
         let mut turn = Some(first);
         while let Some(now) = turn {
             self.take(now).await;
@@ -172,7 +173,7 @@ impl Queue {
         }
     }
 
-    fn next(&self) -> Option<Turn> {
+    fn next(&self) -> Option<QueuedEvent> {
         let mut state = self.lock();
         let next = state.waiting.pop_front();
         if next.is_none() {
@@ -188,14 +189,14 @@ impl Queue {
     }
 
     /// Has an event taken, again if that fails and is to be tried again.
-    async fn take(&self, turn: Turn) {
+    async fn take(&self, turn: QueuedEvent) {
         let trigger = &*turn.trigger;
         let mut gap = FIRST_GAP;
         for left in (0..=self.plan.retry).rev() {
             let begin = Instant::now();
             let outcome = self.watched(self.run(trigger, &turn.own)).await;
             self.count(&outcome, begin.elapsed());
-            self.tell(trigger, &outcome);
+            self.log_outcome(trigger, &outcome);
             if outcome.failure.is_none() {
                 return self.answer(turn, outcome);
             }
@@ -225,17 +226,17 @@ impl Queue {
         let is_query = matches!(trigger.event(), Some(Event::Query(_)));
         let patience = self.plan.timeout.unwrap_or(PATIENCE);
         match &self.taker {
-            Taker::Script(script) => {
+            EventSink::Script(script) => {
                 let (env, input) = (input::environment(trigger, own), input::standard_input(trigger));
                 let keep = if is_query { ANSWER_MAX } else { OUTPUT_MAX };
                 script::run(Task { script, env, input: &input, keep, timeout: self.plan.timeout }).await
             }
-            Taker::Http(server) => {
+            EventSink::Http(server) => {
                 server.send(input::object(trigger, own).to_string().into(), patience).await
             }
-            Taker::Socket(socket) => {
+            EventSink::Socket(socket) => {
                 let line = format!("{}\n", input::object(trigger, own));
-                socket.tell(line.as_bytes(), is_query, patience).await.into()
+                socket.send(line.as_bytes(), is_query, patience).await.into()
             }
         }
     }
@@ -253,7 +254,7 @@ impl Queue {
     }
 
     /// Writes to the log what came of a run.
-    fn tell(&self, trigger: &Trigger, outcome: &Outcome) {
+    fn log_outcome(&self, trigger: &Trigger, outcome: &Outcome) {
         let (log, action) = (&self.around.log, &self.plan.action);
         let (kind, output) = (action.kind(), &outcome.output);
         if output.is_cut() {
@@ -264,7 +265,7 @@ impl Queue {
         }
         let (kind, word) = (kind.to_ascii_lowercase(), input::event_word(trigger));
         let text = String::from_utf8_lossy(&output.bytes);
-        let text = Tame(text.trim_end());
+        let text = EscapedText(text.trim_end());
         let Some(failure) = &outcome.failure else {
             return log.debug("agent", format_args!("Event '{word}' {kind} output: {text}"));
         };
@@ -275,7 +276,7 @@ impl Queue {
     }
 
     /// Answers a query with all that was written.
-    fn answer(&self, turn: Turn, outcome: Outcome) {
+    fn answer(&self, turn: QueuedEvent, outcome: Outcome) {
         let Some(reply) = turn.reply.filter(|_| outcome.output.total > 0) else { return };
         if outcome.output.is_cut() {
             let action = &self.plan.action;

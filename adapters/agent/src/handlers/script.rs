@@ -14,7 +14,7 @@ use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use super::outcome::Outcome;
-use crate::output::Output;
+use crate::output::OutputTail;
 use crate::{children, duration};
 
 /// What runs scripts.
@@ -80,7 +80,7 @@ fn missing_interpreter(script: &str, status: ExitStatus) -> Option<String> {
 }
 
 /// The exit status, unless its time was over, and the output.
-async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, Output)> {
+async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)> {
     // One pipe for both streams keeps what is written to them in order.
     let (reader, writer) = io::pipe()?;
     let (mut child, _awaited) = {
@@ -106,7 +106,7 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, Output)> {
     let group = child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
     let mut time = pin!(tokio::time::sleep(task.timeout.unwrap_or_default()));
     let (mut is_fed, mut is_open, mut is_late) = (false, true, false);
-    let mut output = Output::new(task.keep);
+    let mut output = OutputTail::new(task.keep);
     let mut chunk = [0; CHUNK];
     let status = loop {
         tokio::select! {

@@ -12,8 +12,8 @@ use tokio::sync::watch;
 
 use super::filter::EventFilter;
 use super::input::Trigger;
-use super::queue::{Queue, Turn};
-use crate::catalog::Directory;
+use super::queue::{Queue, QueuedEvent};
+use crate::catalog::LiveCatalog;
 use crate::consul::json;
 use crate::store::announce::SERVICE;
 
@@ -50,7 +50,7 @@ impl Subscription {
 
 /// Queues an event for each change of a service that a handler subscribes to, until the handlers are dropped.
 pub(super) async fn follow(
-    directory: Directory,
+    directory: LiveCatalog,
     datacenter: String,
     mut subscriptions: watch::Receiver<Vec<Subscription>>,
 ) {
@@ -79,7 +79,7 @@ pub(super) async fn follow(
 }
 
 struct Follower {
-    directory: Directory,
+    directory: LiveCatalog,
     datacenter: String,
     subscriptions: Vec<Subscription>,
     /// What was last published of each service that has instances and a subscriber.
@@ -124,7 +124,11 @@ impl Follower {
             catalog.service(name).map(|it| json::value(&json::health(&it, &self.datacenter))).collect();
         let trigger = Arc::new(Trigger::Service(ServiceChange { name: name.clone(), instances }));
         for subscriber in subscribers {
-            subscriber.queue.push(Turn { trigger: Arc::clone(&trigger), own: own.clone(), reply: None });
+            subscriber.queue.push(QueuedEvent {
+                trigger: Arc::clone(&trigger),
+                own: own.clone(),
+                reply: None,
+            });
         }
     }
 }

@@ -15,10 +15,10 @@ use super::answers;
 use super::counts::Counts;
 use super::filter::{EventFilter, EventScript};
 use super::input::Trigger;
-use super::plan::{Action, Plan};
-use super::queue::{Around, Queue, Totals, Turn};
+use super::plan::{Action, HandlerSpec};
+use super::queue::{HandlerContext, Queue, QueuedEvent, Totals};
 use super::services::{self, Subscription};
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::log::Log;
 
 /// Handlers that clients may add.
@@ -40,7 +40,7 @@ pub struct Job {
 /// wait are forgotten.
 pub struct Handlers {
     state: Mutex<State>,
-    around: Arc<Around>,
+    around: Arc<HandlerContext>,
     /// Clients may have programs run.
     programs: bool,
     /// Tells those who take events of the end, by being dropped.
@@ -52,12 +52,12 @@ struct State {
     configured: Arc<[EventScript]>,
     added: Vec<EventScript>,
     /// Both, those that run the same put together.
-    listed: Vec<Listed>,
+    listed: Vec<HandlerEntry>,
     /// Those of them that run on changes of services.
     subscriptions: watch::Sender<Vec<Subscription>>,
 }
 
-struct Listed {
+struct HandlerEntry {
     filters: Vec<EventFilter>,
     is_added: bool,
     queue: Arc<Queue>,
@@ -92,7 +92,7 @@ impl Handlers {
         programs: bool,
     ) -> Handlers {
         let (end, ending) = watch::channel(());
-        let around = Arc::new(Around { node, log, ending, totals: Totals::default() });
+        let around = Arc::new(HandlerContext { node, log, ending, totals: Totals::default() });
         let handlers = Handlers { state: Mutex::default(), around, programs, _end: end };
         handlers.replace(scripts);
         handlers
@@ -113,7 +113,7 @@ impl Handlers {
     }
 
     /// Runs handlers on the changes of services in this catalog, until they are dropped.
-    pub(crate) fn follow_services(&self, directory: Directory, datacenter: String) {
+    pub(crate) fn follow_services(&self, directory: LiveCatalog, datacenter: String) {
         tokio::spawn(services::follow(directory, datacenter, self.lock().subscriptions.subscribe()));
     }
 
@@ -135,13 +135,17 @@ impl Handlers {
         let trigger = Arc::new(Trigger::Event(job.event));
         let mut replies = replies.into_iter();
         for queue in wanted {
-            queue.push(Turn { trigger: Arc::clone(&trigger), own: job.own.clone(), reply: replies.next() });
+            queue.push(QueuedEvent {
+                trigger: Arc::clone(&trigger),
+                own: job.own.clone(),
+                reply: replies.next(),
+            });
         }
     }
 
     /// All handlers, in the order in which they answer queries.
     pub(crate) fn list(&self) -> Vec<Report> {
-        self.lock().listed.iter().map(Listed::report).collect()
+        self.lock().listed.iter().map(HandlerEntry::report).collect()
     }
 
     /// What was counted since the start, by the names of metrics.
@@ -178,7 +182,7 @@ impl Handlers {
     ///
     /// # Errors
     /// Its filter is none, clients may not have programs run, or there are too many.
-    pub(crate) fn add(&self, filter: &str, plan: &Plan) -> Result<Vec<Report>, String> {
+    pub(crate) fn add(&self, filter: &str, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
         let entries = EventScript::list(filter, plan)?;
         if self.lacks_catalog_for(&entries) {
             return Err(NO_CATALOG.to_owned());
@@ -203,7 +207,7 @@ impl Handlers {
         }
         state.added.extend(fresh);
         state.arrange(&self.around);
-        let added = state.listed.iter().filter(|it| it.queue.plan == *plan).map(Listed::report);
+        let added = state.listed.iter().filter(|it| it.queue.plan == *plan).map(HandlerEntry::report);
         Ok(added.map(|report| Report { filter: filter.to_owned(), ..report }).collect())
     }
 
@@ -212,7 +216,7 @@ impl Handlers {
     ///
     /// # Errors
     /// The filter is none.
-    pub(crate) fn remove(&self, filter: Option<&str>, plan: &Plan) -> Result<Vec<Report>, String> {
+    pub(crate) fn remove(&self, filter: Option<&str>, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
         let filters = match filter {
             Some(filter) => Some(EventScript::list(filter, plan)?),
             None => None,
@@ -225,9 +229,13 @@ impl Handlers {
         let mut state = self.lock();
         let meant: Vec<EventScript> =
             state.configured.iter().chain(&state.added).filter(|entry| is_meant(entry)).cloned().collect();
-        let plans: Vec<Plan> = meant.iter().map(EventScript::plan).collect();
-        let mut removed: Vec<Report> =
-            state.listed.iter().filter(|it| plans.contains(&it.queue.plan)).map(Listed::report).collect();
+        let plans: Vec<HandlerSpec> = meant.iter().map(EventScript::plan).collect();
+        let mut removed: Vec<Report> = state
+            .listed
+            .iter()
+            .filter(|it| plans.contains(&it.queue.plan))
+            .map(HandlerEntry::report)
+            .collect();
         for report in &mut removed {
             if let Some(filter) = filter {
                 filter.clone_into(&mut report.filter);
@@ -253,7 +261,7 @@ impl State {
     }
 
     /// Gives each script its queue: the one it had, if there is one.
-    fn arrange(&mut self, around: &Arc<Around>) {
+    fn arrange(&mut self, around: &Arc<HandlerContext>) {
         let mut before = std::mem::take(&mut self.listed);
         let configured = self.configured.iter().map(|entry| (entry, false));
         for (entry, is_added) in configured.chain(self.added.iter().map(|entry| (entry, true))) {
@@ -269,7 +277,7 @@ impl State {
                 Some(place) => before.swap_remove(place).queue,
                 None => Arc::new(Queue::new(plan, Arc::clone(around))),
             };
-            self.listed.push(Listed { filters: vec![filter], is_added, queue });
+            self.listed.push(HandlerEntry { filters: vec![filter], is_added, queue });
         }
         before.iter().for_each(|gone| gone.queue.close());
         let subscriptions = self.listed.iter().filter_map(|it| Subscription::new(&it.filters, &it.queue));
@@ -277,7 +285,7 @@ impl State {
     }
 }
 
-impl Listed {
+impl HandlerEntry {
     fn report(&self) -> Report {
         let words: Vec<String> = self.filters.iter().map(EventFilter::word).collect();
         let plan = self.queue.plan.shown();

@@ -40,7 +40,7 @@ impl Socket {
     ///
     /// # Errors
     /// Nobody listens, takes the line or answers in time.
-    pub(super) async fn tell(
+    pub(super) async fn send(
         &self,
         line: &[u8],
         wants_answer: bool,
@@ -164,7 +164,7 @@ mod tests {
             stream.write_all(b"thanks\n").await.unwrap();
             stream
         };
-        let (told, mut stream) = tokio::join!(socket.tell(b"event\n", false, LONG), server);
+        let (told, mut stream) = tokio::join!(socket.send(b"event\n", false, LONG), server);
         assert_eq!(told, Ok(Vec::new()));
         // What came unasked has arrived when the connection can be read.
         let idle = socket.idle.lock().unwrap().pop().unwrap();
@@ -174,7 +174,7 @@ mod tests {
             assert_eq!(line(&mut stream).await, "query\n");
             stream.write_all(b"yes\nand more").await.unwrap();
         };
-        let (told, ()) = tokio::join!(socket.tell(b"query\n", true, LONG), server);
+        let (told, ()) = tokio::join!(socket.send(b"query\n", true, LONG), server);
         assert_eq!(told, Ok(b"yes".to_vec()));
     }
 
@@ -192,7 +192,7 @@ mod tests {
                 assert_eq!(line(&mut stream).await, "event\n");
                 std::fs::remove_file(&path).unwrap();
             };
-            let (told, ()) = tokio::join!(socket.tell(b"event\n", false, LONG), late);
+            let (told, ()) = tokio::join!(socket.send(b"event\n", false, LONG), late);
             assert_eq!(told, Ok(Vec::new()));
         }
     }
@@ -203,12 +203,12 @@ mod tests {
         let path = dir.path().join("s");
         let socket = Socket::new(path.clone(), 100);
         let short = Duration::from_millis(100);
-        let told = socket.tell(b"query\n", true, short).await;
+        let told = socket.send(b"query\n", true, short).await;
         assert_eq!(told.unwrap_err(), "connect: no such file or directory");
         let listener = UnixListener::bind(&path).unwrap();
-        assert_eq!(socket.tell(b"query\n", true, short).await.unwrap_err(), "no answer within 100ms");
+        assert_eq!(socket.send(b"query\n", true, short).await.unwrap_err(), "no answer within 100ms");
         let large = vec![b'x'; 8 << 20];
-        assert_eq!(socket.tell(&large, false, short).await.unwrap_err(), "nobody reads within 100ms");
+        assert_eq!(socket.send(&large, false, short).await.unwrap_err(), "nobody reads within 100ms");
         let flood = async {
             // Those of before were given up.
             for _ in 0..2 {
@@ -219,7 +219,7 @@ mod tests {
         };
         let (told, ()) = tokio::join!(
             async {
-                let told = socket.tell(b"query\n", true, LONG).await;
+                let told = socket.send(b"query\n", true, LONG).await;
                 // The connection is closed, which ends the flood.
                 assert!(socket.idle.lock().unwrap().is_empty());
                 told

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tidings_core::{Decision, Event, Member, MemberEvent, MemberEventKind, ProbeResult, State, Trace};
 
 use super::Log;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Lines about refused input within one [`WINDOW`]; more are only counted.
 const REFUSED_LINES: usize = 10;
@@ -66,15 +66,15 @@ impl Renderer {
                      to their gossip ports by TCP",
                     query.id,
                     query.ltime.0,
-                    Tame(&members.join(", "))
+                    EscapedText(&members.join(", "))
                 ),
             ),
             Event::SyncFailed { peer, reason } => {
-                self.log.error("memberlist", format_args!("Push/Pull with {peer} failed: {}", Tame(reason)));
+                self.log.error("memberlist", format_args!("Push/Pull with {peer} failed: {}", EscapedText(reason)));
             }
             Event::Reconnecting { member } => self
                 .log
-                .info("serf", format_args!("attempting reconnect to {} {}", Tame(member.name()), member.addr())),
+                .info("serf", format_args!("attempting reconnect to {} {}", EscapedText(member.name()), member.addr())),
             Event::NodeClaimLost { node, to } => self.log.warn(
                 "registry",
                 format_args!(
@@ -98,39 +98,51 @@ impl Renderer {
     pub fn decision(&self, trace: &Trace) {
         match &trace.decision {
             Decision::ProbeLate { target, .. } => {
-                self.log.debug("memberlist", format_args!("Failed ping: {} (timeout reached)", Tame(target)));
+                self.log.debug(
+                    "memberlist",
+                    format_args!("Failed ping: {} (timeout reached)", EscapedText(target)),
+                );
             }
             Decision::ProbeEnded { target, result: ProbeResult::AckedByStream, .. } => self.log.warn(
                 "memberlist",
                 format_args!(
                     "Was able to connect to {} over TCP but UDP probes failed, network may be \
                      misconfigured",
-                    Tame(target)
+                    EscapedText(target)
                 ),
             ),
             Decision::ProbeEnded { target, result: ProbeResult::Failed { .. }, .. } => {
                 self.log.info(
                     "memberlist",
-                    format_args!("Suspect {} has failed, no acks received", Tame(target)),
+                    format_args!("Suspect {} has failed, no acks received", EscapedText(target)),
                 );
             }
             Decision::PortClosed { member, from } => self.log.info(
                 "memberlist",
-                format_args!("The gossip port of {} is closed (found by {})", Tame(member), Tame(from)),
+                format_args!(
+                    "The gossip port of {} is closed (found by {})",
+                    EscapedText(member),
+                    EscapedText(from)
+                ),
             ),
             Decision::SuspicionOver { member, confirmations } => self.log.info(
                 "memberlist",
                 format_args!(
                     "Marking {} as failed, suspect timeout reached ({confirmations} peer confirmations)",
-                    Tame(member)
+                    EscapedText(member)
                 ),
             ),
             Decision::Refuted { from, accusation: State::Suspect, .. } => {
-                self.log
-                    .warn("memberlist", format_args!("Refuting a suspect message (from: {})", Tame(from)));
+                self.log.warn(
+                    "memberlist",
+                    format_args!("Refuting a suspect message (from: {})", EscapedText(from)),
+                );
             }
             Decision::Refuted { from, accusation: State::Dead, .. } => {
-                self.log.warn("memberlist", format_args!("Refuting a dead message (from: {})", Tame(from)));
+                self.log.warn(
+                    "memberlist",
+                    format_args!("Refuting a dead message (from: {})", EscapedText(from)),
+                );
             }
             Decision::Refuted { .. } => {
                 self.log.warn("memberlist", format_args!("Refuting an alive message about this agent"));
@@ -139,7 +151,7 @@ impl Renderer {
                 self.log.info("serf", format_args!("Received {operation} query"));
             }
             Decision::KeyQueryFailed { reason } => {
-                self.log.error("serf", format_args!("Failed to change the keyring: {}", Tame(reason)));
+                self.log.error("serf", format_args!("Failed to change the keyring: {}", EscapedText(reason)));
             }
             _ => {}
         }
@@ -149,11 +161,11 @@ impl Renderer {
     pub fn received(&self, event: &Event) {
         match event {
             Event::Members(event) => self.log.info("agent", format_args!("Received event: {}", event.kind)),
-            Event::User(event) => {
-                self.log.info("agent", format_args!("Received event: user-event: {}", Tame(&event.name)))
-            }
+            Event::User(event) => self
+                .log
+                .info("agent", format_args!("Received event: user-event: {}", EscapedText(&event.name))),
             Event::Query(query) => {
-                self.log.info("agent", format_args!("Received event: query: {}", Tame(&query.name)))
+                self.log.info("agent", format_args!("Received event: query: {}", EscapedText(&query.name)))
             }
             _ => {}
         }
@@ -176,7 +188,7 @@ impl Renderer {
     }
 
     fn member(&self, kind: MemberEventKind, member: &Member) {
-        let (name, ip) = (Tame(member.name()), member.addr().ip());
+        let (name, ip) = (EscapedText(member.name()), member.addr().ip());
         match kind {
             MemberEventKind::Join => self.log.info("serf", format_args!("EventMemberJoin: {name} {ip}")),
             // A member that left by itself has left for SWIM as well; one that was forced to is dead there.
@@ -191,7 +203,7 @@ impl Renderer {
     }
 
     fn conflict(&self, existing: &Member, addr: SocketAddr) {
-        let (name, known) = (Tame(existing.name()), existing.addr());
+        let (name, known) = (EscapedText(existing.name()), existing.addr());
         let state = existing.state() as u8;
         self.log.error(
             "memberlist",
@@ -229,7 +241,11 @@ impl Renderer {
         self.in_window += 1;
         self.log.warn(
             "memberlist",
-            format_args!("Refused input: {} from={}", Tame(&refused.reason.to_string()), refused.source),
+            format_args!(
+                "Refused input: {} from={}",
+                EscapedText(&refused.reason.to_string()),
+                refused.source
+            ),
         );
     }
 }

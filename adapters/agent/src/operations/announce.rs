@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use tidings_core::{Command, HeardReport, Reply};
+use tidings_core::{Command, EventReceipts, Reply};
 
 use super::Operator;
 use crate::duration;
@@ -43,8 +43,8 @@ pub(crate) struct Answer {
     pub(crate) cannot_say: Vec<String>,
 }
 
-impl From<HeardReport> for Answer {
-    fn from(report: HeardReport) -> Self {
+impl From<EventReceipts> for Answer {
+    fn from(report: EventReceipts) -> Self {
         let names = |names: Vec<std::sync::Arc<str>>| names.iter().map(ToString::to_string).collect();
         Answer {
             ltime: report.ltime.0,

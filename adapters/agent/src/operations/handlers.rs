@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::Operator;
-use crate::handlers::{Plan, Report};
+use crate::handlers::{HandlerSpec, Report};
 
 /// What is asked: nothing.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -25,14 +25,14 @@ pub(crate) async fn list(operator: Operator, _request: Request) -> Result<Answer
 
 /// Takes what stands in `event_handlers` of a configuration as an object.
 pub(crate) async fn add(operator: Operator, handler: Map<String, Value>) -> Result<Answer, String> {
-    let (filter, plan) = Plan::from_object(handler)?;
+    let (filter, plan) = HandlerSpec::from_object(handler)?;
     let handlers = operator.handlers.add(filter.as_deref().unwrap_or("*"), &plan)?;
     Ok(Answer { handlers })
 }
 
 /// Takes the same; without a filter all are meant that run this.
 pub(crate) async fn remove(operator: Operator, handler: Map<String, Value>) -> Result<Answer, String> {
-    let (filter, plan) = Plan::from_object(handler)?;
+    let (filter, plan) = HandlerSpec::from_object(handler)?;
     let handlers = operator.handlers.remove(filter.as_deref(), &plan)?;
     Ok(Answer { handlers })
 }

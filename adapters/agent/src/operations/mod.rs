@@ -26,7 +26,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use self::keys::Report as KeyReport;
-pub(crate) use self::process::{Asked, Process};
+pub(crate) use self::process::{Process, ProcessRequests};
 use crate::control::Control;
 use crate::handlers::{EventScript, Handlers};
 use crate::rpc::Hub;
@@ -51,7 +51,7 @@ pub(crate) enum OperationError {
     Unknown(String),
     /// It answers with lines as they come, for which there was no room.
     #[error("\"{0}\" goes on: it is a command of its own, and is served over HTTP")]
-    Endless(&'static str),
+    Streaming(&'static str),
     /// The request is not what the operation takes.
     #[error("{0}")]
     Request(serde_json::Error),
@@ -156,7 +156,7 @@ pub(crate) async fn run(operator: Operator, name: &str, body: Bytes) -> Result<D
     let operation = find(name)?;
     match operation.run {
         Run::Once(run) => run(operator, body).await,
-        Run::Endless(_) => Err(OperationError::Endless(operation.name)),
+        Run::Endless(_) => Err(OperationError::Streaming(operation.name)),
     }
 }
 

@@ -17,16 +17,16 @@ pub(crate) struct Process {
 }
 
 /// What clients ask, as the process hears it. Without this they are refused.
-pub(crate) struct Asked {
+pub(crate) struct ProcessRequests {
     left: watch::Receiver<bool>,
     reloads: Mutex<mpsc::Receiver<ReloadReply>>,
 }
 
 impl Process {
-    pub(crate) fn new() -> (Process, Asked) {
+    pub(crate) fn new() -> (Process, ProcessRequests) {
         let (left, has_left) = watch::channel(false);
         let (reload, reloads) = mpsc::channel(1);
-        (Process { left, reload }, Asked { left: has_left, reloads: Mutex::new(reloads) })
+        (Process { left, reload }, ProcessRequests { left: has_left, reloads: Mutex::new(reloads) })
     }
 
     /// Has the configuration read again, and waits until it is in force.
@@ -55,7 +55,7 @@ impl Process {
     }
 }
 
-impl Asked {
+impl ProcessRequests {
     /// Waits until a client made the agent leave and has been told so.
     pub(crate) async fn left(&self) {
         if self.left.clone().wait_for(|left| *left).await.is_err() {

@@ -29,7 +29,7 @@ pub(crate) struct Answer {
     /// How many of them agree.
     pub(crate) agree: usize,
     /// Those that know it otherwise, 16 at most.
-    pub(crate) differ: Vec<Held>,
+    pub(crate) differ: Vec<MemberView>,
     /// Those that have not answered, 16 at most.
     pub(crate) silent: Vec<String>,
 }
@@ -37,14 +37,15 @@ pub(crate) struct Answer {
 /// How one member knows it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Held {
+pub(crate) struct MemberView {
     pub(crate) by: String,
     pub(crate) status: String,
 }
 
 impl From<RemovalReport> for Answer {
     fn from(report: RemovalReport) -> Answer {
-        let held = |(by, status): (String, tidings_core::Status)| Held { by, status: status.to_string() };
+        let held =
+            |(by, status): (String, tidings_core::Status)| MemberView { by, status: status.to_string() };
         Answer {
             name: report.node,
             status: report.status.to_string(),

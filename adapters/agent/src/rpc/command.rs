@@ -11,7 +11,7 @@ use tidings_core::{CommandError, KeyCommand, KeyReport, QueryParams};
 use tidings_tokio::Error;
 
 use super::connection::{Close, Connection, Done};
-use super::feed::{FEEDS_MAX, Feed};
+use super::feed::{FEEDS_MAX, RecordStream};
 use super::members::Filter;
 use super::stats;
 use crate::config::decode_key;
@@ -100,15 +100,15 @@ impl Connection<'_> {
             self.respond(seq, error_text::HANDSHAKE_ALREADY_PERFORMED);
         } else {
             self.handshake_done = true;
-            self.trust();
+            self.raise_limits();
             self.respond(seq, "");
         }
     }
 
     fn auth(&mut self, seq: u64, key: &str) {
-        if same_key(key, &self.shared.auth_key) {
+        if constant_time_eq(key, &self.shared.auth_key) {
             self.authenticated = true;
-            self.trust();
+            self.raise_limits();
             self.respond(seq, "");
         } else {
             self.respond(seq, error_text::INVALID_AUTHENTICATION_TOKEN);
@@ -146,19 +146,19 @@ impl Connection<'_> {
         }
         let events = self.shared.hub.subscribe(filters, self.from.clone());
         self.respond(seq, "");
-        self.feeds.add(Feed::stream(seq, events));
+        self.feeds.add(RecordStream::stream(seq, events));
     }
 
     fn monitor(&mut self, seq: u64, level: &str) {
         let Some(level) = Level::parse(level) else {
             return self.respond(seq, &format!("Unknown log level: {}", level.to_uppercase()));
         };
-        if self.feeds.any(Feed::is_monitor) {
+        if self.feeds.any(RecordStream::is_monitor) {
             return self.respond(seq, error_text::MONITOR_EXISTS);
         }
         let subscription = self.shared.control.log().subscribe(level, self.from.clone());
         self.respond(seq, "");
-        self.feeds.add(Feed::monitor(seq, subscription));
+        self.feeds.add(RecordStream::monitor(seq, subscription));
     }
 
     fn query(&mut self, seq: u64, request: protocol::Query) {
@@ -177,7 +177,7 @@ impl Connection<'_> {
         };
         self.later(seq, async move {
             match control.query(params).await {
-                Ok(query) => Done { feed: Some(Feed::query(seq, query)), ..Done::default() },
+                Ok(query) => Done { feed: Some(RecordStream::query(seq, query)), ..Done::default() },
                 Err(error) => failed(&error),
             }
         });
@@ -299,7 +299,7 @@ fn failed(error: &impl ToString) -> Done {
 
 /// Compares keys in a time that does not tell how much of a wrong one was right. An empty key is
 /// right where none is needed.
-fn same_key(given: &str, wanted: &str) -> bool {
+fn constant_time_eq(given: &str, wanted: &str) -> bool {
     let differences = given.bytes().zip(wanted.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b));
     given.len() == wanted.len() && differences == 0
 }
@@ -310,10 +310,10 @@ mod tests {
 
     #[test]
     fn only_the_whole_key_is_right() {
-        assert!(same_key("s3cret", "s3cret"));
-        assert!(same_key("", ""));
+        assert!(constant_time_eq("s3cret", "s3cret"));
+        assert!(constant_time_eq("", ""));
         for wrong in ["", "s3cre", "s3crets", "S3cret"] {
-            assert!(!same_key(wrong, "s3cret"), "{wrong}");
+            assert!(!constant_time_eq(wrong, "s3cret"), "{wrong}");
         }
     }
 }

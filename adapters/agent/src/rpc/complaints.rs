@@ -12,15 +12,15 @@ const WHILE: Duration = Duration::from_secs(10);
 
 /// The log of complaints about clients. Clones share it.
 #[derive(Clone)]
-pub(super) struct Complaints {
+pub(super) struct RateLimitedLog {
     log: Log,
     /// Complaints of this while; zero: none has begun.
     said: Arc<Mutex<u64>>,
 }
 
-impl Complaints {
+impl RateLimitedLog {
     pub(super) fn new(log: Log) -> Self {
-        Complaints { log, said: Arc::default() }
+        RateLimitedLog { log, said: Arc::default() }
     }
 
     /// Writes a line, unless there were many already.
@@ -59,7 +59,7 @@ mod tests {
     #[tokio::test]
     async fn a_flood_of_complaints_is_counted() {
         let log = Log::new(Level::Info, None);
-        let complaints = Complaints::new(log.clone());
+        let complaints = RateLimitedLog::new(log.clone());
         let lines = || log.subscribe(Level::Warn, "test".into()).backlog;
         for client in 0..1000 {
             complaints.tell(Level::Warn, format_args!("turning away {client}"));

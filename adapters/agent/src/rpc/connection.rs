@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Shared;
-use super::feed::{self, Feed, Feeds, PendingQueries, Record};
+use super::feed::{self, PendingQueries, Record, RecordStream, RecordStreams};
 use crate::clients::Client;
 use crate::log::Level;
 use crate::socket::Socket;
@@ -25,7 +25,7 @@ use crate::socket::Socket;
 /// among the longest.
 const OBJECT_BYTES_MAX: usize = 4 << 20;
 /// The same for a client that has not shaken hands and shown its key.
-const STRANGER_BYTES_MAX: usize = 4 << 10;
+const UNAUTHENTICATED_BYTES_MAX: usize = 4 << 10;
 /// Bytes of requests read ahead of the one that is carried out, besides one object.
 const AHEAD_BYTES_MAX: usize = 32 << 10;
 /// While this much waits to be sent, no request is taken up and no record added.
@@ -47,7 +47,7 @@ const DRAIN_TIME: Duration = Duration::from_secs(10);
 const READ_BYTES: usize = 4096;
 
 /// A request that takes time; it goes on when the connection is closed meanwhile.
-pub(super) type Pending = Pin<Box<dyn Future<Output = Done> + Send>>;
+pub(super) type RequestFuture = Pin<Box<dyn Future<Output = Done> + Send>>;
 
 /// What came of a request.
 #[derive(Default)]
@@ -56,7 +56,7 @@ pub(super) struct Done {
     pub(super) error: String,
     /// The encoded body of the response; empty: none.
     pub(super) body: Vec<u8>,
-    pub(super) feed: Option<Feed>,
+    pub(super) feed: Option<RecordStream>,
     /// The query that need not be remembered any more.
     pub(super) answered: Option<u64>,
     /// The agent has left the cluster, and ends when this is dropped.
@@ -71,7 +71,7 @@ pub(super) struct Connection<'a> {
     pub(super) shared: &'a Arc<Shared>,
     /// Who it is, for the log.
     pub(super) from: String,
-    pub(super) feeds: Feeds,
+    pub(super) feeds: RecordStreams,
     pub(super) queries: PendingQueries,
     pub(super) handshake_done: bool,
     pub(super) authenticated: bool,
@@ -84,7 +84,7 @@ pub(super) struct Connection<'a> {
     header: RequestHeader,
     /// The command whose body comes next.
     awaiting: Option<Command>,
-    pending: Option<(u64, Pending)>,
+    pending: Option<(u64, RequestFuture)>,
     /// Nothing more is read; what is complete is still answered.
     ending: bool,
     /// The agent has left and waits for this to be dropped.
@@ -119,12 +119,12 @@ impl<'a> Connection<'a> {
         Connection {
             shared,
             from,
-            feeds: Feeds::default(),
+            feeds: RecordStreams::default(),
             queries: PendingQueries::default(),
             handshake_done: false,
             authenticated: shared.auth_key.is_empty(),
-            inbox: ObjectBuffer::new(STRANGER_BYTES_MAX),
-            object_bytes_max: STRANGER_BYTES_MAX,
+            inbox: ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX),
+            object_bytes_max: UNAUTHENTICATED_BYTES_MAX,
             out: Vec::new(),
             sent: 0,
             header: RequestHeader::default(),
@@ -256,8 +256,8 @@ impl<'a> Connection<'a> {
             if end.is_err() {
                 // What was said before is still sent; the rest of the input is not looked at.
                 self.ending = true;
-                self.inbox = ObjectBuffer::new(STRANGER_BYTES_MAX);
-                self.feeds = Feeds::default();
+                self.inbox = ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX);
+                self.feeds = RecordStreams::default();
             }
         }
     }
@@ -314,7 +314,7 @@ impl<'a> Connection<'a> {
     }
 
     /// Takes larger requests from a client that is no stranger any more.
-    pub(super) fn trust(&mut self) {
+    pub(super) fn raise_limits(&mut self) {
         if self.handshake_done && self.authenticated && self.object_bytes_max != OBJECT_BYTES_MAX {
             let mut inbox = ObjectBuffer::new(OBJECT_BYTES_MAX);
             inbox.extend(self.inbox.spare());
@@ -339,7 +339,7 @@ impl<'a> Connection<'a> {
 
     /// Begins what may be finished later; the next request waits.
     pub(super) fn later(&mut self, seq: u64, pending: impl Future<Output = Done> + Send + 'static) {
-        let mut pending: Pending = Box::pin(pending);
+        let mut pending: RequestFuture = Box::pin(pending);
         // At once: a client may be gone the next moment, and what it asked for is done all the same.
         match pending.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(done) => self.finish(seq, done),
@@ -383,13 +383,13 @@ async fn passed(deadline: Option<(Instant, &'static str)>) -> &'static str {
 }
 
 /// Waits for the pending request; not to be called without one.
-async fn finished(pending: &mut Option<(u64, Pending)>) -> (u64, Done) {
+async fn finished(pending: &mut Option<(u64, RequestFuture)>) -> (u64, Done) {
     match pending {
         Some((seq, pending)) => (*seq, pending.as_mut().await),
         None => std::future::pending().await,
     }
 }
 
-async fn next_record(feeds: &mut Feeds) -> (u64, Record) {
+async fn next_record(feeds: &mut RecordStreams) -> (u64, Record) {
     std::future::poll_fn(|context| feeds.poll(context)).await
 }

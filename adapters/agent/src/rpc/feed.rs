@@ -23,7 +23,7 @@ const QUERIES_MAX: usize = 1024;
 const ANSWERS_WAITING: usize = 64;
 
 /// Something the connection sends records of.
-pub(super) struct Feed {
+pub(super) struct RecordStream {
     /// The number of the request that started it.
     pub(super) seq: u64,
     source: Source,
@@ -41,18 +41,18 @@ pub(super) enum Record {
     Answer(QueryRecord),
 }
 
-impl Feed {
-    pub(super) fn stream(seq: u64, events: mpsc::Receiver<Arc<Event>>) -> Feed {
-        Feed { seq, source: Source::Stream(events) }
+impl RecordStream {
+    pub(super) fn stream(seq: u64, events: mpsc::Receiver<Arc<Event>>) -> RecordStream {
+        RecordStream { seq, source: Source::Stream(events) }
     }
 
-    pub(super) fn monitor(seq: u64, subscription: Subscription) -> Feed {
+    pub(super) fn monitor(seq: u64, subscription: Subscription) -> RecordStream {
         let Subscription { backlog, live } = subscription;
-        Feed { seq, source: Source::Monitor { backlog: backlog.into(), live } }
+        RecordStream { seq, source: Source::Monitor { backlog: backlog.into(), live } }
     }
 
     /// Answers are forwarded by a task that ends with the query or the connection.
-    pub(super) fn query(seq: u64, mut query: QueryStream) -> Feed {
+    pub(super) fn query(seq: u64, mut query: QueryStream) -> RecordStream {
         let (records, receiver) = mpsc::channel(ANSWERS_WAITING);
         tokio::spawn(async move {
             while let Some(item) = query.next().await {
@@ -62,7 +62,7 @@ impl Feed {
                 }
             }
         });
-        Feed { seq, source: Source::Query(receiver) }
+        RecordStream { seq, source: Source::Query(receiver) }
     }
 
     pub(super) fn is_stream(&self) -> bool {
@@ -98,14 +98,14 @@ fn query_record(item: QueryItem) -> Option<QueryRecord> {
 
 /// All feeds of a connection; each gets its turn.
 #[derive(Default)]
-pub(super) struct Feeds {
-    list: Vec<Feed>,
+pub(super) struct RecordStreams {
+    list: Vec<RecordStream>,
     /// The feed that is looked at first next time, so that each has its turn.
     turn: usize,
 }
 
-impl Feeds {
-    pub(super) fn add(&mut self, feed: Feed) {
+impl RecordStreams {
+    pub(super) fn add(&mut self, feed: RecordStream) {
         self.list.push(feed);
     }
 
@@ -113,7 +113,7 @@ impl Feeds {
         self.list.len()
     }
 
-    pub(super) fn any(&self, test: impl Fn(&Feed) -> bool) -> bool {
+    pub(super) fn any(&self, test: impl Fn(&RecordStream) -> bool) -> bool {
         self.list.iter().any(test)
     }
 

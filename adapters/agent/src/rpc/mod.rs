@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use self::complaints::Complaints;
+use self::complaints::RateLimitedLog;
 pub use self::hub::Hub;
 use self::members::MembersCache;
 pub(crate) use self::members::{Filter, to_protocol as member};
@@ -28,7 +28,7 @@ use crate::blued::Blued;
 use crate::clients::Clients;
 use crate::control::Control;
 use crate::handlers::EventScript;
-use crate::listen::{Door, NOWHERE};
+use crate::listen::{NOWHERE, RpcListener};
 use crate::log::Level;
 use crate::operations::{Operator, Process};
 use crate::socket::Listener;
@@ -65,7 +65,7 @@ pub(crate) struct Shared {
     /// What `call` works on, if there is an agent around the node.
     operator: Option<Operator>,
     members: MembersCache,
-    complaints: Complaints,
+    complaints: RateLimitedLog,
     clients: Arc<Clients>,
     /// Bytes of unfinished requests of all clients.
     unfinished: AtomicUsize,
@@ -90,23 +90,23 @@ impl Server {
     /// # Errors
     /// The runtime does not take the socket.
     pub fn start(listener: std::net::TcpListener, setup: Setup) -> io::Result<Server> {
-        Server::start_with(Some(Door::Tcp(listener)), setup, None)
+        Server::start_with(Some(RpcListener::Tcp(listener)), setup, None)
     }
 
     /// As [`start`](Self::start), by any door or none, with the operations of an agent.
     pub(crate) fn start_with(
-        door: Option<Door>,
+        door: Option<RpcListener>,
         setup: Setup,
         operator: Option<Operator>,
     ) -> io::Result<Server> {
         let Setup { control, hub, auth_key, handlers, blued } = setup;
-        let local_addr = door.as_ref().map_or(Ok(NOWHERE), Door::local_addr)?;
+        let local_addr = door.as_ref().map_or(Ok(NOWHERE), RpcListener::local_addr)?;
         let listener = door.map(Listener::new).transpose()?;
         let process = match &operator {
             Some(operator) => operator.process.clone(),
             None => Process::new().0,
         };
-        let complaints = Complaints::new(control.log().clone());
+        let complaints = RateLimitedLog::new(control.log().clone());
         let shared = Arc::new(Shared {
             control,
             hub,

@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use super::error::{Refused, ServicesError};
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::config::Defined;
 use crate::errors::FileError;
 use crate::files;
@@ -27,8 +27,8 @@ const TOGETHER: usize = 256;
 const FILE_NAME: &str = "from-files.json";
 
 /// What of the files is registered.
-pub(super) struct FromFiles {
-    directory: Directory,
+pub(super) struct ConfigServices {
+    directory: LiveCatalog,
     path: Option<PathBuf>,
     state: Mutex<State>,
 }
@@ -47,13 +47,13 @@ struct Registered {
     checks: BTreeMap<Text, CheckSpec>,
 }
 
-impl FromFiles {
+impl ConfigServices {
     /// Over a running node; what an earlier run left is read from its data directory.
-    pub(super) fn new(directory: Directory, data_dir: Option<&Path>) -> Self {
+    pub(super) fn new(directory: LiveCatalog, data_dir: Option<&Path>) -> Self {
         let path = data_dir.map(|dir| dir.join(FILE_NAME));
         let text = path.as_ref().and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
         let state = State { current: Arc::default(), earlier: Defined::parse_each(&text), noted: text };
-        FromFiles { directory, path, state: Mutex::new(state) }
+        ConfigServices { directory, path, state: Mutex::new(state) }
     }
 
     /// Registers what is defined and not there or different, and removes what was defined and is no

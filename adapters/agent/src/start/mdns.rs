@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Agent;
 use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
-use crate::dice::Dice;
+use crate::dice::SharedRng;
 use crate::dns::multicast::{Announced, Cluster, PORT};
 use crate::errors::reason;
 
@@ -62,7 +62,7 @@ pub(super) async fn discover(agent: &Agent, config: &AgentConfig) {
         own,
         addr: node.advertise,
         replay: config.replay_on_join,
-        dice: Dice::seeded().unwrap_or_else(|_| Dice::new(u64::from(std::process::id()))),
+        dice: SharedRng::seeded().unwrap_or_else(|_| SharedRng::new(u64::from(std::process::id()))),
         answered: Answered::default(),
         failed: BTreeMap::new(),
         joining: JoinSet::new(),
@@ -77,7 +77,7 @@ struct Search<'a> {
     own: Announced,
     addr: SocketAddr,
     replay: bool,
-    dice: Dice,
+    dice: SharedRng,
     answered: Answered,
     /// Who could not be joined: how often, and when to try again.
     failed: BTreeMap<SocketAddr, (u32, Instant)>,
@@ -158,7 +158,7 @@ impl Search<'_> {
     /// # Errors
     /// Why that can be done by neither protocol.
     async fn ask(&self, network: &mut Network) -> Result<(), String> {
-        let place = Place::find(self.mdns.interface.as_deref(), self.addr.ip())?;
+        let place = NetworkInterface::find(self.mdns.interface.as_deref(), self.addr.ip())?;
         // Where the system chooses, it may have another choice by now.
         if network.place != Some(place) || place.index == 0 {
             *network = Network { place: Some(place), sockets: self.open(&place)? };
@@ -177,7 +177,7 @@ impl Search<'_> {
     ///
     /// # Errors
     /// There is none.
-    fn open(&self, place: &Place) -> Result<Vec<Sockets>, String> {
+    fn open(&self, place: &NetworkInterface) -> Result<Vec<Sockets>, String> {
         let v6 = self.mdns.ipv6.then(|| Sockets::open_v6(place));
         let v4 = self.mdns.ipv4.then(|| Sockets::open_v4(place));
         let (mut opened, mut problem) = (Vec::new(), String::new());
@@ -267,25 +267,25 @@ impl Search<'_> {
 /// Where members are looked for.
 #[derive(Default)]
 struct Network {
-    place: Option<Place>,
+    place: Option<NetworkInterface>,
     sockets: Vec<Sockets>,
 }
 
 /// The interface that is looked on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct NetworkInterface {
     /// Its IPv4 address; unspecified: the system chooses.
     v4: Ipv4Addr,
     /// Its number; 0: the system chooses.
     index: u32,
 }
 
-impl Place {
+impl NetworkInterface {
     /// The interface of this name, or else that of an address.
     ///
     /// # Errors
     /// There is none of this name, or it has no address yet.
-    fn find(name: Option<&str>, own: IpAddr) -> Result<Place, String> {
+    fn find(name: Option<&str>, own: IpAddr) -> Result<NetworkInterface, String> {
         let all = if_addrs::get_if_addrs().map_err(|error| reason(&error))?;
         let found = match name {
             Some(name) => all.iter().find(|it| it.name == name),
@@ -295,12 +295,12 @@ impl Place {
             return match name {
                 Some(name) => Err(format!("no interface '{name}' with an address")),
                 // Others reach this host at an address that it does not have itself.
-                None => Ok(Place { v4: Ipv4Addr::UNSPECIFIED, index: 0 }),
+                None => Ok(NetworkInterface { v4: Ipv4Addr::UNSPECIFIED, index: 0 }),
             };
         };
         let mut addrs = all.iter().filter(|it| it.name == found.name).map(|it| it.ip());
         let v4 = addrs.find_map(|ip| if let IpAddr::V4(ip) = ip { Some(ip) } else { None });
-        Ok(Place { v4: v4.unwrap_or(Ipv4Addr::UNSPECIFIED), index: found.index.unwrap_or(0) })
+        Ok(NetworkInterface { v4: v4.unwrap_or(Ipv4Addr::UNSPECIFIED), index: found.index.unwrap_or(0) })
     }
 }
 
@@ -315,7 +315,7 @@ struct Sockets {
 }
 
 impl Sockets {
-    fn open_v4(place: &Place) -> io::Result<Sockets> {
+    fn open_v4(place: &NetworkInterface) -> io::Result<Sockets> {
         let socket = |at: SocketAddr| {
             let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
             socket.set_multicast_if_v4(&place.v4)?;
@@ -332,7 +332,7 @@ impl Sockets {
         Ok(Sockets { group, listener: unless_taken(socket(group))?, asker })
     }
 
-    fn open_v6(place: &Place) -> io::Result<Sockets> {
+    fn open_v6(place: &NetworkInterface) -> io::Result<Sockets> {
         let socket = |at: SocketAddr| {
             let socket = Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP))?;
             socket.set_only_v6(true)?;
@@ -426,10 +426,14 @@ mod tests {
     #[test]
     fn members_are_looked_for_on_the_interface_of_the_own_address() {
         let loopback = Ipv4Addr::LOCALHOST;
-        let here = Place::find(None, loopback.into()).unwrap();
+        let here = NetworkInterface::find(None, loopback.into()).unwrap();
         assert!(here.v4 == loopback && here.index > 0, "{here:?}");
-        let elsewhere = Place::find(None, Ipv4Addr::new(192, 0, 2, 1).into()).unwrap();
-        assert_eq!(elsewhere, Place { v4: Ipv4Addr::UNSPECIFIED, index: 0 });
-        assert!(Place::find(Some("no-such-one"), loopback.into()).unwrap_err().contains("'no-such-one'"));
+        let elsewhere = NetworkInterface::find(None, Ipv4Addr::new(192, 0, 2, 1).into()).unwrap();
+        assert_eq!(elsewhere, NetworkInterface { v4: Ipv4Addr::UNSPECIFIED, index: 0 });
+        assert!(
+            NetworkInterface::find(Some("no-such-one"), loopback.into())
+                .unwrap_err()
+                .contains("'no-such-one'")
+        );
     }
 }

@@ -27,7 +27,7 @@ use tokio::task::JoinHandle;
 
 pub use self::error::{DataError, Interface, Refused, ReloadError, ServicesError, StartError};
 use self::events::Dispatcher;
-use self::registry::{Registry, Starting};
+use self::registry::{PreparedServices, Registry};
 pub use self::run::run;
 use crate::blued::Rest;
 use crate::config::AgentConfig;
@@ -35,9 +35,9 @@ use crate::consul;
 use crate::control::Control;
 use crate::dns;
 use crate::handlers::Handlers;
-use crate::listen::{self, Door};
+use crate::listen::{self, RpcListener};
 use crate::log::Log;
-use crate::operations::{Asked, Operator, Process};
+use crate::operations::{Operator, Process, ProcessRequests};
 use crate::rpc::{self, Hub, Server};
 
 /// How long the last events may take to reach log and streams at the end.
@@ -47,7 +47,7 @@ const LAST_EVENTS: Duration = Duration::from_millis(500);
 pub struct Agent {
     control: Control,
     server: Server,
-    asked: Asked,
+    asked: ProcessRequests,
     registry: Registry,
     handlers: Arc<Handlers>,
     dispatcher: JoinHandle<()>,
@@ -76,7 +76,7 @@ impl Agent {
         let mut options = Options::default();
         options.bind = Some(config.bind);
         options.interface = interface;
-        let started = Starting::prepare(config, &mut core, &mut options, &log)?;
+        let started = PreparedServices::prepare(config, &mut core, &mut options, &log)?;
         let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
         match Agent::serve(config, log, started, node.clone(), events).await {
             Ok(agent) => Ok(agent),
@@ -91,13 +91,13 @@ impl Agent {
     async fn serve(
         config: &AgentConfig,
         log: Log,
-        mut started: Starting,
+        mut started: PreparedServices,
         node: Handle,
         mut events: Events,
     ) -> Result<Agent, StartError> {
         let door = listen::rpc(&config.rpc_addr, config.rpc_socket_mode);
         let door = door.map_err(StartError::listen(Interface::Rpc))?;
-        let rpc_addr = door.as_ref().map_or(Ok(listen::NOWHERE), Door::local_addr);
+        let rpc_addr = door.as_ref().map_or(Ok(listen::NOWHERE), RpcListener::local_addr);
         let rpc_addr = rpc_addr.map_err(StartError::listen(Interface::Rpc))?;
         if rpc_addr.port() != 0 && !rpc_addr.ip().is_loopback() && config.rpc_auth.is_empty() {
             log.warn(

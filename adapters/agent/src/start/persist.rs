@@ -58,7 +58,7 @@ impl Writer {
 
     /// Writes a batch; what went wrong, if something did that nobody else is told of.
     fn write(&mut self, batch: Vec<PersistRequest>) -> Option<String> {
-        let (mut pending, mut noted) = (Pending::default(), Pending::default());
+        let (mut pending, mut noted) = (WriteBatch::default(), WriteBatch::default());
         let (mut failure, mut snapshot, mut flushes) = (None, Ok(()), false);
         match self.registrations.as_mut().map_or(Ok(false), RegistrationLog::restore) {
             Ok(true) => {
@@ -121,12 +121,12 @@ impl Writer {
 
 /// Records to be appended, and the replies that are due when they are on disk.
 #[derive(Default)]
-struct Pending {
+struct WriteBatch {
     bytes: Vec<u8>,
     replies: Vec<PersistReply>,
 }
 
-impl Pending {
+impl WriteBatch {
     fn finish(self, result: &Result<(), FileError>) {
         let result = result.as_ref().map_err(ToString::to_string).copied();
         self.replies.into_iter().for_each(|reply| reply.done(result.clone()));

@@ -11,22 +11,24 @@ use tokio::task::JoinHandle;
 use super::data::{APPS, DataDir, QUERIES};
 use super::error::{DataError, Interface, ReloadError, ServicesError, StartError};
 use super::forbidden;
-use super::from_files::FromFiles;
+use super::from_files::ConfigServices;
 use super::persist::Writer;
 use super::snapshot::SnapshotFile;
 use crate::blued::{self, Blued, Rest};
-use crate::catalog::{self, Directory};
+use crate::catalog::{self, LiveCatalog};
 use crate::checks;
-use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, Live, RegistryConfig, StoreConfig};
+use crate::config::{
+    AgentConfig, Defined, DnsConfig, HttpConfig, RegistryConfig, ReloadableConfig, StoreConfig,
+};
 use crate::consul::{ReloadRequest, Server, Setup};
 use crate::dns::{self, NamesTooLong, Sockets};
-use crate::listen::{self, Door};
+use crate::listen::{self, RpcListener};
 use crate::log::Log;
 use crate::operations::Operator;
 use crate::socket::Listener;
 use crate::store::etcd::Etcd;
 use crate::store::local::Local;
-use crate::store::{self, Keeper, announce};
+use crate::store::{self, StoreBackend, announce};
 use crate::tls::Certificates;
 
 /// Writes that may wait for the disk; more fail.
@@ -38,13 +40,13 @@ const PROBES: usize = 4096;
 const PASSED_ON: usize = 1024;
 
 /// What is ready before the node is.
-pub(super) struct Starting {
+pub(super) struct PreparedServices {
     probes: Option<mpsc::Receiver<CheckRequest>>,
-    http: Option<Door>,
+    http: Option<RpcListener>,
     rest: Option<TcpListener>,
     dns: Option<Sockets>,
     certificates: Option<Arc<Certificates>>,
-    keeper: Option<Arc<Keeper>>,
+    keeper: Option<Arc<StoreBackend>>,
     /// Whom an earlier run knew.
     pub(super) known: Vec<(String, SocketAddr)>,
     /// The members of a snapshot that appears after the start.
@@ -55,7 +57,7 @@ pub(super) struct Starting {
     for_all: Option<(String, mpsc::Receiver<MemberRequest>)>,
 }
 
-impl Starting {
+impl PreparedServices {
     /// Takes hold of the data directory and the ports, and tells the node what an earlier run left.
     ///
     /// # Errors
@@ -65,7 +67,7 @@ impl Starting {
         core: &mut Config,
         options: &mut Options,
         log: &Log,
-    ) -> Result<Starting, StartError> {
+    ) -> Result<PreparedServices, StartError> {
         let registry = &config.registry;
         let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
         let files =
@@ -76,7 +78,7 @@ impl Starting {
         let certificates = certificates.map(Arc::new);
         let http = registry.http.as_ref().map(|http| match http.rules.socket() {
             Some(path) => listen::unix(path, config.rpc_socket_mode),
-            None => listen::tcp(&http.addr.to_string()).map(Door::Tcp),
+            None => listen::tcp(&http.addr.to_string()).map(RpcListener::Tcp),
         });
         let http = http.transpose().map_err(StartError::listen(Interface::Http))?;
         let rest = registry.rest.as_ref().map(|rest| listen::tcp(&rest.addr.to_string())).transpose();
@@ -115,7 +117,7 @@ impl Starting {
         let mut for_all = None;
         let keeper = match (&registry.store, &data) {
             (Some(StoreConfig::Etcd(etcd)), _) => {
-                Some(Keeper::Etcd(Etcd::start(etcd.clone(), config.core.name.clone(), log.clone())))
+                Some(StoreBackend::Etcd(Etcd::start(etcd.clone(), config.core.name.clone(), log.clone())))
             }
             (Some(StoreConfig::Disk), Some(data)) => {
                 let (sender, requests) = mpsc::channel(PASSED_ON);
@@ -127,9 +129,9 @@ impl Starting {
                 for_all = Some((data.store_id()?, requests));
                 let (local, news) = data.store(log).map_err(DataError::from)?;
                 news.iter().for_each(|(level, news)| log.write(*level, "store", format_args!("{news}")));
-                Some(Keeper::Local(local))
+                Some(StoreBackend::Local(local))
             }
-            (Some(_), _) => Some(Keeper::Local(Local::in_memory())),
+            (Some(_), _) => Some(StoreBackend::Local(Local::in_memory())),
             (None, _) => None,
         };
         if data.is_some() || config.keyring_file.is_some() || snapshot.is_some() {
@@ -147,7 +149,18 @@ impl Starting {
         });
         let keeper = keeper.map(Arc::new);
         let rejoins = !known.is_empty();
-        Ok(Starting { probes, http, rest, dns, certificates, keeper, known, late_snapshot, rejoins, for_all })
+        Ok(PreparedServices {
+            probes,
+            http,
+            rest,
+            dns,
+            certificates,
+            keeper,
+            known,
+            late_snapshot,
+            rejoins,
+            for_all,
+        })
     }
 
     /// Serves the node that was started, whose RPC listens at `rpc_addr`.
@@ -186,13 +199,13 @@ impl Starting {
                 .log()
                 .error("store", format_args!("Other agents cannot be told who has the store: {error}"));
         }
-        let directory = Directory::new(control.node().clone());
+        let directory = LiveCatalog::new(control.node().clone());
         let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
         if has_seeds || self.rejoins || config.mdns.is_some() {
-            directory.expect_others();
+            directory.delay_until_synced();
         }
         let RegistryConfig { http, rest, dns, data_dir, limits, .. } = &config.registry;
-        registry.from_files = Some(FromFiles::new(directory.clone(), data_dir.as_deref()));
+        registry.from_files = Some(ConfigServices::new(directory.clone(), data_dir.as_deref()));
         registry.ends = self
             .keeper
             .clone()
@@ -240,7 +253,7 @@ impl Starting {
             certificates: self.certificates,
             queries: data_dir.as_ref().map(|dir| dir.join(QUERIES)),
             reload,
-            store: store::Handle(self.keeper),
+            store: store::StoreHandle(self.keeper),
         };
         let listener = self.http.map(Listener::new).transpose();
         let served = listener.and_then(|it| Server::start_with(it, setup, passed_on, Some(operator.clone())));
@@ -260,8 +273,8 @@ pub(super) struct Registry {
     follower: Option<JoinHandle<()>>,
     /// Ends sessions.
     ends: Option<JoinHandle<()>>,
-    keeper: Option<Arc<Keeper>>,
-    from_files: Option<FromFiles>,
+    keeper: Option<Arc<StoreBackend>>,
+    from_files: Option<ConfigServices>,
     certificates: Option<Arc<Certificates>>,
     reloads: Mutex<mpsc::Receiver<ReloadRequest>>,
     log: Log,
@@ -285,7 +298,11 @@ impl Registry {
     ///
     /// # Errors
     /// What cannot be used; then all is as it was.
-    pub(super) async fn reload(&self, before: &Live, now: &Live) -> Result<(), ReloadError> {
+    pub(super) async fn reload(
+        &self,
+        before: &ReloadableConfig,
+        now: &ReloadableConfig,
+    ) -> Result<(), ReloadError> {
         let certificate = self.certificates.as_ref().map(|it| it.read_again()).transpose()?;
         self.reload_dns(now.dns.as_ref())?;
         if let Err(error) = self.define(&now.defined).await {

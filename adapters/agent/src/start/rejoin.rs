@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::AgentConfig;
 use crate::control::Control;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Members that are tried again and again while this agent is alone.
 const SEEDS: usize = 32;
@@ -37,7 +37,10 @@ pub(super) async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, 
         let (count, names) = (known.len(), names.join(", "));
         control.log().warn(
             "serf",
-            format_args!("Members of the snapshot that have not come back ({count}): {}", Tame(&names)),
+            format_args!(
+                "Members of the snapshot that have not come back ({count}): {}",
+                EscapedText(&names)
+            ),
         );
     }
 }
@@ -85,7 +88,7 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
         if let Some((name, addr)) = next {
             log.info(
                 "serf",
-                format_args!("Attempting re-join to previously known node: {}: {addr}", Tame(&name)),
+                format_args!("Attempting re-join to previously known node: {}: {addr}", EscapedText(&name)),
             );
             let node = node.clone();
             attempts.spawn(async move {
@@ -100,7 +103,10 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
         };
         match ended {
             Some(Ok((name, addr, Ok(_)))) => {
-                log.info("serf", format_args!("Re-joined to previously known node: {}: {addr}", Tame(&name)));
+                log.info(
+                    "serf",
+                    format_args!("Re-joined to previously known node: {}: {addr}", EscapedText(&name)),
+                );
                 missing_left.get_or_insert(SEEDS);
             }
             Some(Ok((.., Err(Error::Command(CommandError::Join(_) | CommandError::OnlyItself(_)))))) => {}

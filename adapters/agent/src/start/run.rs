@@ -14,8 +14,8 @@ use super::signals::{AgentSignal, Signals};
 use super::{Agent, ReloadError, StartError, address, check, mdns, retry, telemetry};
 use crate::children;
 use crate::config::{
-    AgentConfig, ConfigError, EncryptionConfig, FlagError, Flags, HttpConfig, Live, RegistryConfig, Settings,
-    hint_of, resolve,
+    AgentConfig, ConfigError, EncryptionConfig, FlagError, Flags, HttpConfig, RegistryConfig,
+    ReloadableConfig, Settings, hint_of, resolve,
 };
 use crate::log::{Console, Level, Log, Syslog};
 
@@ -76,7 +76,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     let status = match runtime.block_on(start_and_run(&flags, outputs)) {
         Ok(status) => status,
         Err(error) => {
-            complain(outputs, &error, error.hint());
+            report_error(outputs, &error, error.hint());
             1
         }
     };
@@ -97,14 +97,14 @@ fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
             1
         }
         FlagError::Value(problem) => {
-            complain(outputs, problem, hint_of(problem));
+            report_error(outputs, problem, hint_of(problem));
             1
         }
     }
 }
 
 /// Tells why the configuration cannot be used. What the original does not say goes to stderr.
-fn complain(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
+fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
     outputs.out.headline(&error.to_string());
     if let Some(hint) = hint {
         outputs.errors.plain(&hint);
@@ -167,7 +167,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     console.plain("");
     log.release();
     let running = Running { flags, outputs, log, live: config.live.clone(), config: &config, settings };
-    Ok(running.until_the_end(agent, &mut signals).await)
+    Ok(running.run_until_exit(agent, &mut signals).await)
 }
 
 /// Waits for a signal that ends the agent.
@@ -235,11 +235,11 @@ struct Running<'a> {
     config: &'a AgentConfig,
     /// As they were at the start.
     settings: Settings,
-    live: Live,
+    live: ReloadableConfig,
 }
 
 impl Running<'_> {
-    async fn until_the_end(mut self, agent: Agent, signals: &mut Signals) -> u8 {
+    async fn run_until_exit(mut self, agent: Agent, signals: &mut Signals) -> u8 {
         let end = self.wait(&agent, signals).await;
         agent.shutdown(end.left).await;
         end.status
@@ -330,7 +330,7 @@ impl Running<'_> {
         let (live, registry, settings) = match done {
             Ok(done) => done,
             Err(error) => {
-                complain(self.outputs, &error, error.hint());
+                report_error(self.outputs, &error, error.hint());
                 self.outputs.out.headline("Failed to reload configs");
                 return Err(error);
             }
@@ -400,11 +400,14 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
 }
 
 /// Reads files and flags. They may name hosts, and looking those up may take long: the node must not wait.
-async fn read_again(flags: Flags, console: Console) -> Result<(Live, RegistryConfig, Settings), ReloadError> {
+async fn read_again(
+    flags: Flags,
+    console: Console,
+) -> Result<(ReloadableConfig, RegistryConfig, Settings), ReloadError> {
     let read = tokio::task::spawn_blocking(move || {
         let settings = flags.read()?;
         settings.warn_of_unread(&mut |notice| console.headline(notice));
-        let live = Live::new(&settings)?;
+        let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
         // What only a start reads is checked, too: the next one must not fail for it.
         let registry = RegistryConfig::new(&settings)?;

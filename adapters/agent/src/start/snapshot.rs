@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use tidings_core::serf::snapshot::Snapshot;
-use tidings_core::serf::told::Told;
+use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Restored, Time};
 use tokio::sync::oneshot;
 
@@ -48,7 +48,7 @@ impl SnapshotFile {
         rejoin: bool,
         members_max: usize,
         log: &Log,
-    ) -> Result<(SnapshotFile, Restored, Told), DataError> {
+    ) -> Result<(SnapshotFile, Restored, DeliveredEvents), DataError> {
         let wrong = |error| FileError::new("open", path, error);
         let mut options = OpenOptions::new();
         let (mut file, is_writable) = match options.read(true).append(true).create(true).open(path) {
@@ -86,7 +86,7 @@ impl SnapshotFile {
                 format_args!("The snapshot is void, since this agent left its cluster: {advice}"),
             );
         }
-        let told = Told::read(&bytes, rejoin);
+        let told = DeliveredEvents::read(&bytes, rejoin);
         let (path, missed) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
         let (is_detached, log) = (file.is_none(), log.clone());
         let file = file.filter(|_| is_writable);
@@ -197,7 +197,7 @@ impl SnapshotFile {
             whole.append(&mut self.missed);
             let restored = Restored::read(&whole, self.rejoin, self.members_max);
             let mut snapshot = Snapshot::new(&restored, self.rejoin, self.members_max, Time::ZERO);
-            snapshot.note_events(Told::read(&whole, self.rejoin));
+            snapshot.note_events(DeliveredEvents::read(&whole, self.rejoin));
             self.missed = snapshot.compact().to_vec();
             self.file = None;
         }

@@ -36,7 +36,7 @@ pub(super) async fn send(agent: &Agent, config: &AgentConfig) {
 async fn feed(agent: &Agent, name: &'static str, addr: Option<&str>) {
     let Some(addr) = addr else { return std::future::pending().await };
     let mut sink = Sink::new(name, addr.to_owned());
-    let (mut ticks, mut told) = (interval(INTERVAL), Told::default());
+    let (mut ticks, mut told) = (interval(INTERVAL), LastSent::default());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
@@ -47,7 +47,7 @@ async fn feed(agent: &Agent, name: &'static str, addr: Option<&str>) {
 
 /// What was told last.
 #[derive(Default)]
-struct Told {
+struct LastSent {
     counters: HashMap<&'static str, u64>,
     /// How often, and all of the time.
     times: HashMap<String, (u64, Duration)>,
@@ -55,7 +55,7 @@ struct Told {
 
 /// `name:value|type`: gauges as they stand, counters as far as they have moved since they were told, and the mean of the
 /// times since then.
-fn lines(counted: &Counted, told: &mut Told) -> Vec<String> {
+fn lines(counted: &Counted, told: &mut LastSent) -> Vec<String> {
     let host = &counted.host;
     let gauges = counted.gauges.iter().map(|(name, value)| format!("serf-agent.{host}.{name}:{value}|g"));
     let counters = counted.counters.iter().filter_map(|(name, _, sum)| {
@@ -94,12 +94,12 @@ struct Sink {
     addr: String,
     stream: Option<TcpStream>,
     /// The log says that it is out of reach.
-    is_away_told: bool,
+    outage_logged: bool,
 }
 
 impl Sink {
     fn new(name: &'static str, addr: String) -> Sink {
-        Sink { name, addr, stream: None, is_away_told: false }
+        Sink { name, addr, stream: None, outage_logged: false }
     }
 
     async fn send(&mut self, lines: &[String], log: &Log) {
@@ -108,13 +108,13 @@ impl Sink {
         let (name, addr) = (self.name, &self.addr);
         if let Err(error) = &sent {
             self.stream = None;
-            if !self.is_away_told {
+            if !self.outage_logged {
                 log.error("agent", format_args!("Error sending metrics to {name} at {addr}: {error}"));
             }
-        } else if self.is_away_told {
+        } else if self.outage_logged {
             log.info("agent", format_args!("Metrics are sent to {name} at {addr} again"));
         }
-        self.is_away_told = sent.is_err();
+        self.outage_logged = sent.is_err();
     }
 
     async fn try_send(&mut self, lines: &[String]) -> Result<(), String> {
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn counters_are_told_as_far_as_they_have_moved() {
-        let mut told = Told::default();
+        let mut told = LastSent::default();
         let mut counted = Counted {
             host: "h".into(),
             gauges: vec![("a", 7)],

@@ -9,7 +9,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
 use tidings_tokio::{Error, Handle};
 
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 
 /// Name and ID of the instance.
 pub(crate) const SERVICE: &str = "tidings-store";
@@ -30,7 +30,7 @@ pub(crate) async fn tell(node: &Handle, store: Option<&str>) -> Result<(), Error
 }
 
 /// The agents that have a store, by name. This one is among them if it announces its own.
-pub(super) fn holders(directory: &Directory, announces: bool) -> BTreeSet<Text> {
+pub(super) fn holders(directory: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
     let view = directory.node().view();
     let me = &*directory.node().config().name;
     let catalog = directory.catalog();

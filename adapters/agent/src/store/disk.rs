@@ -59,7 +59,7 @@ pub(super) struct Disk {
 
 /// Why commits are not on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Lost {
+pub(super) enum WriteError {
     /// Nothing of them is there.
     Refused(String),
     /// They may turn up after a start.
@@ -85,7 +85,7 @@ impl Disk {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read.map_err(|error| FileError::new("open", &path, error))?,
         };
-        let log::Read { mut store, good_len, fault } = log::read(&bytes, now);
+        let log::LogContents { mut store, good_len, fault } = log::read(&bytes, now);
         let news = match fault {
             Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
                 return Err(LogError::Unreadable { path, fault });
@@ -98,7 +98,7 @@ impl Disk {
         }
         if good_len == 0 {
             let mut fresh = Vec::new();
-            log::start(&mut fresh, &store.whole(now));
+            log::start(&mut fresh, &store.to_commit(now));
             files::replace_now(&path, &fresh)?;
         }
         let open = || -> io::Result<(File, u64)> {
@@ -119,10 +119,10 @@ impl Disk {
     ///
     /// # Errors
     /// What failed. The next attempt begins where this one did.
-    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), Lost> {
+    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
         let named = |error| FileError::new("write", &self.path, error).to_string();
         if self.torn {
-            self.cut().map_err(|error| Lost::Refused(named(error)))?;
+            self.cut().map_err(|error| WriteError::Refused(named(error)))?;
             self.torn = false;
         }
         match self.file.write_all(bytes).and_then(|()| self.file.sync_data()) {
@@ -132,7 +132,11 @@ impl Disk {
             }
             Err(error) => {
                 self.torn = self.cut().is_err();
-                Err(if self.torn { Lost::Unknown(named(error)) } else { Lost::Refused(named(error)) })
+                Err(if self.torn {
+                    WriteError::Unknown(named(error))
+                } else {
+                    WriteError::Refused(named(error))
+                })
             }
         }
     }
@@ -155,16 +159,16 @@ impl Disk {
     }
 
     /// Begins a log that is to take the place of this one, with what a store holds that has taken in all of this one.
-    pub(super) fn begin_anew(&mut self) -> Fresh {
+    pub(super) fn begin_compaction(&mut self) -> Compaction {
         // If nothing comes of it, the next attempt is as far away as this one was.
         self.whole = self.len;
         let mut path = self.path.as_os_str().to_owned();
         path.push(".new");
-        Fresh { old: self.path.clone(), path: path.into(), file: None, seen: self.len }
+        Compaction { old: self.path.clone(), path: path.into(), file: None, seen: self.len }
     }
 
     /// How much was written since a fresh log has looked last.
-    pub(super) const fn unseen(&self, fresh: &Fresh) -> u64 {
+    pub(super) const fn unseen(&self, fresh: &Compaction) -> u64 {
         self.len - fresh.seen
     }
 
@@ -176,7 +180,7 @@ impl Disk {
     ///
     /// # Errors
     /// What failed; this one is still in use.
-    pub(super) fn adopt(&mut self, fresh: Fresh) -> Result<(), FileError> {
+    pub(super) fn switch_to(&mut self, fresh: Compaction) -> Result<(), FileError> {
         let Some(file) = fresh.file else { return Ok(()) };
         let adopted =
             file.metadata().and_then(|meta| fs::rename(&fresh.path, &self.path).map(|()| meta.len()));
@@ -189,7 +193,7 @@ impl Disk {
 
 /// How long a log would be, roughly, that were written afresh now.
 fn length_of(store: &Store) -> u64 {
-    store.below(b"").map(|it| (it.key.len() + it.value.len() + ENTRY_BYTES) as u64).sum()
+    store.with_prefix(b"").map(|it| (it.key.len() + it.value.len() + ENTRY_BYTES) as u64).sum()
 }
 
 /// What is wrong with a log that is left alone.
@@ -216,7 +220,7 @@ fn set_aside(path: &Path, bytes: &[u8], good_len: usize, fault: Fault) -> Result
 
 /// A log that is being written beside the one in use.
 #[derive(Debug)]
-pub(super) struct Fresh {
+pub(super) struct Compaction {
     old: PathBuf,
     path: PathBuf,
     file: Option<File>,
@@ -224,12 +228,12 @@ pub(super) struct Fresh {
     seen: u64,
 }
 
-impl Fresh {
+impl Compaction {
     /// Writes all that a store holds.
     ///
     /// # Errors
     /// What failed; nothing is left of it.
-    pub(super) fn fill(mut self, whole: Commit) -> Result<Fresh, FileError> {
+    pub(super) fn fill(mut self, whole: Commit) -> Result<Compaction, FileError> {
         let write = || -> io::Result<File> {
             match fs::remove_file(&self.path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -262,7 +266,7 @@ impl Fresh {
     ///
     /// # Errors
     /// What failed; nothing is left of it.
-    pub(super) fn follow(mut self, len: u64) -> Result<Fresh, FileError> {
+    pub(super) fn follow(mut self, len: u64) -> Result<Compaction, FileError> {
         let copy = |file: &mut File| -> io::Result<()> {
             let mut old = File::open(&self.old)?;
             old.seek(SeekFrom::Start(self.seen))?;
@@ -308,7 +312,7 @@ mod tests {
     }
 
     fn keys(opened: &Opened) -> Vec<String> {
-        opened.store.below(b"").map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect()
+        opened.store.with_prefix(b"").map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect()
     }
 
     #[test]
@@ -365,20 +369,20 @@ mod tests {
             count += 1;
         }
         put(&mut opened, "b", b"before");
-        let fresh = opened.disk.begin_anew();
+        let fresh = opened.disk.begin_compaction();
         assert!(!opened.disk.has_grown(), "one at a time");
-        let whole = opened.store.whole(Time::ZERO);
+        let whole = opened.store.to_commit(Time::ZERO);
         put(&mut opened, "c", b"meanwhile");
         let fresh = fresh.fill(whole).unwrap();
         put(&mut opened, "a", b"small");
         let fresh = fresh.follow(opened.disk.len()).unwrap();
         assert_eq!(opened.disk.unseen(&fresh), 0);
-        opened.disk.adopt(fresh).unwrap();
+        opened.disk.switch_to(fresh).unwrap();
         put(&mut opened, "d", b"after");
         let len = fs::metadata(dir.path().join("store.log")).unwrap().len();
         assert!(len < 600_000 + 1000, "what is outdated is gone: {len}");
         let (store, again) = (opened.store.clone(), open(dir.path()).unwrap());
-        assert_eq!(again.store.whole(Time::ZERO), store.whole(Time::ZERO));
+        assert_eq!(again.store.to_commit(Time::ZERO), store.to_commit(Time::ZERO));
         assert_eq!(again.news, None);
     }
 
@@ -405,7 +409,7 @@ mod tests {
         // A device that is always full, and cannot be cut, either.
         let full = OpenOptions::new().append(true).open("/dev/full").unwrap();
         let file = std::mem::replace(&mut opened.disk.file, full);
-        let Err(Lost::Unknown(reason)) = opened.disk.append(b"lost") else { panic!("it is full") };
+        let Err(WriteError::Unknown(reason)) = opened.disk.append(b"lost") else { panic!("it is full") };
         assert!(reason.ends_with("no space left on device"), "{reason}");
         opened.disk.file = file;
         put(&mut opened, "b", b"2");

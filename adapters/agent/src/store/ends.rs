@@ -8,9 +8,9 @@ use tidings_core::registry::catalog::Node;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
-use super::Keeper;
+use super::StoreBackend;
 use super::local::Local;
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 use crate::log::Log;
 
 /// The check that every member has.
@@ -30,10 +30,10 @@ pub(crate) fn health(node: &Node, check: &str) -> Option<Health> {
 }
 
 /// Ends sessions until it is aborted.
-pub(crate) async fn run(directory: Directory, keeper: Arc<Keeper>, log: Log) {
+pub(crate) async fn run(directory: LiveCatalog, keeper: Arc<StoreBackend>, log: Log) {
     let local = match &*keeper {
-        Keeper::Local(local) => local,
-        Keeper::Etcd(etcd) => return etcd.end_with_checks(&directory).await,
+        StoreBackend::Local(local) => local,
+        StoreBackend::Etcd(etcd) => return etcd.end_with_checks(&directory).await,
     };
     let touched = directory.touched();
     directory.settled().await;
@@ -66,7 +66,7 @@ pub(crate) async fn run(directory: Directory, keeper: Arc<Keeper>, log: Log) {
 }
 
 /// Ends the sessions on a node that must end. Returns whether that was possible.
-async fn end_on(directory: &Directory, local: &Local, node: &Text, log: &Log) -> bool {
+async fn end_on(directory: &LiveCatalog, local: &Local, node: &Text, log: &Log) -> bool {
     let invalid = local.invalid_sessions(&directory.catalog(), node);
     for (id, reason) in invalid {
         if local.end(id).await.is_err() {

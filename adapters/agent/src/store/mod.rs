@@ -43,21 +43,24 @@ pub(crate) fn page_size(entry: &Entry) -> usize {
 
 /// What an agent keeps of keys and sessions; by default nothing. Clones share it.
 #[derive(Clone, Default)]
-pub struct Handle(pub(crate) Option<Arc<Keeper>>);
+pub struct StoreHandle(pub(crate) Option<Arc<StoreBackend>>);
+
+#[doc(hidden)]
+pub use self::StoreHandle as Handle;
 
 /// Where keys and sessions are kept.
-pub(crate) enum Keeper {
+pub(crate) enum StoreBackend {
     Local(Local),
     Etcd(Etcd),
 }
 
 /// What is read, and what a reader waits for a change of.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum What {
+pub(crate) enum ReadTarget {
     /// The entry of this key.
     Key(Bytes),
     /// All entries whose keys begin so.
-    Below(Bytes),
+    Prefix(Bytes),
     /// The same, of which only the keys are needed.
     Names(Bytes),
     /// The entries below a prefix from a key on, until they have [`PAGE_BYTES`] or more.
@@ -70,7 +73,7 @@ pub(crate) enum What {
 
 /// What there is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Reading {
+pub(crate) struct ReadResult {
     /// Who waits for a change of it waits for an index above this one.
     pub(crate) index: u64,
     /// In the order of their keys; none if sessions were asked for.
@@ -81,7 +84,7 @@ pub(crate) struct Reading {
 
 /// What a reader knows already.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Since {
+pub(crate) struct WaitOptions {
     /// The index it was told with that.
     pub(crate) index: u64,
     /// Then it is answered, whether something has changed or not.
@@ -102,7 +105,7 @@ pub(crate) enum StoreError {
         "several agents have a store: {0}. Stop those whose keys are not wanted with a leave (a failed one is removed \
          by force-leave), or start them without -store"
     )]
-    Several(String),
+    MultipleStores(String),
     /// The agent that has the store did not take the request.
     #[error("No cluster leader: {0}")]
     NotTaken(String),
@@ -123,7 +126,7 @@ pub(crate) enum StoreError {
     Unknown(String),
 }
 
-impl Keeper {
+impl StoreBackend {
     /// Reads; with `since`, once the index is above that one or its time is over. `stale`: what the nearest copy
     /// knows will do.
     ///
@@ -131,13 +134,13 @@ impl Keeper {
     /// The store is out of reach.
     pub(crate) async fn read(
         &self,
-        what: What,
-        since: Option<Since>,
+        what: ReadTarget,
+        since: Option<WaitOptions>,
         stale: bool,
-    ) -> Result<Reading, StoreError> {
+    ) -> Result<ReadResult, StoreError> {
         match self {
-            Keeper::Local(it) => it.read(what, since).await,
-            Keeper::Etcd(it) => it.read(what, since, stale).await,
+            StoreBackend::Local(it) => it.read(what, since).await,
+            StoreBackend::Etcd(it) => it.read(what, since, stale).await,
         }
     }
 
@@ -147,8 +150,8 @@ impl Keeper {
     /// The store is out of reach, or cannot be written.
     pub(crate) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
         match self {
-            Keeper::Local(it) => it.transact(operations).await,
-            Keeper::Etcd(it) => it.transact(operations).await,
+            StoreBackend::Local(it) => it.transact(operations).await,
+            StoreBackend::Etcd(it) => it.transact(operations).await,
         }
     }
 
@@ -159,8 +162,8 @@ impl Keeper {
     /// The store is out of reach, or cannot be written.
     pub(crate) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
         match self {
-            Keeper::Local(it) => it.raise(index).await,
-            Keeper::Etcd(it) => it.index().await,
+            StoreBackend::Local(it) => it.raise(index).await,
+            StoreBackend::Etcd(it) => it.index().await,
         }
     }
 
@@ -170,8 +173,8 @@ impl Keeper {
     /// The store is out of reach, or cannot be written.
     pub(crate) async fn begin(&self, session: Session) -> Result<(), StoreError> {
         match self {
-            Keeper::Local(it) => it.begin(session).await,
-            Keeper::Etcd(it) => it.begin(session).await,
+            StoreBackend::Local(it) => it.begin(session).await,
+            StoreBackend::Etcd(it) => it.begin(session).await,
         }
     }
 
@@ -181,8 +184,8 @@ impl Keeper {
     /// The store is out of reach.
     pub(crate) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         match self {
-            Keeper::Local(it) => it.renew(id).await,
-            Keeper::Etcd(it) => it.renew(id).await,
+            StoreBackend::Local(it) => it.renew(id).await,
+            StoreBackend::Etcd(it) => it.renew(id).await,
         }
     }
 
@@ -192,21 +195,21 @@ impl Keeper {
     /// The store is out of reach, or cannot be written.
     pub(crate) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
         match self {
-            Keeper::Local(it) => it.end(id).await,
-            Keeper::Etcd(it) => it.end(id).await,
+            StoreBackend::Local(it) => it.end(id).await,
+            StoreBackend::Etcd(it) => it.end(id).await,
         }
     }
 
     /// The agent ends. What it keeps on this machine can be opened again when this returns.
     pub(crate) async fn close(&self) {
-        if let Keeper::Local(it) = self {
+        if let StoreBackend::Local(it) = self {
             it.close().await;
         }
     }
 
     /// This node leaves the cluster, and its sessions end. With a store on this machine nobody is left to notice.
     pub(crate) async fn leave(&self, log: &Log) {
-        if let Keeper::Etcd(it) = self
+        if let StoreBackend::Etcd(it) = self
             && let Err(error) = it.leave().await
         {
             log.warn(

@@ -35,8 +35,8 @@ impl Access<'_> {
             let allowed = self.open || reads(head.method) || head.from.addr.to_canonical().is_loopback();
             return if allowed { None } else { denied(LOCAL_ONLY) };
         };
-        match shown(head.headers, head.params) {
-            Some(shown) if equal(shown, token) => None,
+        match presented_token(head.headers, head.params) {
+            Some(shown) if constant_time_eq(shown, token) => None,
             Some(_) => denied("ACL not found"),
             None => denied("Permission denied"),
         }
@@ -44,13 +44,13 @@ impl Access<'_> {
 }
 
 /// Whether a page of another site makes a request. Browsers let it, though it cannot read the answer.
-pub(crate) fn is_foreign(headers: &HeaderMap) -> bool {
+pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
     let line = |name| headers.get(name).and_then(|line| line.to_str().ok());
     line(ORIGIN).is_some_and(|origin| origin.split_once("://").map(|(_, host)| host) != line(HOST))
 }
 
 /// The token of a request: as a parameter, in a header of its own, or as a bearer's.
-fn shown<'a>(headers: &'a HeaderMap, params: &'a Params) -> Option<&'a str> {
+fn presented_token<'a>(headers: &'a HeaderMap, params: &'a Params) -> Option<&'a str> {
     let there = |token: &&str| !token.is_empty();
     // Beyond ASCII, too: a token is what somebody chose.
     let line = |name| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
@@ -63,7 +63,7 @@ fn shown<'a>(headers: &'a HeaderMap, params: &'a Params) -> Option<&'a str> {
 }
 
 /// Whether two texts are equal, in a time that does not tell where they differ.
-fn equal(a: &str, b: &str) -> bool {
+fn constant_time_eq(a: &str, b: &str) -> bool {
     a.len() == b.len() && a.bytes().zip(b.bytes()).fold(0, |all, (a, b)| all | (a ^ b)) == 0
 }
 
@@ -84,7 +84,7 @@ mod tests {
         ] {
             let mut headers = HeaderMap::from_iter([(HOST, "localhost:8500".parse().unwrap())]);
             headers.extend(origin.map(|origin| (ORIGIN, origin.parse().unwrap())));
-            assert_eq!(is_foreign(&headers), expected, "{origin:?}");
+            assert_eq!(is_cross_origin(&headers), expected, "{origin:?}");
         }
     }
 

@@ -8,8 +8,8 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use super::written::Written;
-use crate::catalog::{Bad, SCRIPTS_OFF};
+use super::written::EncodedJson;
+use crate::catalog::{RegistrationError, SCRIPTS_OFF};
 use crate::log::Line;
 
 /// Why writing an answer out does not fail.
@@ -37,7 +37,7 @@ pub(crate) enum Body {
     Text(String),
     Json(Value),
     /// JSON that is written already.
-    Written(Arc<Written>),
+    Written(Arc<EncodedJson>),
     /// Of another kind, which is named.
     Other(&'static str, Bytes),
     /// JSON line by line, as it comes.
@@ -66,7 +66,7 @@ impl Answer {
 
     /// 200 with JSON that is written already, without blanks.
     pub(crate) fn written(json: Bytes) -> Self {
-        Answer::new(StatusCode::OK, Body::Written(Written::new(json)))
+        Answer::new(StatusCode::OK, Body::Written(EncodedJson::new(json)))
     }
 
     /// An error in these words.
@@ -112,14 +112,14 @@ impl From<Result<Answer, Answer>> for Answer {
     }
 }
 
-impl From<Bad> for Answer {
-    fn from(bad: Bad) -> Self {
+impl From<RegistrationError> for Answer {
+    fn from(bad: RegistrationError) -> Self {
         match bad {
-            Bad::Body(error) => Answer::bad(format!("Request decode failed: {error}")),
-            Bad::Words(words) => Answer::bad(words),
-            Bad::Refused(words) => Answer::refused(words),
-            Bad::ScriptsOff => Answer::refused(SCRIPTS_OFF),
-            Bad::In(_, bad) => (*bad).into(),
+            RegistrationError::Body(error) => Answer::bad(format!("Request decode failed: {error}")),
+            RegistrationError::Words(words) => Answer::bad(words),
+            RegistrationError::Refused(words) => Answer::refused(words),
+            RegistrationError::ScriptsOff => Answer::refused(SCRIPTS_OFF),
+            RegistrationError::In(_, bad) => (*bad).into(),
         }
     }
 }

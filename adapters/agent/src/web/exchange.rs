@@ -45,7 +45,8 @@ pub(super) async fn respond<A: Api>(
     let params = Params::parse(head.uri.query().unwrap_or_default());
     let pretty = style.pretty || params.has("pretty");
     let gzip = accepts_gzip(line(&head.headers, &ACCEPT_ENCODING));
-    let Wanted { as_text, as_metrics } = Wanted::of(line(&head.headers, &ACCEPT), params.get("format"));
+    let ResponseFormat { as_text, as_metrics } =
+        ResponseFormat::of(line(&head.headers, &ACCEPT), params.get("format"));
     let path = head.uri.path().to_owned();
     let known = Head { from, method: &head.method, path: &path, headers: &head.headers, params: &params };
     let has_body = !body.is_end_stream();
@@ -158,22 +159,22 @@ fn line<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
 
 /// The form in which an answer is wanted, where there are several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Wanted {
+struct ResponseFormat {
     as_text: bool,
     as_metrics: bool,
 }
 
-impl Wanted {
+impl ResponseFormat {
     /// By the header line `Accept` and the parameter `format`, as the original reads them: a client that names plain
     /// text among others wants JSON.
-    fn of(accept: &str, format: Option<&str>) -> Wanted {
+    fn of(accept: &str, format: Option<&str>) -> ResponseFormat {
         let of_prometheus = |entry: &str| {
             let mut words = entry.split(';').map(str::trim);
             let kind = words.next().unwrap_or_default().to_ascii_lowercase();
             kind == "application/openmetrics-text"
                 || kind == "text/plain" && words.next() == Some("version=0.4.0")
         };
-        Wanted {
+        ResponseFormat {
             as_text: accept.starts_with("text/plain") || format == Some("text"),
             as_metrics: format == Some("prometheus") || accept.split(',').any(of_prometheus),
         }
@@ -257,7 +258,7 @@ mod tests {
 
     #[test]
     fn plain_text_is_for_those_who_want_nothing_else() {
-        let wanted = |as_text, as_metrics| Wanted { as_text, as_metrics };
+        let wanted = |as_text, as_metrics| ResponseFormat { as_text, as_metrics };
         for (accept, format, expected) in [
             ("", None, wanted(false, false)),
             ("*/*", None, wanted(false, false)),
@@ -275,7 +276,7 @@ mod tests {
             ),
             ("application/json, text/plain; version=0.4.0", None, wanted(false, true)),
         ] {
-            assert_eq!(Wanted::of(accept, format), expected, "{accept:?} {format:?}");
+            assert_eq!(ResponseFormat::of(accept, format), expected, "{accept:?} {format:?}");
         }
     }
 }

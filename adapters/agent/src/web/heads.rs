@@ -18,7 +18,7 @@ use super::progress::Progress;
 
 /// Where in its requests a client is. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct ParserState {
     state: Arc<Mutex<State>>,
     /// How long the client may pause while it sends.
     pause_max: Duration,
@@ -46,9 +46,9 @@ enum Part {
     Unknown,
 }
 
-impl Place {
+impl ParserState {
     pub(super) fn new(pause_max: Duration) -> Self {
-        Place { state: Arc::default(), pause_max }
+        ParserState { state: Arc::default(), pause_max }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -155,18 +155,18 @@ fn escape(line: &[u8], out: &mut Vec<u8>) {
 }
 
 /// A connection whose requests can be parsed.
-pub(super) struct Heads<S> {
+pub(super) struct EscapingReader<S> {
     inner: S,
-    place: Place,
+    place: ParserState,
     /// What was escaped and did not fit yet, from here on.
     left: (Vec<u8>, usize),
     /// Set once this side has said all.
     drain: Option<Drain>,
 }
 
-impl<S> Heads<S> {
-    pub(super) const fn new(inner: S, place: Place) -> Self {
-        Heads { inner, place, left: (Vec::new(), 0), drain: None }
+impl<S> EscapingReader<S> {
+    pub(super) const fn new(inner: S, place: ParserState) -> Self {
+        EscapingReader { inner, place, left: (Vec::new(), 0), drain: None }
     }
 
     fn hand_over(&mut self, buf: &mut ReadBuf<'_>) {
@@ -177,7 +177,7 @@ impl<S> Heads<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Heads<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for EscapingReader<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.left.1 == this.left.0.len() {
@@ -194,7 +194,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Heads<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Heads<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for EscapingReader<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().inner).poll_write(cx, bytes)
     }
@@ -236,10 +236,10 @@ mod tests {
 
     /// Requests as they are sent, each with the length of its body, read in pieces of this size.
     async fn read(requests: &[(&str, Option<u64>)], piece: usize) -> String {
-        let (place, mut all) = (Place::new(Duration::from_secs(10)), String::new());
+        let (place, mut all) = (ParserState::new(Duration::from_secs(10)), String::new());
         for (request, body) in requests {
             let head = request.find("\r\n\r\n").unwrap() + 4;
-            let mut heads = Heads::new(request.as_bytes(), place.clone());
+            let mut heads = EscapingReader::new(request.as_bytes(), place.clone());
             let (mut bytes, mut told) = (vec![0; piece], false);
             loop {
                 let len = heads.read(&mut bytes).await.unwrap();

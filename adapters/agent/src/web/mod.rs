@@ -22,4 +22,4 @@ pub use self::limits::Limits;
 pub(crate) use self::request::{Api, Head, Request};
 pub use self::rules::Rules;
 pub(crate) use self::server::serve;
-pub(crate) use self::written::Written;
+pub(crate) use self::written::EncodedJson;

@@ -27,12 +27,12 @@ pub(crate) enum Since {
 
 /// A request that waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Waiting {
+pub(crate) struct BlockingQuery {
     pub(crate) since: Since,
     pub(crate) wait: Duration,
 }
 
-impl Waiting {
+impl BlockingQuery {
     /// The moment at which the client is answered, whether anything has changed or not: up to a sixteenth later than it asks
     /// for, so that clients that began together do not come back together.
     pub(crate) fn end(&self) -> Instant {
@@ -106,7 +106,7 @@ impl Params {
     ///
     /// # Errors
     /// The words for a parameter that makes no sense.
-    pub(crate) fn waiting(&self) -> Result<Option<Waiting>, String> {
+    pub(crate) fn waiting(&self) -> Result<Option<BlockingQuery>, String> {
         let wait = match self.get("wait").filter(|wait| !wait.is_empty()) {
             None => WAIT,
             Some(text) => {
@@ -117,13 +117,13 @@ impl Params {
         // No time given is the usual time.
         let wait = if wait.is_zero() { WAIT } else { wait.min(WAIT_MAX) };
         if let Some(hash) = self.get("hash").filter(|hash| !hash.is_empty()) {
-            return Ok(Some(Waiting { since: Since::Hash(hash.to_owned()), wait }));
+            return Ok(Some(BlockingQuery { since: Since::Hash(hash.to_owned()), wait }));
         }
         let index = match self.get("index").filter(|index| !index.is_empty()) {
             None => 0,
             Some(text) => text.parse().map_err(|_| "Invalid index".to_owned())?,
         };
-        Ok((index > 0).then_some(Waiting { since: Since::Index(index), wait }))
+        Ok((index > 0).then_some(BlockingQuery { since: Since::Index(index), wait }))
     }
 
     /// The word for the consistency asked for. All reads are local, so that every kind is the same.
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn who_waits_says_for_what_and_how_long() {
         let index = |index, seconds| {
-            Ok(Some(Waiting { since: Since::Index(index), wait: Duration::from_secs(seconds) }))
+            Ok(Some(BlockingQuery { since: Since::Index(index), wait: Duration::from_secs(seconds) }))
         };
         for (query, expected) in [
             ("", Ok(None)),

@@ -19,7 +19,7 @@ use tokio_rustls::TlsAcceptor;
 use super::admission::{Admission, Admitted};
 use super::exchange::{Style, respond};
 use super::half_close::ClientStream;
-use super::heads::{Heads, Place};
+use super::heads::{EscapingReader, ParserState};
 use super::limits::Limits;
 use super::request::{Api, Peer};
 use crate::socket::{Listener, Socket};
@@ -107,7 +107,7 @@ async fn connection<A: Api>(
     let stream = &ClientStream::new(stream);
     let from = Peer { addr: admitted.ip(), certified };
     // Dropped with the connection, which tells the agent that its last answer has been sent.
-    let (kept, asked, place) = (Mutex::new(None), AtomicBool::new(false), Place::new(limits.read_time));
+    let (kept, asked, place) = (Mutex::new(None), AtomicBool::new(false), ParserState::new(limits.read_time));
     let service = service_fn(|request: http::Request<Incoming>| {
         asked.store(true, Ordering::Relaxed);
         place.head_was_read(request.body().size_hint().exact());
@@ -127,7 +127,7 @@ async fn connection<A: Api>(
         .half_close(true)
         // Some clients look for `X-Consul-Index` in just these letters.
         .title_case_headers(true)
-        .serve_connection(TokioIo::new(Heads::new(stream, place.clone())), service);
+        .serve_connection(TokioIo::new(EscapingReader::new(stream, place.clone())), service);
     // A client may connect ahead of its first request. One that has begun it has to go on.
     let silence = async {
         while !asked.load(Ordering::Relaxed) {

@@ -9,16 +9,20 @@ use flate2::write::GzEncoder;
 
 /// JSON without blanks. What else is made of it is kept, as the same answer is often given to many.
 #[derive(Debug)]
-pub(crate) struct Written {
+pub(crate) struct EncodedJson {
     plain: Bytes,
     indented: OnceLock<Bytes>,
     /// Of the plain and of the indented form. `None`: compressing failed.
     compressed: [OnceLock<Option<Bytes>>; 2],
 }
 
-impl Written {
-    pub(crate) fn new(plain: Bytes) -> Arc<Written> {
-        Arc::new(Written { plain, indented: OnceLock::new(), compressed: [OnceLock::new(), OnceLock::new()] })
+impl EncodedJson {
+    pub(crate) fn new(plain: Bytes) -> Arc<EncodedJson> {
+        Arc::new(EncodedJson {
+            plain,
+            indented: OnceLock::new(),
+            compressed: [OnceLock::new(), OnceLock::new()],
+        })
     }
 
     pub(crate) const fn plain(&self) -> &Bytes {
@@ -134,7 +138,7 @@ mod tests {
 
     #[test]
     fn each_form_is_made_once() {
-        let written = Written::new(Bytes::from_static(b"[1]"));
+        let written = EncodedJson::new(Bytes::from_static(b"[1]"));
         for (pretty, gzip) in [(false, false), (true, false), (false, true), (true, true)] {
             let (first, second) = (written.form(pretty, gzip), written.form(pretty, gzip));
             assert_eq!(first.0.as_ptr(), second.0.as_ptr());

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use hickory_proto::op::Message;
-use tidings::catalog::Directory;
+use tidings::catalog::LiveCatalog;
 use tidings::config::{Flags, resolve};
 use tidings::dns::{Limits, Server, Setup, Sockets};
 use tidings_core::Config;
@@ -23,7 +23,7 @@ pub(crate) fn limited(limits: Limits, recursors: &[SocketAddr]) -> (Handle, Serv
     let recursors = recursors.iter().map(|addr| format!("-recursor={addr}"));
     let settings = Flags::parse(flags.into_iter().chain(recursors)).unwrap().read().unwrap();
     let config = resolve(&settings, &mut |_| {}).unwrap().registry;
-    let directory = Directory::new(node.clone());
+    let directory = LiveCatalog::new(node.clone());
     let mut dns = config.dns.unwrap();
     // Who waits for others waits for as long as the test takes.
     dns.recursor_timeout = 2 * PATIENCE;

@@ -32,7 +32,7 @@ pub(crate) fn balanced(watch: Watch) -> Balanced {
                 let connected = timeout(Duration::from_secs(2), TcpStream::connect(addr)).await;
                 let stream = connected.unwrap_or_else(|_| Err(Error::from(ErrorKind::TimedOut)));
                 // If it failed, the next calls go to others, although the store may list it for a while.
-                let stream = stream.inspect(|_| report.worked()).inspect_err(|_| report.failed())?;
+                let stream = stream.inspect(|_| report.succeeded()).inspect_err(|_| report.failed())?;
                 stream.set_nodelay(true)?;
                 Ok::<_, Error>(TokioIo::new(stream))
             }

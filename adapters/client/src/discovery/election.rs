@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tidings_core::Time;
-use tidings_core::discovery::{Bid, Candidate, Outcome, Standing};
+use tidings_core::discovery::{Candidate, ElectionRequest, ElectionState, Outcome};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
@@ -15,7 +15,7 @@ use super::clock::{Clock, seed};
 use super::error::Error;
 use super::leaders::Leaders;
 use super::store::agent::Lock;
-use super::store::{Ballots, Lease, Store};
+use super::store::{Elections, Lease, Store};
 use super::{PATIENCE, instance, open};
 
 /// An election by its name: whoever stands for it waits until it leads.
@@ -115,7 +115,7 @@ impl Election {
         loop {
             let now = state.borrow_and_update().clone();
             match (now.standing, now.error) {
-                (Standing::Leading { token, .. }, _) => {
+                (ElectionState::Leading { token, .. }, _) => {
                     return Ok(Some(Leadership { wanted, state, clock, token, ttl: self.ttl }));
                 }
                 (_, Some(error)) => {
@@ -159,7 +159,7 @@ impl fmt::Debug for Election {
     }
 }
 
-pub(super) fn ballots(store: &dyn Store) -> Result<&dyn Ballots, Error> {
+pub(super) fn ballots(store: &dyn Store) -> Result<&dyn Elections, Error> {
     let none = "this store holds no elections: tidings://, consul://, etcd:// and zookeeper:// do";
     store.ballots().ok_or_else(|| Error::Unsupported(none.to_owned()))
 }
@@ -167,7 +167,7 @@ pub(super) fn ballots(store: &dyn Store) -> Result<&dyn Ballots, Error> {
 /// What the task says of its candidate.
 #[derive(Clone, Debug)]
 struct State {
-    standing: Standing,
+    standing: ElectionState,
     /// By when its work as the leader has to have ended.
     end_by: Option<Time>,
     seat: Option<Lease>,
@@ -177,7 +177,7 @@ struct State {
 
 impl Default for State {
     fn default() -> State {
-        State { standing: Standing::Waiting, end_by: None, seat: None, error: None }
+        State { standing: ElectionState::Waiting, end_by: None, seat: None, error: None }
     }
 }
 
@@ -212,12 +212,18 @@ impl Leadership {
 
     /// Until when nobody else leads. It moves on for as long as the store confirms the seat.
     #[must_use]
-    pub fn sure_until(&self) -> std::time::Instant {
+    pub fn valid_until(&self) -> std::time::Instant {
         self.until().unwrap_or_else(Instant::now).into_std()
     }
 
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `valid_until`")]
+    pub fn sure_until(&self) -> std::time::Instant {
+        self.valid_until()
+    }
+
     /// By when all work as the leader must have ended, by force if need be: between this and
-    /// [`sure_until`](Self::sure_until) there is time to stop it. It moves on like that, and still holds after the lead was
+    /// [`valid_until`](Self::valid_until) there is time to stop it. It moves on like that, and still holds after the lead was
     /// lost.
     #[must_use]
     pub fn end_by(&self) -> std::time::Instant {
@@ -235,7 +241,7 @@ impl Leadership {
     /// `None`: it is lost.
     fn until(&self) -> Option<Instant> {
         match self.state.borrow().standing {
-            Standing::Leading { sure_until, .. } => Some(self.clock.instant(sure_until)),
+            ElectionState::Leading { sure_until, .. } => Some(self.clock.instant(sure_until)),
             _ => None,
         }
     }
@@ -306,19 +312,21 @@ struct Task {
 
 /// The outcome of a request about a seat; the seat, if it was taken.
 type Asked = Pin<Box<dyn Future<Output = Result<Option<Lease>, Error>> + Send>>;
-type Turn = Pin<Box<dyn Future<Output = Result<u64, Error>> + Send>>;
+type LeadFuture = Pin<Box<dyn Future<Output = Result<u64, Error>> + Send>>;
 
 impl Task {
     async fn run(mut self, mut wants: watch::Receiver<()>) {
-        let (mut asked, mut turn): (Option<Asked>, Option<Turn>) = (None, None);
+        let (mut asked, mut turn): (Option<Asked>, Option<LeadFuture>) = (None, None);
         let mut is_wanted = true;
         loop {
             let now = self.clock.now();
             while let Some(bid) = self.candidate.poll_request(now) {
                 match bid {
-                    Bid::Turn => turn = Some(self.turn()),
-                    Bid::Hold => asked = Some(self.ask(bid)),
-                    Bid::Stand | Bid::Resign => (asked, turn) = (Some(self.ask(bid)), None),
+                    ElectionRequest::Turn => turn = Some(self.turn()),
+                    ElectionRequest::Hold => asked = Some(self.ask(bid)),
+                    ElectionRequest::Stand | ElectionRequest::Resign => {
+                        (asked, turn) = (Some(self.ask(bid)), None)
+                    }
                 }
             }
             self.tell(None);
@@ -373,16 +381,16 @@ impl Task {
         }
     }
 
-    fn ask(&self, bid: Bid) -> Asked {
+    fn ask(&self, bid: ElectionRequest) -> Asked {
         let (election, seat, patience) =
             (self.election.clone(), self.seat.clone(), self.candidate.patience());
         let asked = async move {
             let ballots = ballots(&*election.store)?;
             match (bid, &seat) {
-                (Bid::Stand, _) => {
+                (ElectionRequest::Stand, _) => {
                     return ballots.stand(&election.name, &election.proposal, election.ttl).await.map(Some);
                 }
-                (Bid::Resign, Some(seat)) => ballots.resign(seat).await?,
+                (ElectionRequest::Resign, Some(seat)) => ballots.resign(seat).await?,
                 (_, Some(seat)) => ballots.hold(seat).await?,
                 (_, None) => return Err(Error::Gone),
             }
@@ -394,7 +402,7 @@ impl Task {
         })
     }
 
-    fn turn(&self) -> Turn {
+    fn turn(&self) -> LeadFuture {
         let (store, seat) = (self.election.store.clone(), self.seat.clone());
         Box::pin(async move { ballots(&*store)?.turn(seat.as_ref().ok_or(Error::Gone)?).await })
     }

@@ -12,7 +12,7 @@ use tower::discover::Change;
 
 use super::feed::{Feed, News};
 use super::instance::Instance;
-use super::picker::{Report, Rests, place};
+use super::picker::{Ejections, Report, place};
 use super::polled::Polled;
 use super::query::Query;
 use super::view::View;
@@ -30,9 +30,9 @@ pub struct Endpoints<F> {
     polled: Polled<News>,
     view: View,
     make: F,
-    rests: Rests,
+    rests: Ejections,
     reported: Pin<Box<dyn Future<Output = ()> + Send>>,
-    rested: Option<Pin<Box<Sleep>>>,
+    ejected: Option<Pin<Box<Sleep>>>,
     /// What the balancer has.
     given: BTreeSet<String>,
     queue: VecDeque<Change<String, Arc<Instance>>>,
@@ -46,7 +46,7 @@ impl Watch {
         F: FnMut(&Arc<Instance>, Report) -> T,
     {
         let (feed, query): (Arc<Feed>, Query) = self.into_parts();
-        let rests = Rests::default();
+        let rests = Ejections::default();
         Endpoints {
             polled: Polled::new(feed.news()),
             _feed: feed,
@@ -54,14 +54,14 @@ impl Watch {
             make,
             reported: reported(&rests),
             rests,
-            rested: None,
+            ejected: None,
             given: BTreeSet::new(),
             queue: VecDeque::new(),
         }
     }
 }
 
-fn reported(rests: &Rests) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+fn reported(rests: &Ejections) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     let rests = rests.clone();
     Box::pin(async move { rests.changed().await })
 }
@@ -69,8 +69,8 @@ fn reported(rests: &Rests) -> Pin<Box<dyn Future<Output = ()> + Send>> {
 impl<F> Endpoints<F> {
     /// Finds out what the balancer has to be told.
     fn compare(&mut self) {
-        let (usable, next) = self.rests.usable(self.view.online());
-        self.rested = next.map(|at| Box::pin(sleep_until(at)));
+        let (usable, next) = self.rests.usable(self.view.available());
+        self.ejected = next.map(|at| Box::pin(sleep_until(at)));
         let usable: BTreeMap<String, Arc<Instance>> =
             usable.iter().map(|instance| (place(instance), instance.clone())).collect();
         // New ones first, so that the balancer always has somebody.
@@ -116,7 +116,7 @@ where
                 this.reported = reported(&this.rests);
                 is_new = true;
             }
-            if this.rested.as_mut().is_some_and(|rested| rested.as_mut().poll(cx).is_ready()) {
+            if this.ejected.as_mut().is_some_and(|rested| rested.as_mut().poll(cx).is_ready()) {
                 is_new = true;
             }
             if !is_new {

@@ -37,7 +37,7 @@ pub enum Error {
     #[error("{0}")]
     Unsupported(String),
     /// [`present`](super::Watch::present) has waited in vain.
-    #[error("wait timeout exceeded: no {}instance of {service:?} within {}", more(*wanted), Shown(*wait))]
+    #[error("wait timeout exceeded: no {}instance of {service:?} within {}", more(*wanted), DisplayDuration(*wait))]
     Timeout {
         /// The service.
         service: String,
@@ -80,9 +80,9 @@ fn more(wanted: usize) -> String {
 }
 
 /// `10 s`, `1.5 s`
-struct Shown(Duration);
+struct DisplayDuration(Duration);
 
-impl std::fmt::Display for Shown {
+impl std::fmt::Display for DisplayDuration {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} s", self.0.as_secs_f64())
     }

@@ -36,12 +36,12 @@
 //!
 //! # When things break
 //!
-//! | event | a [`Registered`] service | a [`Watch`] | a [`Leadership`] |
+//! | event | a [`ServiceHandle`] service | a [`Watch`] | a [`Leadership`] |
 //! |---|---|---|---|
-//! | the store does not answer | is [doubtful](Link), and put there again once it does | is [stale](Event::Stale), and keeps its view | goes on until [`sure_until`](Leadership::sure_until) |
+//! | the store does not answer | is [doubtful](RegistrationStatus), and put there again once it does | is [stale](Event::Stale), and keeps its view | goes on until [`sure_until`](Leadership::sure_until) |
 //! | the store has lost its memory | is registered again within 5 s | tells the differences | is lost |
 //! | another program registers with the same ID | is told that it is [replaced](Error::Replaced), and follows when that one ends | tells the change | |
-//! | the store refuses | says so in [`accepted`](Registered::accepted), and is offered again each 30 s | ends with the error | `lead` returns the error |
+//! | the store refuses | says so in [`accepted`](ServiceHandle::accepted), and is offered again each 30 s | ends with the error | `lead` returns the error |
 //! | the process stands still | is registered again at once | tells the differences | is lost if that took too long |
 //!
 //! What is tried when is decided by [`tidings_core::discovery`], the same for all stores, which are mechanical. A store of
@@ -85,8 +85,13 @@ pub use self::instance::{Health, Instance, Registration, Weights};
 pub use self::leaders::Leaders;
 pub use self::picker::{Picker, Report};
 pub use self::query::Query;
-use self::registered::Glimpse;
-pub use self::registered::{Link, Registered};
+#[doc(hidden)]
+pub use self::registered::Link;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::registered::Registered;
+use self::registered::WeakRegistration;
+pub use self::registered::{RegistrationStatus, ServiceHandle};
 pub use self::store::Leader;
 use self::store::Store;
 use self::view::Found;
@@ -111,7 +116,7 @@ struct Inner {
     /// What is followed already.
     feeds: Mutex<HashMap<Followed, Weak<Feed>>>,
     /// What this process has registered.
-    own: Mutex<Vec<Glimpse>>,
+    own: Mutex<Vec<WeakRegistration>>,
 }
 
 /// A service, and its data centre if that is another one.
@@ -159,11 +164,11 @@ impl Discovery {
     }
 
     /// Makes a service known, and keeps it known. It goes on in the background until it is dropped: see
-    /// [`Registered::accepted`] for the store's answer.
+    /// [`ServiceHandle::accepted`] for the store's answer.
     ///
     /// # Errors
     /// The registration makes no sense, or its health cannot be served where it says. There is no tokio runtime here.
-    pub fn register(&self, service: Registration) -> Result<Registered, Error> {
+    pub fn register(&self, service: Registration) -> Result<ServiceHandle, Error> {
         runtime()?;
         let mut service = service;
         if service.instance.id.is_empty() {
@@ -177,7 +182,7 @@ impl Discovery {
         service.check()?;
         store.check(&service.instance)?;
         let health = service.health.map(HealthServer::start).transpose()?;
-        let registered = Registered::start(store.clone(), service.instance, service.ttl, health);
+        let registered = ServiceHandle::start(store.clone(), service.instance, service.ttl, health);
         let mut own = self.0.own.lock().unwrap_or_else(PoisonError::into_inner);
         own.retain(|glimpse| glimpse.instance().is_some());
         own.push(registered.glimpse());
@@ -200,7 +205,7 @@ impl Discovery {
     ///
     /// # Errors
     /// The store refuses. While it does not answer, this waits.
-    pub async fn newer(&self, than: &View) -> Result<View, Error> {
+    pub async fn wait_for_change(&self, than: &View) -> Result<View, Error> {
         let mut watch = self.watch(than.query().clone());
         loop {
             match watch.next().await {
@@ -220,6 +225,12 @@ impl Discovery {
         }
     }
 
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `wait_for_change`")]
+    pub async fn newer(&self, than: &View) -> Result<View, Error> {
+        self.wait_for_change(than).await
+    }
+
     /// The names of all services.
     ///
     /// # Errors
@@ -237,7 +248,7 @@ impl Discovery {
             return Ok(within(local).await?.into_iter().map(Arc::new).collect());
         }
         let own = self.0.own.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(own.iter().filter_map(Glimpse::instance).collect())
+        Ok(own.iter().filter_map(WeakRegistration::instance).collect())
     }
 
     /// Follows the instances of a service from now on.

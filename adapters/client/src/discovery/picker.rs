@@ -26,7 +26,7 @@ pub struct Picker(Arc<Inner>);
 struct Inner {
     feed: Arc<Feed>,
     state: Mutex<State>,
-    rests: Rests,
+    rests: Ejections,
 }
 
 struct State {
@@ -45,7 +45,7 @@ impl Picker {
         let view = View::empty(query);
         let (usable, rotation) = Default::default();
         let state = Mutex::new(State { view, usable, rotation, until: None, reports: 0, next: 0 });
-        Picker(Arc::new(Inner { feed, state, rests: Rests::default() }))
+        Picker(Arc::new(Inner { feed, state, rests: Ejections::default() }))
     }
 
     /// The next instance, and where to say how it went. `None`: there is none.
@@ -62,7 +62,7 @@ impl Picker {
         let reports = self.0.rests.reports();
         let is_over = state.until.is_some_and(|until| until <= Instant::now());
         if is_over || reports != state.reports || !view.is(&state.view) {
-            (state.usable, state.until) = self.0.rests.usable(view.online());
+            (state.usable, state.until) = self.0.rests.usable(view.available());
             state.rotation = Rotation::new(state.usable.iter().map(|instance| instance.weight()));
             (state.view, state.reports) = (view, reports);
         }
@@ -81,7 +81,7 @@ impl std::fmt::Debug for Picker {
 
 /// Which instances are left out for now. Clones are the same.
 #[derive(Clone, Default)]
-pub(super) struct Rests(Arc<Shared>);
+pub(super) struct Ejections(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
@@ -108,7 +108,7 @@ struct Rest {
 #[derive(Clone)]
 pub struct Report {
     key: Arc<str>,
-    rests: Rests,
+    rests: Ejections,
 }
 
 impl std::fmt::Debug for Report {
@@ -132,10 +132,16 @@ impl Report {
     }
 
     /// It did its work: earlier failures are forgotten.
-    pub fn worked(&self) {
+    pub fn succeeded(&self) {
         if lock(&self.rests.0.resting).remove(&*self.key).is_some() {
             self.rests.0.change();
         }
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `succeeded`")]
+    pub fn worked(&self) {
+        self.succeeded()
     }
 }
 
@@ -144,7 +150,7 @@ pub(super) fn place(instance: &Instance) -> String {
     format!("{}@{}", instance.id, instance.addr())
 }
 
-impl Rests {
+impl Ejections {
     pub(super) fn report(&self, instance: &Instance) -> Report {
         Report { key: place(instance).into(), rests: self.clone() }
     }

@@ -5,11 +5,11 @@ use std::task::{Context, Poll};
 
 use tokio::sync::watch;
 
-type Waiting<T> = Pin<Box<dyn Future<Output = watch::Receiver<T>> + Send + Sync>>;
+type ReceiverFuture<T> = Pin<Box<dyn Future<Output = watch::Receiver<T>> + Send + Sync>>;
 
 /// Says when there is something new.
 pub(super) struct Polled<T> {
-    waiting: Waiting<T>,
+    waiting: ReceiverFuture<T>,
 }
 
 impl<T: Clone + Send + Sync + 'static> Polled<T> {
@@ -31,7 +31,7 @@ impl<T: Clone + Send + Sync + 'static> Polled<T> {
     }
 }
 
-fn wait<T: Send + Sync + 'static>(mut receiver: watch::Receiver<T>) -> Waiting<T> {
+fn wait<T: Send + Sync + 'static>(mut receiver: watch::Receiver<T>) -> ReceiverFuture<T> {
     Box::pin(async move {
         if receiver.changed().await.is_err() {
             std::future::pending::<()>().await;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::discovery::{self as machine, Keeper, Outcome, Upkeep};
+use tidings_core::discovery::{self as machine, Outcome, Registrar, RegistrationRequest};
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 
@@ -17,7 +17,7 @@ use super::store::{Lease, Store};
 
 /// How a registration stands, as far as can be said here.
 #[derive(Clone, Debug)]
-pub enum Link {
+pub enum RegistrationStatus {
     /// The store has not accepted it yet.
     Starting,
     /// The store has it.
@@ -30,21 +30,28 @@ pub enum Link {
     Gone(Arc<Error>),
 }
 
+#[doc(hidden)]
+pub use self::RegistrationStatus as Link;
+
 /// A service that is known to others for as long as this is kept: signs of life are given, and it is registered again
 /// whenever the store has lost it.
 ///
 /// Dropping it withdraws the service in the background. A process that ends right then does not wait for that, so use
 /// [`leave`](Self::leave) there; without, the store forgets it after its TTL.
 #[must_use = "dropping it withdraws the service"]
-pub struct Registered {
-    wanted: watch::Sender<Wanted>,
-    link: watch::Receiver<Link>,
+pub struct ServiceHandle {
+    wanted: watch::Sender<DesiredState>,
+    link: watch::Receiver<RegistrationStatus>,
     progress: watch::Receiver<Progress>,
     store: Arc<dyn Store>,
 }
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ServiceHandle`")]
+pub type Registered = ServiceHandle;
+
 /// What the program wants.
-struct Wanted {
+struct DesiredState {
     instance: Arc<Instance>,
     is_leaving: bool,
 }
@@ -60,21 +67,22 @@ struct Progress {
     withdrawn: Option<Result<(), Error>>,
 }
 
-impl Registered {
+impl ServiceHandle {
     pub(super) fn start(
         store: Arc<dyn Store>,
         instance: Instance,
         ttl: Duration,
         health: Option<HealthServer>,
-    ) -> Registered {
-        let (wanted, wants) = watch::channel(Wanted { instance: Arc::new(instance), is_leaving: false });
-        let (says_link, link) = watch::channel(Link::Starting);
+    ) -> ServiceHandle {
+        let (wanted, wants) =
+            watch::channel(DesiredState { instance: Arc::new(instance), is_leaving: false });
+        let (says_link, link) = watch::channel(RegistrationStatus::Starting);
         let (says_progress, progress) = watch::channel(Progress::default());
         let clock = Clock::start();
         let task = Task {
             store: store.clone(),
             clock,
-            keeper: Keeper::new(ttl, seed(), clock.now()),
+            keeper: Registrar::new(ttl, seed(), clock.now()),
             ttl,
             lease: None,
             error: Arc::new(Error::Gone),
@@ -83,7 +91,7 @@ impl Registered {
             progress: says_progress,
         };
         tokio::spawn(task.run(wants));
-        Registered { wanted, link, progress, store }
+        ServiceHandle { wanted, link, progress, store }
     }
 
     /// Waits until the store has it.
@@ -102,8 +110,8 @@ impl Registered {
         located(&self.wanted.borrow(), &self.progress.borrow())
     }
 
-    pub(super) fn glimpse(&self) -> Glimpse {
-        Glimpse { wants: self.wanted.subscribe(), progress: self.progress.clone() }
+    pub(super) fn glimpse(&self) -> WeakRegistration {
+        WeakRegistration { wants: self.wanted.subscribe(), progress: self.progress.clone() }
     }
 
     /// Says something else of the same service. ID, TTL and health stay as they are. Others see one change.
@@ -133,7 +141,7 @@ impl Registered {
 
     /// How it stands: a state to read or to wait for, which no reader can hold up.
     #[must_use]
-    pub fn link(&self) -> watch::Receiver<Link> {
+    pub fn link(&self) -> watch::Receiver<RegistrationStatus> {
         self.link.clone()
     }
 
@@ -149,7 +157,7 @@ impl Registered {
     }
 }
 
-impl fmt::Debug for Registered {
+impl fmt::Debug for ServiceHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (instance, link) = (self.instance(), self.link.borrow().clone());
         f.debug_struct("Registered").field("instance", &instance).field("link", &link).finish_non_exhaustive()
@@ -157,12 +165,12 @@ impl fmt::Debug for Registered {
 }
 
 /// Sees a registration without keeping it.
-pub(super) struct Glimpse {
-    wants: watch::Receiver<Wanted>,
+pub(super) struct WeakRegistration {
+    wants: watch::Receiver<DesiredState>,
     progress: watch::Receiver<Progress>,
 }
 
-impl Glimpse {
+impl WeakRegistration {
     /// `None`: it was withdrawn.
     pub(super) fn instance(&self) -> Option<Arc<Instance>> {
         let is_kept = self.wants.has_changed().is_ok() && !self.wants.borrow().is_leaving;
@@ -171,7 +179,7 @@ impl Glimpse {
 }
 
 /// The instance with the host that was found, if the program gave none.
-fn located(wanted: &Wanted, progress: &Progress) -> Arc<Instance> {
+fn located(wanted: &DesiredState, progress: &Progress) -> Arc<Instance> {
     let mut instance = wanted.instance.clone();
     if instance.host.is_empty() {
         Arc::make_mut(&mut instance).host.clone_from(&progress.host);
@@ -182,18 +190,18 @@ fn located(wanted: &Wanted, progress: &Progress) -> Arc<Instance> {
 struct Task {
     store: Arc<dyn Store>,
     clock: Clock,
-    keeper: Keeper,
+    keeper: Registrar,
     ttl: Duration,
     lease: Option<Lease>,
     /// Why the last request that failed did.
     error: Arc<Error>,
     health: Option<HealthServer>,
-    link: watch::Sender<Link>,
+    link: watch::Sender<RegistrationStatus>,
     progress: watch::Sender<Progress>,
 }
 
 impl Task {
-    async fn run(mut self, mut wants: watch::Receiver<Wanted>) {
+    async fn run(mut self, mut wants: watch::Receiver<DesiredState>) {
         let mut is_leaving = false;
         let mut last = Ok(());
         while !self.keeper.is_over() {
@@ -228,12 +236,12 @@ impl Task {
         self.progress.send_modify(|progress| progress.withdrawn = Some(withdrawn));
     }
 
-    async fn ask(&mut self, request: Upkeep, instance: &Instance) -> Result<(), Error> {
+    async fn ask(&mut self, request: RegistrationRequest, instance: &Instance) -> Result<(), Error> {
         let (store, lease) = (self.store.clone(), self.lease.clone());
         let patience = self.keeper.patience();
         let asked = async {
             match (request, &lease) {
-                (Upkeep::Put, _) => {
+                (RegistrationRequest::Put, _) => {
                     // Whoever has registered with the same ID meanwhile keeps it.
                     if let Some(lease) = &lease
                         && let Err(error) = store.keep(lease).await
@@ -245,8 +253,8 @@ impl Task {
                     self.lease = Some(store.put(&instance, self.ttl).await?);
                     Ok(())
                 }
-                (Upkeep::Keep, Some(lease)) => store.keep(lease).await,
-                (Upkeep::Remove, Some(lease)) => store.remove(lease).await,
+                (RegistrationRequest::Keep, Some(lease)) => store.keep(lease).await,
+                (RegistrationRequest::Remove, Some(lease)) => store.remove(lease).await,
                 (_, None) => Err(Error::Gone),
             }
         };
@@ -279,15 +287,15 @@ impl Task {
             self.error = Arc::new(error.clone());
         }
         let link = match self.keeper.link(self.clock.now()) {
-            machine::Link::Starting => Link::Starting,
-            machine::Link::Up => match self.unasked() {
-                Some(error) => Link::Doubtful(Arc::new(error)),
-                None => Link::Up,
+            machine::RegistrationStatus::Starting => RegistrationStatus::Starting,
+            machine::RegistrationStatus::Up => match self.unasked() {
+                Some(error) => RegistrationStatus::Doubtful(Arc::new(error)),
+                None => RegistrationStatus::Up,
             },
-            machine::Link::Doubtful => Link::Doubtful(self.error.clone()),
-            machine::Link::Gone => Link::Gone(self.error.clone()),
+            machine::RegistrationStatus::Doubtful => RegistrationStatus::Doubtful(self.error.clone()),
+            machine::RegistrationStatus::Gone => RegistrationStatus::Gone(self.error.clone()),
         };
-        let was_accepted = matches!(link, Link::Up);
+        let was_accepted = matches!(link, RegistrationStatus::Up);
         self.link.send_if_modified(|old| {
             let is_new = std::mem::discriminant(old) != std::mem::discriminant(&link);
             *old = link;

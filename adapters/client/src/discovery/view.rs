@@ -71,8 +71,14 @@ impl View {
 
     /// The instances that can be used, the oldest first.
     #[must_use]
-    pub fn online(&self) -> &[Arc<Instance>] {
+    pub fn available(&self) -> &[Arc<Instance>] {
         &self.0.online
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `available`")]
+    pub fn online(&self) -> &[Arc<Instance>] {
+        self.available()
     }
 
     /// Those that were seen earlier and are gone, or do not fit the query any more, by their last known record: at most
@@ -258,8 +264,8 @@ mod tests {
                 view = next;
                 known.sort_by(|a, b| a.created.cmp(&b.created).then_with(|| a.id.cmp(&b.id)));
                 let is_offline = |id: &str| view.offline().iter().any(|instance| instance.id == id);
-                known == view.online()
-                    && view.online().iter().all(|instance| !is_offline(&instance.id))
+                known == view.available()
+                    && view.available().iter().all(|instance| !is_offline(&instance.id))
                     && known.iter().all(|instance| view.get(&instance.id) == Some(instance))
                     && view.next(&found(state), Instant::now()).1.is_empty()
             })
@@ -287,6 +293,6 @@ mod tests {
         let now = Instant::now();
         let (view, _) = View::empty(query).next(&one("1"), now);
         let (view, changes) = view.next(&one("2"), now);
-        assert_eq!((view.online(), changes), (&[][..], vec![Change::Down(one("1")[0].clone())]));
+        assert_eq!((view.available(), changes), (&[][..], vec![Change::Down(one("1")[0].clone())]));
     }
 }

@@ -96,14 +96,14 @@ impl Watch {
     ///
     /// # Errors
     /// [`Error::Timeout`] if they are not within this time, or what the store says that refuses.
-    pub async fn present(&mut self, at_least: usize, wait: Duration) -> Result<View, Error> {
+    pub async fn wait_for_instances(&mut self, at_least: usize, wait: Duration) -> Result<View, Error> {
         let mut news = self.feed.news();
         let found = timeout(wait, async {
             loop {
                 let now = news.borrow_and_update().clone();
                 let view = self.view();
                 match now.trouble {
-                    _ if now.instances.is_some() && view.online().len() >= at_least => return Ok(view),
+                    _ if now.instances.is_some() && view.available().len() >= at_least => return Ok(view),
                     Some((_, error)) if error.is_final() => return Err((*error).clone()),
                     _ => {}
                 }
@@ -116,6 +116,12 @@ impl Watch {
             let service = self.told.query().service.clone();
             Err(Error::Timeout { service, wanted: at_least, wait })
         })
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `wait_for_instances`")]
+    pub async fn present(&mut self, at_least: usize, wait: Duration) -> Result<View, Error> {
+        self.wait_for_instances(at_least, wait).await
     }
 
     /// Picks instances to use, in turns. It stays up to date on its own.

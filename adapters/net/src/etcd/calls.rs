@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::channel::Answers;
-use super::client::{Client, Manner};
+use super::channel::ResponseStream;
+use super::client::{Client, RetryPolicy};
 use super::error::EtcdError;
 use super::messages::{
     CREATE, Compare, DeleteRangeRequest, EQUAL, GREATER, KeyValue, LESS, LeaseGrantRequest, LeaseRequest,
@@ -31,7 +31,7 @@ pub struct Found {
 
 impl Client {
     /// Reads ranges as they stand at one moment, unless they name a revision.
-    pub async fn ranges(&self, ranges: Vec<RangeRequest>, manner: Manner) -> Result<Found, EtcdError> {
+    pub async fn ranges(&self, ranges: Vec<RangeRequest>, manner: RetryPolicy) -> Result<Found, EtcdError> {
         let mut found = Found { revision: 0, ranges: Vec::with_capacity(ranges.len()) };
         let mut rest = &ranges[..];
         while !rest.is_empty() {
@@ -39,7 +39,7 @@ impl Client {
             (some, rest) = rest.split_at(fitting(rest));
             let at = |range: &RangeRequest| RangeRequest {
                 revision: if range.revision == 0 { found.revision } else { range.revision },
-                serializable: manner == Manner::Stale,
+                serializable: manner == RetryPolicy::Stale,
                 ..range.clone()
             };
             let success = some.iter().map(|range| Request::Range(at(range)).into()).collect();
@@ -55,8 +55,8 @@ impl Client {
         Ok(found)
     }
 
-    pub async fn txn(&self, txn: &TxnRequest, manner: Manner) -> Result<TxnResponse, EtcdError> {
-        self.ask(TXN, txn, manner).await
+    pub async fn txn(&self, txn: &TxnRequest, manner: RetryPolicy) -> Result<TxnResponse, EtcdError> {
+        self.unary(TXN, txn, manner).await
     }
 
     /// A new lease of so many seconds.
@@ -67,7 +67,7 @@ impl Client {
 
     /// The lease with this ID, which is renewed if it is there already; 0: a new one.
     pub async fn grant_as(&self, id: i64, ttl: i64) -> Result<i64, EtcdError> {
-        let granted = self.ask(GRANT, &LeaseGrantRequest { ttl, id }, Manner::Repeatable).await;
+        let granted = self.unary(GRANT, &LeaseGrantRequest { ttl, id }, RetryPolicy::Repeatable).await;
         match granted {
             Err(EtcdError::Refused(words)) if words.contains("lease already exists") => {
                 if self.keep_alive(id).await? { Ok(id) } else { Err(EtcdError::Away(words)) }
@@ -79,14 +79,14 @@ impl Client {
     /// A lease lasts for its time once more. `false`: there is no such lease.
     pub async fn keep_alive(&self, id: i64) -> Result<bool, EtcdError> {
         let (answer, _): (LeaseResponse, _) =
-            self.call(KEEP_ALIVE, &LeaseRequest { id }, Manner::Repeatable).await?;
+            self.call(KEEP_ALIVE, &LeaseRequest { id }, RetryPolicy::Repeatable).await?;
         Ok(answer.ttl > 0)
     }
 
     /// Ends a lease, and what is on it.
     pub async fn revoke(&self, id: i64) -> Result<(), EtcdError> {
         let answer: Result<LeaseRevokeResponse, _> =
-            self.ask(REVOKE, &LeaseRequest { id }, Manner::Repeatable).await;
+            self.unary(REVOKE, &LeaseRequest { id }, RetryPolicy::Repeatable).await;
         match answer {
             Err(EtcdError::Refused(words)) if words.contains("requested lease not found") => Ok(()),
             answer => answer.map(drop),
@@ -94,17 +94,17 @@ impl Client {
     }
 
     /// Watches a range from a revision on. The first response may hold changes already.
-    pub async fn watch(&self, create: WatchCreate) -> Result<(WatchResponse, Answers), EtcdError> {
+    pub async fn watch(&self, create: WatchCreate) -> Result<(WatchResponse, ResponseStream), EtcdError> {
         let range =
             RangeRequest { key: create.key.clone(), limit: 1, keys_only: true, ..RangeRequest::default() };
         let request = WatchRequest { create: Some(create) };
-        let opened: (WatchResponse, _) = self.call(WATCH, &request, Manner::Repeatable).await?;
+        let opened: (WatchResponse, _) = self.call(WATCH, &request, RetryPolicy::Repeatable).await?;
         if !opened.0.is_refused() {
             return Ok(opened);
         }
         // A token that is over looks like a missing permission here; a plain read renews it.
-        self.ranges(vec![range], Manner::Repeatable).await?;
-        let opened: (WatchResponse, _) = self.call(WATCH, &request, Manner::Repeatable).await?;
+        self.ranges(vec![range], RetryPolicy::Repeatable).await?;
+        let opened: (WatchResponse, _) = self.call(WATCH, &request, RetryPolicy::Repeatable).await?;
         if opened.0.is_refused() {
             return Err(EtcdError::Refused(opened.0.cancel_reason));
         }
@@ -147,9 +147,12 @@ pub fn one(key: Bytes) -> RangeRequest {
 }
 
 /// All records that begin so.
-pub fn below(prefix: Bytes) -> RangeRequest {
+pub fn prefix(prefix: Bytes) -> RangeRequest {
     RangeRequest { range_end: end_of(&prefix), key: prefix, ..RangeRequest::default() }
 }
+
+#[doc(hidden)]
+pub use self::prefix as below;
 
 /// It was last written at this revision; 0: it is not there.
 pub fn unchanged(key: Bytes, revision: i64) -> Compare {
@@ -157,9 +160,12 @@ pub fn unchanged(key: Bytes, revision: i64) -> Compare {
 }
 
 /// It was made at this revision; 0: it is not there.
-pub fn made_at(key: Bytes, revision: i64) -> Compare {
+pub fn created_at(key: Bytes, revision: i64) -> Compare {
     Compare { result: EQUAL, target: CREATE, key, create_revision: Some(revision), ..Compare::default() }
 }
+
+#[doc(hidden)]
+pub use self::created_at as made_at;
 
 pub fn there(key: Bytes) -> Compare {
     Compare { result: GREATER, target: CREATE, key, create_revision: Some(0), ..Compare::default() }

@@ -50,7 +50,7 @@ pub struct Status {
 pub(super) enum Requests {
     /// One.
     Single,
-    /// A stream of them. It stays open as long as its [`Answers`] are read: etcd itself answers a stream that has ended,
+    /// A stream of them. It stays open as long as its [`ResponseStream`] are read: etcd itself answers a stream that has ended,
     /// its gRPC proxy does not.
     Stream,
 }
@@ -64,7 +64,7 @@ pub(super) struct Terms {
     pub(super) needs_leader: bool,
 }
 
-/// A connection. It ends when this and all [`Answers`] are dropped.
+/// A connection. It ends when this and all [`ResponseStream`] are dropped.
 pub(super) struct Channel {
     sender: SendRequest<RequestBody>,
     base: String,
@@ -115,7 +115,7 @@ impl Channel {
         message: &impl Message,
         requests: Requests,
         terms: &Terms,
-    ) -> Result<Answers, CallError> {
+    ) -> Result<ResponseStream, CallError> {
         let mut request = Request::post(format!("{}{method}", self.base))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
@@ -146,7 +146,7 @@ impl Channel {
         }
         // Without a message the status stands in the head.
         refused(&head.headers)?;
-        Ok(Answers { body, received: BytesMut::new(), _sender: sender, _open: open })
+        Ok(ResponseStream { body, received: BytesMut::new(), _sender: sender, _open: open })
     }
 
     /// A call with one answer.
@@ -165,7 +165,7 @@ impl Channel {
 }
 
 /// The messages that answer a call. Dropping this ends it.
-pub struct Answers {
+pub struct ResponseStream {
     body: Incoming,
     received: BytesMut,
     /// hyper asks whether the other side is still there only for as long as somebody could send more.
@@ -173,6 +173,10 @@ pub struct Answers {
     /// Ends the stream of requests when it is dropped.
     _open: Option<oneshot::Sender<Infallible>>,
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ResponseStream`")]
+pub type Answers = ResponseStream;
 
 /// The body of a request: its first message, and nothing after it.
 struct RequestBody {
@@ -224,7 +228,7 @@ impl Body for RequestBody {
     }
 }
 
-impl Answers {
+impl ResponseStream {
     /// The next message; `None`: that was the last one.
     ///
     /// # Errors

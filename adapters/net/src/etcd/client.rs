@@ -8,8 +8,8 @@ use prost::Message;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::channel::{Answers, CallError, Channel, Requests, Terms};
-use super::error::{EtcdError, Remedy};
+use super::channel::{CallError, Channel, Requests, ResponseStream, Terms};
+use super::error::{EtcdError, Recovery};
 use super::messages::{AuthenticateRequest, AuthenticateResponse, StatusRequest, StatusResponse};
 use super::settings::EtcdConfig;
 use crate::tls::Security;
@@ -27,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// What may be done with a request whose answer was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum RetryPolicy {
     /// Send it again; a member without a leader may answer, too.
     Stale,
     /// Send it again: to do it twice is as good as once.
@@ -36,9 +36,12 @@ pub enum Manner {
     Once,
 }
 
+#[doc(hidden)]
+pub use self::RetryPolicy as Manner;
+
 /// What changes between a client and its etcd, for a log.
 #[derive(Debug)]
-pub enum News<'a> {
+pub enum ConnectionEvent<'a> {
     /// This member answers from now on.
     Found {
         /// etcd's version.
@@ -50,7 +53,10 @@ pub enum News<'a> {
     Away(&'a EtcdError),
 }
 
-type Told = Box<dyn Fn(News<'_>) + Send + Sync>;
+#[doc(hidden)]
+pub use self::ConnectionEvent as News;
+
+type EventListener = Box<dyn Fn(ConnectionEvent<'_>) + Send + Sync>;
 
 /// Clones share one connection.
 #[derive(Clone)]
@@ -58,7 +64,7 @@ pub struct Client(Arc<Inner>);
 
 struct Inner {
     config: EtcdConfig,
-    told: Told,
+    told: EventListener,
     state: Mutex<State>,
 }
 
@@ -75,7 +81,7 @@ impl Inner {
 }
 
 struct State {
-    link: Option<Arc<Link>>,
+    link: Option<Arc<ServerConnection>>,
     /// Whose turn it is to be asked, in the list of endpoints.
     next: usize,
     /// All were asked in vain: for so long nobody is asked again, and this is why.
@@ -86,14 +92,14 @@ struct State {
 }
 
 /// A connection to one member that has let us in.
-struct Link {
+struct ServerConnection {
     channel: Channel,
     token: Mutex<Option<String>>,
     /// The next request goes to another member. What is under way here may end here.
     is_left: AtomicBool,
 }
 
-impl Link {
+impl ServerConnection {
     fn is_good(&self) -> bool {
         !self.channel.is_closed() && !self.is_left.load(Relaxed)
     }
@@ -104,12 +110,12 @@ impl Link {
 }
 
 /// An answer that is awaited. Whoever drops this before there is one has lost patience with the member.
-struct Awaited<'a> {
-    link: Option<&'a Link>,
+struct ResponseGuard<'a> {
+    link: Option<&'a ServerConnection>,
     since: Instant,
 }
 
-impl Drop for Awaited<'_> {
+impl Drop for ResponseGuard<'_> {
     fn drop(&mut self) {
         if let Some(link) = self.link.filter(|_| self.since.elapsed() > SOON) {
             link.leave();
@@ -119,7 +125,7 @@ impl Drop for Awaited<'_> {
 
 impl Client {
     /// A client that connects when it is asked for something. `told` hears how that goes.
-    pub fn new(config: EtcdConfig, told: impl Fn(News<'_>) + Send + Sync + 'static) -> Client {
+    pub fn new(config: EtcdConfig, told: impl Fn(ConnectionEvent<'_>) + Send + Sync + 'static) -> Client {
         let state = State { link: None, next: 0, away: None, pause: PAUSE, is_away_told: false };
         Client(Arc::new(Inner { config, told: Box::new(told), state: Mutex::new(state) }))
     }
@@ -128,17 +134,28 @@ impl Client {
     ///
     /// # Errors
     /// There is none, after some seconds at most.
-    pub async fn ask<A: Message + Default>(
+    pub async fn unary<A: Message + Default>(
         &self,
         method: &str,
         message: &impl Message,
-        manner: Manner,
+        manner: RetryPolicy,
     ) -> Result<A, EtcdError> {
         self.within_time(method, message, Requests::Single, manner).await.map(|(answer, _)| answer)
     }
 
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `unary`")]
+    pub async fn ask<A: Message + Default>(
+        &self,
+        method: &str,
+        message: &impl Message,
+        manner: RetryPolicy,
+    ) -> Result<A, EtcdError> {
+        self.unary(method, message, manner).await
+    }
+
     /// A call of a method that takes and answers a stream of messages: sends one, and returns the first answer. The stream
-    /// ends when the [`Answers`] are dropped.
+    /// ends when the [`ResponseStream`] are dropped.
     ///
     /// # Errors
     /// There is none, after some seconds at most.
@@ -146,8 +163,8 @@ impl Client {
         &self,
         method: &str,
         message: &impl Message,
-        manner: Manner,
-    ) -> Result<(A, Answers), EtcdError> {
+        manner: RetryPolicy,
+    ) -> Result<(A, ResponseStream), EtcdError> {
         self.within_time(method, message, Requests::Stream, manner).await
     }
 
@@ -156,8 +173,8 @@ impl Client {
         method: &str,
         message: &impl Message,
         requests: Requests,
-        manner: Manner,
-    ) -> Result<(A, Answers), EtcdError> {
+        manner: RetryPolicy,
+    ) -> Result<(A, ResponseStream), EtcdError> {
         let deadline = Instant::now() + self.0.config.patience;
         let mut pause = PAUSE;
         loop {
@@ -179,22 +196,22 @@ impl Client {
         method: &str,
         message: &impl Message,
         requests: Requests,
-        manner: Manner,
+        manner: RetryPolicy,
         deadline: Instant,
-    ) -> Result<(A, Answers), Attempt> {
+    ) -> Result<(A, ResponseStream), Attempt> {
         let away = |_| Attempt::Last(EtcdError::Away("no answer in time".to_owned()));
         let link = timeout_at(deadline, self.link()).await.map_err(away)?.map_err(|error| match error {
             EtcdError::Away(_) => Attempt::Again(error),
             _ => Attempt::Last(error),
         })?;
         let token = link.token.lock().await.clone();
-        let terms = Terms { token, needs_leader: manner != Manner::Stale };
+        let terms = Terms { token, needs_leader: manner != RetryPolicy::Stale };
         let start = Instant::now();
         let end = match manner {
-            Manner::Once => start + WRITE_TIME,
-            Manner::Stale | Manner::Repeatable => deadline.min(start + self.0.answer_time()),
+            RetryPolicy::Once => start + WRITE_TIME,
+            RetryPolicy::Stale | RetryPolicy::Repeatable => deadline.min(start + self.0.answer_time()),
         };
-        let mut awaited = Awaited { link: Some(&link), since: start };
+        let mut awaited = ResponseGuard { link: Some(&link), since: start };
         let answered = timeout_at(end, async {
             let mut answers = link.channel.call(method, message, requests, &terms).await?;
             let first = answers.next().await?;
@@ -213,21 +230,21 @@ impl Client {
             CallError::NotSent(words) => (words, false),
             CallError::Lost(words) => (words, true),
             CallError::Status(status) => match status.remedy() {
-                Remedy::None => return Err(Attempt::Last(status.error())),
-                Remedy::Token => return Err(self.renew_token(&link, terms.token, status.words).await),
-                Remedy::Again => (status.words, false),
-                Remedy::Unclear => (status.words, true),
+                Recovery::None => return Err(Attempt::Last(status.error())),
+                Recovery::Token => return Err(self.renew_token(&link, terms.token, status.words).await),
+                Recovery::Again => (status.words, false),
+                Recovery::Unclear => (status.words, true),
             },
         };
         link.leave();
-        if was_done && manner == Manner::Once {
+        if was_done && manner == RetryPolicy::Once {
             return Err(Attempt::Last(EtcdError::Unknown(words)));
         }
         Err(Attempt::Again(EtcdError::Away(words)))
     }
 
     /// The connection there is, or a new one to the first member that lets us in.
-    async fn link(&self) -> Result<Arc<Link>, EtcdError> {
+    async fn link(&self) -> Result<Arc<ServerConnection>, EtcdError> {
         let Inner { config, told, state } = &*self.0;
         let mut state = state.lock().await;
         if let Some(link) = state.link.as_ref().filter(|link| link.is_good()) {
@@ -246,13 +263,13 @@ impl Client {
             state.next += 1;
             match self.open(endpoint).await {
                 Ok((link, version)) => {
-                    told(News::Found { version: &version, endpoint });
+                    told(ConnectionEvent::Found { version: &version, endpoint });
                     let link = Arc::new(link);
                     (state.link, state.away) = (Some(link.clone()), None);
                     (state.pause, state.is_away_told) = (PAUSE, false);
                     return Ok(link);
                 }
-                Err(CallError::Status(status)) if status.remedy() == Remedy::None => {
+                Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
                     refused = Some(EtcdError::Refused(format!("{} ({endpoint})", status.words)));
                 }
                 Err(CallError::NotSent(words) | CallError::Lost(words)) => {
@@ -263,7 +280,7 @@ impl Client {
         }
         let error = refused.unwrap_or_else(|| EtcdError::Away(silent.join("; ")));
         if !state.is_away_told {
-            told(News::Away(&error));
+            told(ConnectionEvent::Away(&error));
             state.is_away_told = true;
         }
         state.away = Some((Instant::now() + state.pause, error.clone()));
@@ -272,7 +289,7 @@ impl Client {
     }
 
     /// Connects to a member, and finds out whether it is one.
-    async fn open(&self, endpoint: &str) -> Result<(Link, String), CallError> {
+    async fn open(&self, endpoint: &str) -> Result<(ServerConnection, String), CallError> {
         let deadline = Instant::now() + self.0.open_time();
         let security = self.0.config.security.as_ref();
         let channel = Channel::open(endpoint, security, deadline).await.map_err(CallError::NotSent)?;
@@ -295,7 +312,7 @@ impl Client {
             Err(CallError::Status(_)) => "of an unknown version".to_owned(),
         };
         let token = Mutex::new(self.authenticate(&channel).await?);
-        Ok((Link { channel, token, is_left: AtomicBool::new(false) }, version))
+        Ok((ServerConnection { channel, token, is_left: AtomicBool::new(false) }, version))
     }
 
     /// Shows name and password, if there are any.
@@ -318,7 +335,12 @@ impl Client {
     }
 
     /// Gets a new token in place of the one that was refused, unless somebody else has.
-    async fn renew_token(&self, link: &Arc<Link>, refused: Option<String>, words: String) -> Attempt {
+    async fn renew_token(
+        &self,
+        link: &Arc<ServerConnection>,
+        refused: Option<String>,
+        words: String,
+    ) -> Attempt {
         if self.0.config.login.is_none() {
             return Attempt::Last(EtcdError::Refused(format!("{words}: it wants a user and a password")));
         }
@@ -331,7 +353,7 @@ impl Client {
                 *token = fresh;
                 Attempt::Again(EtcdError::Refused(words))
             }
-            Err(CallError::Status(status)) if status.remedy() == Remedy::None => {
+            Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
                 Attempt::Last(status.error())
             }
             Err(_) => {

@@ -29,7 +29,7 @@ pub enum EtcdError {
 
 /// What is to be done after a call that etcd refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Remedy {
+pub enum Recovery {
     /// It was not done; a new token may help.
     Token,
     /// It was not done; later, or at another member, it may be.
@@ -40,19 +40,22 @@ pub enum Remedy {
     None,
 }
 
+#[doc(hidden)]
+pub use self::Recovery as Remedy;
+
 impl Status {
-    pub fn remedy(&self) -> Remedy {
+    pub fn remedy(&self) -> Recovery {
         /// `Canceled`, `Unknown`, `DeadlineExceeded`, `Internal`, `Unavailable`
         const UNCLEAR: [u16; 5] = [1, 2, 4, 13, 14];
         let says = |words: &[&str]| words.iter().any(|words| self.words.contains(words));
         if says(&["invalid auth token", "user name is empty", "revision of auth store is old"]) {
-            Remedy::Token
+            Recovery::Token
         } else if says(&["etcdserver: no leader", "too many requests", "not supported for learner"]) {
-            Remedy::Again
+            Recovery::Again
         } else if UNCLEAR.contains(&self.code) {
-            Remedy::Unclear
+            Recovery::Unclear
         } else {
-            Remedy::None
+            Recovery::None
         }
     }
 
@@ -75,15 +78,15 @@ mod tests {
     #[test]
     fn only_what_was_surely_not_done_is_sent_again() {
         for (code, words, remedy) in [
-            (16, "etcdserver: invalid auth token", Remedy::Token),
-            (3, "etcdserver: user name is empty", Remedy::Token),
-            (14, "etcdserver: no leader", Remedy::Again),
-            (8, "etcdserver: too many requests", Remedy::Again),
-            (14, "etcdserver: request timed out", Remedy::Unclear),
-            (14, "etcdserver: leader changed", Remedy::Unclear),
-            (14, "etcdserver: server stopped", Remedy::Unclear),
-            (7, "etcdserver: permission denied", Remedy::None),
-            (8, "etcdserver: mvcc: database space exceeded", Remedy::None),
+            (16, "etcdserver: invalid auth token", Recovery::Token),
+            (3, "etcdserver: user name is empty", Recovery::Token),
+            (14, "etcdserver: no leader", Recovery::Again),
+            (8, "etcdserver: too many requests", Recovery::Again),
+            (14, "etcdserver: request timed out", Recovery::Unclear),
+            (14, "etcdserver: leader changed", Recovery::Unclear),
+            (14, "etcdserver: server stopped", Recovery::Unclear),
+            (7, "etcdserver: permission denied", Recovery::None),
+            (8, "etcdserver: mvcc: database space exceeded", Recovery::None),
         ] {
             assert_eq!(Status { code, words: words.to_owned() }.remedy(), remedy, "{words}");
         }

@@ -14,7 +14,16 @@ mod error;
 pub mod messages;
 mod settings;
 
-pub use self::channel::{Answers, CallError, Status};
-pub use self::client::{Client, Manner, News};
-pub use self::error::{EtcdError, Remedy};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::channel::Answers;
+pub use self::channel::{CallError, ResponseStream, Status};
+#[doc(hidden)]
+pub use self::client::Manner;
+#[doc(hidden)]
+pub use self::client::News;
+pub use self::client::{Client, ConnectionEvent, RetryPolicy};
+#[doc(hidden)]
+pub use self::error::Remedy;
+pub use self::error::{EtcdError, Recovery};
 pub use self::settings::{EtcdConfig, EtcdSettings, Login};

@@ -30,10 +30,10 @@ async fn accepted(streams: &mut Streams<Tokio>) -> (StreamId, TcpStream) {
     let peer = TcpStream::connect(addr).await.unwrap();
     let (stream, from) = listener.accept().await.unwrap();
     let place = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-    (streams.accept(Incoming { stream, from, place }), peer)
+    (streams.accept(Incoming { stream, from, permit: place }), peer)
 }
 
-async fn news(streams: &mut Streams<Tokio>) -> News {
+async fn news(streams: &mut Streams<Tokio>) -> StreamNotice {
     streams.reports.recv().await.unwrap().news
 }
 
@@ -51,7 +51,9 @@ async fn a_refused_connection_fails_in_the_words_of_the_original() {
     let mut streams = streams();
     streams.connect(some_id(), addr).unwrap();
     match news(&mut streams).await {
-        News::Failed(text) => assert_eq!(text, format!("dial tcp {addr}: connect: connection refused")),
+        StreamNotice::Failed(text) => {
+            assert_eq!(text, format!("dial tcp {addr}: connect: connection refused"))
+        }
         other => panic!("unexpected {other:?}"),
     }
 }
@@ -65,7 +67,7 @@ async fn a_dialled_stream_carries_bytes_both_ways_and_reports_its_end() {
     // Bytes given before the connection stands are kept.
     streams.send(id, Bytes::from_static(b"ping")).unwrap();
     let (mut peer, _) = listener.accept().await.unwrap();
-    assert!(matches!(news(&mut streams).await, News::Connected));
+    assert!(matches!(news(&mut streams).await, StreamNotice::Connected));
 
     let mut received = [0; 4];
     peer.read_exact(&mut received).await.unwrap();
@@ -77,8 +79,8 @@ async fn a_dialled_stream_carries_bytes_both_ways_and_reports_its_end() {
     let mut read = Vec::new();
     loop {
         match news(&mut streams).await {
-            News::Data(bytes) => read.extend_from_slice(&bytes),
-            News::Closed => break,
+            StreamNotice::Data(bytes) => read.extend_from_slice(&bytes),
+            StreamNotice::Closed => break,
             other => panic!("unexpected {other:?}"),
         }
     }
@@ -105,7 +107,7 @@ async fn an_answer_survives_bytes_that_were_never_read() {
     let mut streams = streams();
     let (id, mut peer) = accepted(&mut streams).await;
     peer.write_all(&[1; 50_000]).await.unwrap();
-    assert!(matches!(news(&mut streams).await, News::Data(_)));
+    assert!(matches!(news(&mut streams).await, StreamNotice::Data(_)));
     streams.send(id, Bytes::from_static(b"no")).unwrap();
     streams.close(id);
     peer.write_all(&[1; 50_000]).await.unwrap();
@@ -178,7 +180,7 @@ async fn a_reader_that_is_behind_makes_peers_wait() {
     let mut read = 0;
     while read < sent {
         match news(&mut streams).await {
-            News::Data(bytes) => {
+            StreamNotice::Data(bytes) => {
                 assert!(bytes.len() <= 2 * SLICE, "a slice of {}", bytes.len());
                 read += bytes.len();
             }

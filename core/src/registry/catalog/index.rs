@@ -5,27 +5,27 @@ use alloc::sync::Arc;
 use core::borrow::Borrow;
 use core::cmp::Ordering;
 
-use super::Shown;
+use super::CatalogEntry;
 use crate::registry::record::{Body, Entry, Key, Kind};
 
 /// The sort key of a record: the names of its node, its instance and its check. The node's name is empty in an
 /// index of one node, the instance's for checks of the node itself, the check's for an instance.
-pub(super) type Place<'a> = [&'a str; 3];
+pub(super) type SortKey<'a> = [&'a str; 3];
 
 /// Something that an index can sort.
 pub(super) trait Placed {
-    fn place(&self) -> Place<'_>;
+    fn place(&self) -> SortKey<'_>;
 }
 
 /// For look-ups, which borrow their texts.
-impl Placed for Place<'_> {
-    fn place(&self) -> Place<'_> {
+impl Placed for SortKey<'_> {
+    fn place(&self) -> SortKey<'_> {
         *self
     }
 }
 
 impl Placed for Arc<Entry> {
-    fn place(&self) -> Place<'_> {
+    fn place(&self) -> SortKey<'_> {
         let Key { node, kind, id, .. } = &self.key;
         // Most comparisons are spared the body, which lies elsewhere in memory than the key.
         if *kind == Kind::Check
@@ -37,14 +37,14 @@ impl Placed for Arc<Entry> {
     }
 }
 
-impl Placed for Shown {
-    fn place(&self) -> Place<'_> {
+impl Placed for CatalogEntry {
+    fn place(&self) -> SortKey<'_> {
         within(self.record.entry())
     }
 }
 
 /// The place of a record among those of its node.
-pub(super) fn within(entry: &Arc<Entry>) -> Place<'_> {
+pub(super) fn within(entry: &Arc<Entry>) -> SortKey<'_> {
     let [_, instance, check] = entry.place();
     ["", instance, check]
 }
@@ -68,7 +68,10 @@ pub(super) fn set<T: Ord>(index: &mut BTreeSet<T>, it: T, there: bool) {
 const FEW: usize = 32;
 
 /// Finds a record among those of its node.
-pub(super) fn find<'a>(known: &'a BTreeSet<Sorted<Shown>>, entry: &Arc<Entry>) -> Option<&'a Shown> {
+pub(super) fn find<'a>(
+    known: &'a BTreeSet<Sorted<CatalogEntry>>,
+    entry: &Arc<Entry>,
+) -> Option<&'a CatalogEntry> {
     let found = if known.len() > FEW {
         known.get::<Sorted<dyn Placed>>(&Sorted(within(entry)))
     } else {

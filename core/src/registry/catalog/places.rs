@@ -15,7 +15,7 @@ use crate::registry::service::{Service, Text};
 
 /// What the catalog shows, by address and by spelling.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Places {
+pub(super) struct AddressIndex {
     /// Nodes whose names have capital letters, by their names in small ones.
     spellings: BTreeSet<(Text, Text)>,
     /// Nodes whose names have dots, by their [`reversed`] names.
@@ -51,7 +51,7 @@ const fn stand_in(addr: IpAddr) -> u64 {
     hash::mix((bits >> 64) as u64, bits as u64)
 }
 
-impl Places {
+impl AddressIndex {
     /// The address under which a node is shown has changed.
     pub(super) fn move_node(&mut self, name: &Text, before: Option<IpAddr>, after: Option<IpAddr>) {
         if before == after {

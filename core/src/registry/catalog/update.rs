@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use super::index::{Placed, Sorted, set, within};
-use super::{Catalog, Claim, Node, Shown, lower};
+use super::{Catalog, CatalogEntry, Claim, Node, lower};
 use crate::lamport::LamportTime;
 use crate::registry::record::{Body, Kind, Record};
 use crate::registry::service::Text;
@@ -130,14 +130,14 @@ impl Update {
             node.status_modified = self.at;
             self.changes.any_check |= node.shown;
         }
-        self.reconsider(catalog, name);
+        self.update_visibility(catalog, name);
         if catalog.nodes.get(name).is_some_and(|node| node.shown) {
             self.node_changed(catalog, name);
         }
         if spoke != catalog.speaks(name) {
-            let others: Vec<Text> = catalog.spoken_for.get(name).into_iter().flatten().cloned().collect();
+            let others: Vec<Text> = catalog.external_nodes.get(name).into_iter().flatten().cloned().collect();
             for other in others {
-                self.reconsider(catalog, &other);
+                self.update_visibility(catalog, &other);
             }
         }
         self.drop_if_empty(catalog, name);
@@ -158,7 +158,7 @@ impl Update {
             None => {
                 node.claims.push(Claim::new(key.owner.clone()));
                 if key.owner != key.node {
-                    catalog.spoken_for.entry(key.owner.clone()).or_default().insert(key.node.clone());
+                    catalog.external_nodes.entry(key.owner.clone()).or_default().insert(key.node.clone());
                 }
                 node.claims.len() - 1
             }
@@ -168,7 +168,7 @@ impl Update {
         let records = match key.kind {
             Kind::Node => {
                 claim.info = new.cloned();
-                self.reconsider(catalog, &key.node);
+                self.update_visibility(catalog, &key.node);
                 if catalog.nodes.get(&key.node).is_some_and(|node| node.shown) {
                     self.node_changed(catalog, &key.node);
                 }
@@ -180,16 +180,16 @@ impl Update {
         let before = old.and_then(|old| records.take::<Sorted<dyn Placed>>(&Sorted(within(old.entry()))));
         if let Some(record) = new.cloned() {
             let created = before.map_or(at, |shown| shown.0.created);
-            records.insert(Sorted(Shown { record, created, modified: at }));
+            records.insert(Sorted(CatalogEntry { record, created, modified: at }));
         }
         if shown {
-            self.relist(catalog, old, new);
+            self.reindex(catalog, old, new);
         }
         self.drop_if_empty(catalog, &key.node);
     }
 
     /// Replaces an instance or a check in all indexes.
-    fn relist(&mut self, catalog: &mut Catalog, old: Option<&Record>, new: Option<&Record>) {
+    fn reindex(&mut self, catalog: &mut Catalog, old: Option<&Record>, new: Option<&Record>) {
         // A version with the same sort keys replaces the old one by itself.
         let moved = old.filter(|old| !new.is_some_and(|new| together(old, new)));
         let changed = moved.map(|old| (old, false)).into_iter().chain(new.map(|new| (new, true)));
@@ -227,7 +227,7 @@ impl Update {
     /// node.
     fn touch(&mut self, catalog: &Catalog, node: &str, id: &str) {
         let Some(node) = catalog.node(node) else { return };
-        let mut touch = |shown: &Shown| {
+        let mut touch = |shown: &CatalogEntry| {
             let name = shown.record.service().map(|service| lower(&service.name));
             self.changes.services.extend(name);
         };
@@ -239,7 +239,7 @@ impl Update {
     }
 
     /// Decides whether a node is shown, and with which agent's records.
-    fn reconsider(&mut self, catalog: &mut Catalog, name: &Text) {
+    fn update_visibility(&mut self, catalog: &mut Catalog, name: &Text) {
         let Some(node) = catalog.nodes.get(name) else { return };
         let best = match &node.member {
             // A member speaks for itself.
@@ -324,10 +324,10 @@ impl Update {
     fn drop_if_empty(&mut self, catalog: &mut Catalog, name: &Text) {
         let Some(node) = catalog.nodes.get_mut(name) else { return };
         for claim in node.claims.iter().filter(|claim| claim.is_empty() && claim.owner != *name) {
-            if let Some(others) = catalog.spoken_for.get_mut(&claim.owner) {
+            if let Some(others) = catalog.external_nodes.get_mut(&claim.owner) {
                 others.remove(name);
                 if others.is_empty() {
-                    catalog.spoken_for.remove(&claim.owner);
+                    catalog.external_nodes.remove(&claim.owner);
                 }
             }
         }

@@ -5,7 +5,7 @@
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use super::Own;
+use super::LocalRecords;
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Probe};
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
@@ -16,7 +16,7 @@ use crate::registry::table::Table;
 /// The check that shows whether a member is alive, which only its membership decides.
 const MEMBERSHIP: &str = "serfHealth";
 
-impl Own {
+impl LocalRecords {
     /// Registers what is written about this agent, all of it or nothing. What is written about the node itself
     /// is ignored.
     pub(crate) fn write_about_me(

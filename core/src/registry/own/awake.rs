@@ -5,14 +5,14 @@
 
 use core::time::Duration;
 
-use super::Own;
+use super::LocalRecords;
 use crate::context::Context;
 use crate::registry::check::{CheckSpec, Probe};
 
 /// The time of day is written again after so long.
 const EVERY: Duration = Duration::from_secs(10);
 
-impl Own {
+impl LocalRecords {
     /// The time of day in milliseconds, if the configuration says what it was at the start.
     pub(super) fn time_of_day(&self, cx: &Context) -> u64 {
         let runs = cx.now.since(self.started).as_millis();
@@ -22,8 +22,8 @@ impl Own {
     /// Somebody has reported.
     pub(super) fn is_awake(&mut self, cx: &Context) {
         let now = self.time_of_day(cx);
-        if Duration::from_millis(now.saturating_sub(self.awake)) >= EVERY {
-            self.awake = now;
+        if Duration::from_millis(now.saturating_sub(self.last_running)) >= EVERY {
+            self.last_running = now;
             self.awake_unsaved = true;
         }
     }

@@ -25,7 +25,7 @@ pub struct OwnCheck<'a> {
 pub(super) struct Tracked {
     pub(super) number: u64,
     pub(super) state: CheckState,
-    pub(super) pace: Pace,
+    pub(super) pace: OutputBackoff,
 }
 
 /// The second of two outputs in a row waits for so long, each further one [`SLOWER`] times as long.
@@ -35,13 +35,13 @@ const SLOWER: u32 = 4;
 /// When a new output is told to others, where the status is the same: at once if there was none for long. One that
 /// changes with every probe is told more and more rarely.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct OutputBackoff {
     /// When the check's record was written last.
     written: Option<Time>,
     pause: Duration,
 }
 
-impl Pace {
+impl OutputBackoff {
     /// How long a new output has to wait, if none waits longer than `longest`.
     pub(super) fn wait(&self, now: Time, longest: Duration) -> Duration {
         let passed = self.written.map_or(Duration::MAX, |written| now.since(written));
@@ -85,7 +85,7 @@ impl Checks {
         let CheckSpec { id, service_id, .. } = &*state.spec;
         self.by_number.insert(number, id.clone());
         self.by_instance.entry(service_id.clone()).or_default().insert(id.clone());
-        let before = self.by_id.insert(id.clone(), Tracked { number, state, pace: Pace::default() });
+        let before = self.by_id.insert(id.clone(), Tracked { number, state, pace: OutputBackoff::default() });
         debug_assert!(before.is_none(), "a check is removed before another one takes its ID");
     }
 
@@ -150,7 +150,7 @@ mod tests {
     /// A check whose output changes each second, and rests for an hour in between.
     #[test]
     fn an_output_is_told_at_once_and_one_that_always_changes_ever_more_rarely() {
-        let (mut pace, longest) = (Pace::default(), Duration::from_secs(300));
+        let (mut pace, longest) = (OutputBackoff::default(), Duration::from_secs(300));
         let mut told = Vec::new();
         for second in (0..1100).chain(5000..5005) {
             let now = Time::ZERO + Duration::from_secs(second);

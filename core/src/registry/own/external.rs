@@ -3,7 +3,7 @@
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use super::Own;
+use super::LocalRecords;
 use crate::context::Context;
 use crate::lamport::LamportTime;
 use crate::registry::command::{Erase, Erased, RegistryError, Write};
@@ -14,7 +14,7 @@ use crate::registry::record::{Body, Key, Kind, Record};
 use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
-impl Own {
+impl LocalRecords {
     fn external_key(&self, node: &Text, kind: Kind, id: &Text) -> Key {
         Key { owner: self.me.clone(), node: node.clone(), kind, id: id.clone() }
     }
@@ -95,7 +95,7 @@ impl Own {
     /// Gives up an external node, since another agent's claim holds or the node has become an agent itself.
     /// Returns whether this agent spoke for it. That shows in the record of the node itself, which exists
     /// whenever any other of the node does, so that no search is needed for each member that comes.
-    pub(crate) fn yield_node(&mut self, cx: &Context, table: &mut Table, node: &Text) -> bool {
+    pub(crate) fn release_node(&mut self, cx: &Context, table: &mut Table, node: &Text) -> bool {
         let there = node != &self.me && table.get(&self.external_key(node, Kind::Node, &"".into())).is_some();
         if there {
             self.erase_external(cx, table, &Erase { node: node.clone(), what: Erased::Node });

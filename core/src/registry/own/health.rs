@@ -5,7 +5,7 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use super::Own;
+use super::LocalRecords;
 use super::checks::Tracked;
 use super::register::check_of;
 use crate::context::Context;
@@ -22,7 +22,7 @@ const FIRST_PROBE: Duration = Duration::from_secs(1);
 /// and this much more for each other one: thousands may be registered at once when an agent starts.
 const FIRST_PROBE_APART: Duration = Duration::from_millis(10);
 
-impl Own {
+impl LocalRecords {
     /// Follows a check from now on. `before` is the one that it replaces; `output` is its last output, if that
     /// is known.
     pub(super) fn start_check(

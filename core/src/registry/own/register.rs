@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use super::{Own, validate};
+use super::{LocalRecords, validate};
 use crate::context::Context;
 use crate::registry::check::{Check, CheckSpec, Health, Probe};
 use crate::registry::command::RegistryError;
@@ -23,7 +23,7 @@ const DEFAULT_SERVICE_REASON: &str =
 const DEFAULT_NODE_REASON: &str =
     "Maintenance mode is enabled for this node, but no reason was provided. This is a default message.";
 
-impl Own {
+impl LocalRecords {
     /// Registers an instance with its checks, in place of one with the same ID.
     pub(crate) fn register(
         &mut self,

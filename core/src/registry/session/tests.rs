@@ -11,7 +11,7 @@ use quickcheck_macros::quickcheck;
 use super::super::encoding::RECORD_MAX;
 use super::super::record::{Body, Key, Kind, Stamp};
 use super::super::service::Service;
-use super::super::table::{Limits, Merged, SHARED_KEY};
+use super::super::table::{Limits, MergeResult, SHARED_KEY};
 use super::*;
 use crate::wire::limits::REGISTRY_FRAME_MAX;
 
@@ -33,7 +33,7 @@ fn gone(id: &str, version: u64) -> Update {
     Update::Delete(key(id), Stamp { generation: 1, version })
 }
 
-fn hear(table: &mut Table, update: Update) -> Merged {
+fn hear(table: &mut Table, update: Update) -> MergeResult {
     table.merge(update, Time::MAX)
 }
 
@@ -59,7 +59,7 @@ impl Cost {
 struct Side<'t> {
     table: &'t mut Table,
     texts: Interner,
-    session: Session,
+    session: SyncSession,
     closed: bool,
 }
 
@@ -76,7 +76,7 @@ impl Side<'_> {
         for update in updates {
             cost.updates += update.encoded_len();
             cost.count += 1;
-            if let Merged::Stale(better) = hear(self.table, update) {
+            if let MergeResult::Stale(better) = hear(self.table, update) {
                 self.session.reply(better);
             }
         }
@@ -88,9 +88,9 @@ impl Side<'_> {
 /// Has two tables hold a session to its end.
 fn synchronise(dialler: &mut Table, accepter: &mut Table, key: u32) -> Cost {
     let mut cost = Cost::default();
-    let mut asking = Session::compare(dialler, key);
+    let mut asking = SyncSession::compare(dialler, key);
     let hello = asking.take_opening().expect("a hello");
-    let session = Session::accept();
+    let session = SyncSession::accept();
     let mut sides = [
         Side { table: dialler, texts: Interner::new(1), session: asking, closed: false },
         Side { table: accepter, texts: Interner::new(2), session, closed: false },
@@ -183,7 +183,7 @@ fn who_has_next_to_nothing_is_told_everything_at_once() {
         assert!(cost.largest <= 64 << 10, "a frame of {} bytes", cost.largest);
         assert!(cost.count <= 5_003, "{} told", cost.count);
         // What is gone stays gone.
-        assert!(matches!(hear(&mut new, service(9, "i7", 1)), Merged::Stale(Update::Delete(..))));
+        assert!(matches!(hear(&mut new, service(9, "i7", 1)), MergeResult::Stale(Update::Delete(..))));
     }
 }
 
@@ -260,8 +260,8 @@ fn what_is_wanted_is_fetched_and_what_is_unknown_is_not_waited_for() {
     let mut asker = table(5);
     hear(&mut holder, gone("i3", 2));
     let wanted = [gone("i2", 1), gone("i3", 1), gone("unknown", 1)];
-    let mut session = Session::fetch(&wanted);
-    let mut answering = Session::accept();
+    let mut session = SyncSession::fetch(&wanted);
+    let mut answering = SyncSession::accept();
     let (mut texts, mut out) = (Interner::new(1), vec![]);
     let fetch = session.take_opening().unwrap();
     answering.on_frame(&fetch, &mut holder, &mut texts, &mut out).unwrap();
@@ -271,7 +271,9 @@ fn what_is_wanted_is_fetched_and_what_is_unknown_is_not_waited_for() {
     let updates = session.on_frame(records, &mut asker, &mut texts, &mut none).unwrap();
     assert!(session.advance(&asker, &mut none) && session.is_over() && none.is_empty());
     assert_eq!(updates, [service(5, "i2", 1), gone("i3", 2)]);
-    updates.into_iter().for_each(|update| assert!(matches!(hear(&mut asker, update), Merged::Applied(_))));
+    updates
+        .into_iter()
+        .for_each(|update| assert!(matches!(hear(&mut asker, update), MergeResult::Applied(_))));
 }
 
 #[test]
@@ -287,10 +289,10 @@ fn what_does_not_belong_ends_the_synchronise() {
         Frame::Hello { key: 1, records: 100, symbols: &[1, 2, 3] },
         Frame::Hello { key: 1, records: 100, symbols: &[] },
     ] {
-        let mut session = Session::accept();
+        let mut session = SyncSession::accept();
         assert!(session.on_frame(&frame.encode(), &mut b, &mut texts, &mut vec![]).is_err(), "{frame:?}");
     }
-    let mut session = Session::compare(&mut a, 1);
+    let mut session = SyncSession::compare(&mut a, 1);
     for frame in [Frame::Hello { key: 1, records: 1, symbols: &[] }, Frame::Symbols(&[]), Frame::Fetch(&[])] {
         assert!(session.on_frame(&frame.encode(), &mut a, &mut texts, &mut vec![]).is_err(), "{frame:?}");
     }
@@ -306,7 +308,9 @@ fn what_does_not_belong_ends_the_synchronise() {
 #[quickcheck]
 fn no_bytes_do_harm(frames: Vec<(u8, Vec<u8>)>) {
     let [mut a, _] = alike(20);
-    for mut session in [Session::compare(&mut a, 1), Session::accept(), Session::fetch(&[gone("i1", 1)])] {
+    for mut session in
+        [SyncSession::compare(&mut a, 1), SyncSession::accept(), SyncSession::fetch(&[gone("i1", 1)])]
+    {
         for (kind, body) in &frames {
             let frame = [&[kind % 11][..], body].concat();
             let mut out = vec![];

@@ -60,10 +60,10 @@ fn the_newer_one_stays() {
             table.merge(update, LATER);
         }
         let merged = match table.merge(update.clone(), LATER) {
-            Merged::Applied(_) => "news",
-            Merged::Known => "known",
-            Merged::Stale(_) => "older",
-            Merged::Full => "full",
+            MergeResult::Applied(_) => "news",
+            MergeResult::Known => "known",
+            MergeResult::Stale(_) => "older",
+            MergeResult::Full => "full",
         };
         assert_eq!(merged, expected, "{known:?} then {update:?}");
         assert_eq!(table.get(update.key()).is_some(), stands, "{known:?} then {update:?}");
@@ -81,12 +81,12 @@ fn a_new_floor_voids_what_stands_below_it() {
     assert!(table.get(&key("a", Kind::Service, "new")).is_some());
     assert!(table.get(&key("b", Kind::Service, "other")).is_some());
     let merged = table.merge(service("a", "old", 4, 1), LATER);
-    assert_eq!(merged, Merged::Stale(gone("a", "old", 5, 0)));
+    assert_eq!(merged, MergeResult::Stale(gone("a", "old", 5, 0)));
     // Who holds an older head, or an older version of what stands, is not told that it is gone.
     let merged = table.merge(head("a", 4, 4, 1), LATER);
-    assert_eq!(merged, Merged::Stale(head("a", 5, 6, 2)));
+    assert_eq!(merged, MergeResult::Stale(head("a", 5, 6, 2)));
     let merged = table.merge(service("a", "new", 4, 1), LATER);
-    assert_eq!(merged, Merged::Stale(service("a", "new", 6, 1)));
+    assert_eq!(merged, MergeResult::Stale(service("a", "new", 6, 1)));
 }
 
 #[test]
@@ -98,9 +98,9 @@ fn tombstones_end_and_are_bounded() {
     assert_eq!(table.deletions().count(), 10);
     table.expire(Time::from_nanos(18));
     assert_eq!(table.deletions().count(), 1);
-    assert!(matches!(table.merge(service("a", "19", 1, 1), LATER), Merged::Stale(_)));
+    assert!(matches!(table.merge(service("a", "19", 1, 1), LATER), MergeResult::Stale(_)));
     table.expire(Time::from_nanos(19));
-    assert!(matches!(table.merge(service("a", "19", 1, 1), LATER), Merged::Applied(None)));
+    assert!(matches!(table.merge(service("a", "19", 1, 1), LATER), MergeResult::Applied(None)));
 }
 
 #[test]
@@ -109,11 +109,11 @@ fn a_full_table_takes_newer_versions_only() {
     for i in 0..100u64 {
         table.merge(service("a", &std::format!("{i}"), 1, 1), LATER);
     }
-    assert_eq!(table.merge(service("a", "100", 1, 1), LATER), Merged::Full);
-    assert!(matches!(table.merge(service("a", "99", 1, 2), LATER), Merged::Applied(Some(_))));
+    assert_eq!(table.merge(service("a", "100", 1, 1), LATER), MergeResult::Full);
+    assert!(matches!(table.merge(service("a", "99", 1, 2), LATER), MergeResult::Applied(Some(_))));
     table.merge(gone("a", "99", 1, 3), LATER);
-    assert!(matches!(table.merge(service("a", "100", 1, 1), LATER), Merged::Applied(None)));
-    assert!(matches!(table.write(service("me", "1", 1, 1), LATER), Merged::Applied(None)));
+    assert!(matches!(table.merge(service("a", "100", 1, 1), LATER), MergeResult::Applied(None)));
+    assert!(matches!(table.write(service("me", "1", 1, 1), LATER), MergeResult::Applied(None)));
 }
 
 #[test]
@@ -130,9 +130,9 @@ fn a_record_that_takes_too_much_memory_is_not_kept_and_counts_as_known() {
     }
     assert_eq!((table.records().len(), roomy.records().len()), (1, 2), "the older version is void");
     assert_eq!(table.digest(), roomy.digest(), "nothing is left to be told");
-    assert_eq!(table.merge(swollen(3), LATER), Merged::Full);
-    assert!(matches!(table.merge(service("a", "1", 1, 4), LATER), Merged::Applied(None)));
-    assert!(matches!(table.write(swollen(5), LATER), Merged::Applied(Some(_))), "its own have room");
+    assert_eq!(table.merge(swollen(3), LATER), MergeResult::Full);
+    assert!(matches!(table.merge(service("a", "1", 1, 4), LATER), MergeResult::Applied(None)));
+    assert!(matches!(table.write(swollen(5), LATER), MergeResult::Applied(Some(_))), "its own have room");
 }
 
 /// Symbols and size that are kept up to date are those of the records as they stand.

@@ -7,7 +7,7 @@ use core::hash::BuildHasher as _;
 
 use bytes::Bytes;
 
-use super::window::{Heard, Window};
+use super::window::{DedupResult, Window};
 use crate::lamport::LamportTime;
 use crate::serf::told::fingerprint;
 
@@ -118,24 +118,24 @@ impl EventBuffer {
         ltime: LamportTime,
         name: &str,
         payload: &[u8],
-    ) -> Heard<EventBody> {
+    ) -> DedupResult<EventBody> {
         match self.window.admit(clock, ltime) {
             Ok(oldest) => self.forget_before(oldest),
             Err(refused) => return refused,
         }
         let known = self.times.get(&ltime);
         if known.is_some_and(|known| known.holds(name, payload)) {
-            return Heard::Duplicate;
+            return DedupResult::Duplicate;
         }
         let cost = EventBody::cost(name, payload);
         let crowded = known.is_some_and(|known| known.events.len() >= EVENTS_PER_TIME_MAX);
         if crowded || !self.make_room(ltime, cost) {
-            return Heard::Full;
+            return DedupResult::Full;
         }
         let body = EventBody { name: name.into(), payload: Bytes::copy_from_slice(payload) };
         self.bytes += cost;
         self.times.entry(ltime).or_default().push(body.clone());
-        Heard::Fresh(body)
+        DedupResult::Fresh(body)
     }
 
     /// The times that have events, oldest first, and their events.
@@ -210,7 +210,7 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::super::window::word;
-    use super::{EVENTS_PER_TIME_MAX, EventBuffer, Heard, LamportTime};
+    use super::{DedupResult, EVENTS_PER_TIME_MAX, EventBuffer, LamportTime};
 
     const ROOMY: usize = 1 << 20;
 
@@ -252,7 +252,7 @@ mod tests {
     fn payloads_tell_events_of_one_name_apart() {
         let mut buffer = EventBuffer::new(512, ROOMY);
         let (clock, ltime) = (LamportTime(2), LamportTime(1));
-        let Heard::Fresh(body) = buffer.offer(clock, ltime, "deploy", b"1") else { panic!("new") };
+        let DedupResult::Fresh(body) = buffer.offer(clock, ltime, "deploy", b"1") else { panic!("new") };
         assert_eq!((&*body.name, &*body.payload), ("deploy", &b"1"[..]));
         assert_eq!(word(buffer.offer(clock, ltime, "deploy", b"2")), "fresh");
         assert_eq!(word(buffer.offer(clock, ltime, "deploy", b"")), "fresh");

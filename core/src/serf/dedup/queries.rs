@@ -5,7 +5,7 @@ use alloc::collections::btree_map::Entry;
 
 use smallvec::SmallVec;
 
-use super::window::{Heard, Window};
+use super::window::{DedupResult, Window};
 use crate::lamport::LamportTime;
 
 /// Queries remembered against repetition, by Lamport time and number.
@@ -32,7 +32,7 @@ impl QueryBuffer {
     }
 
     /// Remembers a query if it is new. `clock` is the query clock after it has witnessed `ltime`.
-    pub fn offer(&mut self, clock: LamportTime, ltime: LamportTime, id: u32) -> Heard<()> {
+    pub fn offer(&mut self, clock: LamportTime, ltime: LamportTime, id: u32) -> DedupResult<()> {
         let oldest = match self.window.admit(clock, ltime) {
             Ok(oldest) => oldest,
             Err(refused) => return refused,
@@ -44,11 +44,11 @@ impl QueryBuffer {
             entry.remove();
         }
         match self.times.entry(ltime) {
-            Entry::Occupied(known) if known.get().contains(&id) => Heard::Duplicate,
-            Entry::Occupied(known) if known.get().len() >= self.per_time_max => Heard::Full,
+            Entry::Occupied(known) if known.get().contains(&id) => DedupResult::Duplicate,
+            Entry::Occupied(known) if known.get().len() >= self.per_time_max => DedupResult::Full,
             entry => {
                 entry.or_default().push(id);
-                Heard::Fresh(())
+                DedupResult::Fresh(())
             }
         }
     }
@@ -73,7 +73,7 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::super::window::word;
-    use super::{Heard, LamportTime, QueryBuffer};
+    use super::{DedupResult, LamportTime, QueryBuffer};
 
     #[test]
     fn queries_are_told_apart_by_time_and_number() {
@@ -106,7 +106,7 @@ mod tests {
             let ltime = clock.saturating_sub(u64::from(back));
             let first = buffer.offer(LamportTime(clock + 1), LamportTime(ltime), id);
             let again = buffer.offer(LamportTime(clock + 1), LamportTime(ltime), id);
-            (!matches!(first, Heard::Fresh(())) || again == Heard::Duplicate)
+            (!matches!(first, DedupResult::Fresh(())) || again == DedupResult::Duplicate)
                 && buffer.times.len() <= 8
                 && buffer.times.values().all(|ids| ids.len() <= 4)
         })

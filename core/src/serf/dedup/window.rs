@@ -5,7 +5,7 @@ use crate::lamport::LamportTime;
 /// What came of offering something to a buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
-pub enum Heard<T> {
+pub enum DedupResult<T> {
     /// It is new and now remembered: deliver it and pass it on.
     Fresh(T),
     /// It was heard already.
@@ -18,6 +18,9 @@ pub enum Heard<T> {
     /// be delivered again with each repetition.
     Full,
 }
+
+#[doc(hidden)]
+pub use self::DedupResult as Heard;
 
 /// The times a buffer still tells apart.
 #[derive(Clone, Copy, Debug)]
@@ -36,13 +39,17 @@ impl Window {
     }
 
     /// The oldest time to keep once `ltime` is in, or why it is not let in.
-    pub(super) fn admit<T>(&self, clock: LamportTime, ltime: LamportTime) -> Result<LamportTime, Heard<T>> {
+    pub(super) fn admit<T>(
+        &self,
+        clock: LamportTime,
+        ltime: LamportTime,
+    ) -> Result<LamportTime, DedupResult<T>> {
         // A clock that has witnessed `ltime` stands behind it; hold with callers that forgot to.
         let oldest = self.oldest(clock.max(ltime.next()));
         if ltime < self.min {
-            Err(Heard::BeforeMin)
+            Err(DedupResult::BeforeMin)
         } else if ltime < oldest || !ltime.is_credible() {
-            Err(Heard::TooOld)
+            Err(DedupResult::TooOld)
         } else {
             Ok(oldest)
         }
@@ -62,12 +69,12 @@ impl Window {
 
 /// An outcome in a word, for the tables of tests.
 #[cfg(test)]
-pub(super) fn word<T>(heard: Heard<T>) -> &'static str {
+pub(super) fn word<T>(heard: DedupResult<T>) -> &'static str {
     match heard {
-        Heard::Fresh(_) => "fresh",
-        Heard::Duplicate => "duplicate",
-        Heard::TooOld => "too old",
-        Heard::BeforeMin => "before min",
-        Heard::Full => "full",
+        DedupResult::Fresh(_) => "fresh",
+        DedupResult::Duplicate => "duplicate",
+        DedupResult::TooOld => "too old",
+        DedupResult::BeforeMin => "before min",
+        DedupResult::Full => "full",
     }
 }

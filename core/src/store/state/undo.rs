@@ -5,7 +5,7 @@ use crate::store::{Change, Commit, Entry, Session, Store};
 impl Store {
     /// Takes back these commits, the last that this store has made, at a cost that follows them. `kept` is as this
     /// store was before them.
-    pub fn take_back(&mut self, kept: &Store, commits: &[Commit]) {
+    pub fn roll_back(&mut self, kept: &Store, commits: &[Commit]) {
         for change in commits.iter().flat_map(|commit| &commit.changes) {
             match change {
                 Change::Put(Entry { key, .. }) | Change::Delete { key, .. } => {
@@ -30,6 +30,12 @@ impl Store {
         self.index = kept.index;
         self.sessions_index = kept.sessions_index;
         self.keys.index = kept.keys.index;
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `roll_back`")]
+    pub fn take_back(&mut self, kept: &Store, commits: &[Commit]) {
+        self.roll_back(kept, commits)
     }
 }
 
@@ -61,10 +67,10 @@ mod tests {
                 let behavior = if which & 4 == 0 { Behavior::Release } else { Behavior::Delete };
                 let (lock_delay, ttl) = (Duration::from_secs(1), Duration::from_secs(u64::from(which & 8)));
                 return store
-                    .begin_session(now, Session { behavior, lock_delay, ttl, ..Session::new(session) })
+                    .create_session(now, Session { behavior, lock_delay, ttl, ..Session::new(session) })
                     .ok();
             }
-            _ => return store.end_session(now, session),
+            _ => return store.destroy_session(now, session),
         };
         store.transact(now, &[operation]).1
     }
@@ -75,9 +81,9 @@ mod tests {
         before.into_iter().for_each(|it| drop(step(&mut store, now, it)));
         let kept = store.clone();
         let commits: Vec<Commit> = after.into_iter().filter_map(|it| step(&mut store, now, it)).collect();
-        store.take_back(&kept, &commits);
-        assert_eq!(store.whole(now), kept.whole(now));
-        assert_eq!((store.next_end(), store.index()), (kept.next_end(), kept.index()));
+        store.roll_back(&kept, &commits);
+        assert_eq!(store.to_commit(now), kept.to_commit(now));
+        assert_eq!((store.next_expiry(), store.index()), (kept.next_expiry(), kept.index()));
         for session in (0..3).map(id) {
             assert!(store.held_by(session).eq(kept.held_by(session)));
         }

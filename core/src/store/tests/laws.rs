@@ -39,17 +39,17 @@ impl Three {
             }
             Step::Begin(session) if self.store.session(session.id).is_none() => {
                 self.model.begin(now, session.clone());
-                let commit = self.store.begin_session(now, session).expect("it is new");
+                let commit = self.store.create_session(now, session).expect("it is new");
                 self.commit(Some(commit));
             }
-            Step::Begin(session) => assert!(self.store.begin_session(now, session).is_err()),
+            Step::Begin(session) => assert!(self.store.create_session(now, session).is_err()),
             Step::Renew(number) => {
                 self.model.renew(now, id(number));
                 self.store.renew_session(now, id(number));
             }
             Step::End(number) => {
                 self.model.end(now, id(number));
-                let commit = self.store.end_session(now, id(number));
+                let commit = self.store.destroy_session(now, id(number));
                 self.commit(commit);
             }
             Step::Pass(time) => {
@@ -74,8 +74,8 @@ fn the_store_is_the_model(steps: Vec<Step>) {
         for key in KEYS.map(str::as_bytes) {
             assert_eq!(store.get(key), model.entry(key).as_ref());
             assert_eq!(store.index_of(key), model.index_of(key), "of {key:?}");
-            assert!(store.below(key).eq(&model.below(key)));
-            assert_eq!(store.index_below(key), model.index_below(key), "below {key:?}");
+            assert!(store.with_prefix(key).eq(&model.below(key)));
+            assert_eq!(store.prefix_index(key), model.index_below(key), "below {key:?}");
         }
     }
 }
@@ -85,17 +85,17 @@ fn commits_make_the_same_store(steps: Vec<Step>) {
     let mut three = Three::default();
     for step in steps {
         three.step(step);
-        let whole = three.store.whole(three.now);
-        assert_eq!(three.copy.whole(three.now), whole, "commit by commit");
+        let whole = three.store.to_commit(three.now);
+        assert_eq!(three.copy.to_commit(three.now), whole, "commit by commit");
         let mut copy = Store::new();
         copy.apply(three.now, whole.clone());
-        assert_eq!(copy.whole(three.now), whole, "at once");
+        assert_eq!(copy.to_commit(three.now), whole, "at once");
     }
 }
 
 /// Entries by their keys, for before and after.
 fn entries(store: &Store) -> BTreeMap<Bytes, Entry> {
-    store.below(b"").map(|entry| (entry.key.clone(), entry.clone())).collect()
+    store.with_prefix(b"").map(|entry| (entry.key.clone(), entry.clone())).collect()
 }
 
 #[quickcheck]
@@ -111,8 +111,8 @@ fn who_waits_for_a_change_sees_it(steps: Vec<Step>) {
         for key in KEYS.map(str::as_bytes) {
             let (old, new) = (before.index_of(key), after.index_of(key));
             assert!(new > old || new == old && before.get(key) == after.get(key), "{key:?}: {old}, {new}");
-            let (old, new) = (before.index_below(key), after.index_below(key));
-            let same = before.below(key).eq(after.below(key));
+            let (old, new) = (before.prefix_index(key), after.prefix_index(key));
+            let same = before.with_prefix(key).eq(after.with_prefix(key));
             assert!(new > old || new == old && same, "below {key:?}: {old}, {new}");
         }
     }
@@ -158,10 +158,10 @@ fn all_or_nothing(steps: Vec<Step>, mut operations: Vec<Operation>) {
     let (now, mut store) = (three.now, three.store);
     aim(&store, &mut operations);
     operations.push(Operation::Invalid("nonsense".into()));
-    let before = store.whole(now);
+    let before = store.to_commit(now);
     let (outcome, commit) = store.transact(now, &operations);
     assert!(outcome.is_err() && commit.is_none());
-    assert_eq!(store.whole(now), before);
+    assert_eq!(store.to_commit(now), before);
     assert!(SESSIONS.map(id).into_iter().all(|id| {
         let held = |key: &Bytes| store.get(key).is_some_and(|entry| entry.session == Some(id));
         store.held_by(id).all(held)
@@ -188,15 +188,15 @@ fn forgotten_deletes_move_indexes_forward_alone() {
     for number in 0..40_000 {
         done(&mut store, &[put(key(number))]);
         done(&mut store, &[Operation::Delete { key: key(number), index: None }]);
-        let now = [&b"kept/"[..], b"gone/", b"never/"].map(|prefix| store.index_below(prefix));
+        let now = [&b"kept/"[..], b"gone/", b"never/"].map(|prefix| store.prefix_index(prefix));
         assert!(last.iter().zip(now).all(|(last, now)| *last <= now && now <= store.index()));
         last = now;
     }
-    let remembered = store.whole(Time::ZERO).changes.len();
+    let remembered = store.to_commit(Time::ZERO).changes.len();
     assert!(remembered < 20_000, "{remembered} records for two keys");
     let long = Bytes::from(std::vec![b'k'; 100_000]);
     done(&mut store, &[put(long.clone())]);
     done(&mut store, &[Operation::Delete { key: long, index: None }]);
-    assert_eq!(store.index_below(b"kept/"), store.index());
-    assert_eq!(store.whole(Time::ZERO).changes.len(), remembered);
+    assert_eq!(store.prefix_index(b"kept/"), store.index());
+    assert_eq!(store.to_commit(Time::ZERO).changes.len(), remembered);
 }

@@ -21,8 +21,8 @@ struct Written {
 impl Written {
     fn start() -> (Written, Store) {
         let mut bytes = Vec::new();
-        log::start(&mut bytes, &Store::new().whole(Time::ZERO));
-        let states = [(bytes.len(), Store::new().whole(Time::ZERO))].into();
+        log::start(&mut bytes, &Store::new().to_commit(Time::ZERO));
+        let states = [(bytes.len(), Store::new().to_commit(Time::ZERO))].into();
         (Written { bytes, states }, Store::new())
     }
 
@@ -30,7 +30,7 @@ impl Written {
     fn commit(&mut self, reader: &mut Store, commit: Commit) {
         log::append(&mut self.bytes, &commit);
         reader.apply(Time::ZERO, commit);
-        self.states.push((self.bytes.len(), reader.whole(Time::ZERO)));
+        self.states.push((self.bytes.len(), reader.to_commit(Time::ZERO)));
     }
 
     fn of(steps: Vec<Step>) -> Written {
@@ -41,8 +41,8 @@ impl Written {
                     aim(&store, &mut operations);
                     store.transact(now, &operations).1
                 }
-                Step::Begin(session) => store.begin_session(now, session).ok(),
-                Step::End(number) => store.end_session(now, id(number)),
+                Step::Begin(session) => store.create_session(now, session).ok(),
+                Step::End(number) => store.destroy_session(now, id(number)),
                 Step::Renew(_) => None,
                 Step::Pass(time) => {
                     now += time;
@@ -57,10 +57,10 @@ impl Written {
     /// Whether these bytes give back the last commit that ends before this place, and nothing of the next.
     fn gives_back(&self, bytes: &[u8], damage: usize) -> bool {
         let read = log::read(bytes, Time::ZERO);
-        let none = (0, Store::new().whole(Time::ZERO));
+        let none = (0, Store::new().to_commit(Time::ZERO));
         let (len, whole) = self.states.iter().rfind(|(len, _)| *len <= damage).unwrap_or(&none);
         read.good_len == *len
-            && read.store.whole(Time::ZERO) == *whole
+            && read.store.to_commit(Time::ZERO) == *whole
             && read.fault.is_some() == (*len < bytes.len())
     }
 }
@@ -141,20 +141,20 @@ fn a_log_goes_on_after_a_cut(steps: Vec<Step>, cut: usize) {
     let mut read = log::read(&bytes, Time::ZERO);
     bytes.truncate(read.good_len);
     if bytes.is_empty() {
-        log::start(&mut bytes, &read.store.whole(Time::ZERO));
+        log::start(&mut bytes, &read.store.to_commit(Time::ZERO));
     }
     let put = Operation::Put { key: "new".into(), value: "v".into(), flags: 0, condition: Condition::Always };
     let (_, commit) = read.store.transact(Time::ZERO, &[put]);
     log::append(&mut bytes, &commit.expect("something has changed"));
     let again = log::read(&bytes, Time::ZERO);
-    assert_eq!((again.fault, again.store.whole(Time::ZERO)), (None, read.store.whole(Time::ZERO)));
+    assert_eq!((again.fault, again.store.to_commit(Time::ZERO)), (None, read.store.to_commit(Time::ZERO)));
 }
 
 #[test]
 fn whoever_got_a_key_has_waited_for_its_lock_delay() {
     let mut store = Store::new();
     let mut bytes = Vec::new();
-    log::start(&mut bytes, &store.whole(Time::ZERO));
+    log::start(&mut bytes, &store.to_commit(Time::ZERO));
     let lock = |number| Operation::Put {
         key: "l".into(),
         value: Bytes::new(),
@@ -163,10 +163,10 @@ fn whoever_got_a_key_has_waited_for_its_lock_delay() {
     };
     let later = Time::ZERO + Duration::from_secs(15);
     for commit in [
-        store.begin_session(Time::ZERO, session(1)).ok(),
-        store.begin_session(Time::ZERO, session(2)).ok(),
+        store.create_session(Time::ZERO, session(1)).ok(),
+        store.create_session(Time::ZERO, session(2)).ok(),
         store.transact(Time::ZERO, &[lock(1)]).1,
-        store.end_session(Time::ZERO, id(1)),
+        store.destroy_session(Time::ZERO, id(1)),
         store.transact(later, &[lock(2)]).1,
     ] {
         log::append(&mut bytes, &commit.expect("something has changed"));

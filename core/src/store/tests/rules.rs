@@ -44,7 +44,7 @@ impl Recorded {
     fn with(sessions: &[Session]) -> Self {
         let mut it = Recorded::default();
         for session in sessions {
-            it.store.begin_session(it.now, session.clone()).expect("it is new");
+            it.store.create_session(it.now, session.clone()).expect("it is new");
         }
         it
     }
@@ -72,7 +72,7 @@ impl Recorded {
             DeleteCas(index) => Operation::Delete { key, index: Some(index) },
             DeleteTree => Operation::DeleteTree { prefix: key },
             End(session) => {
-                self.store.end_session(self.now, id(session));
+                self.store.destroy_session(self.now, id(session));
                 return "true".into();
             }
             Wait(millis) => {
@@ -207,7 +207,7 @@ fn all_keys_of_a_session_are_freed_at_one_index() {
         ("many/c", "many/c", Acquire(1, "v"), "true", Some((1, 1, 0, "v", 2620, 2620))),
         ("destroy-many", "many/a", End(1), "true", Some((1, 0, 0, "v", 2618, 2621))),
     ]);
-    let left: Vec<_> = it.store.below(b"many/").map(|it| (it.session, it.modify_index)).collect();
+    let left: Vec<_> = it.store.with_prefix(b"many/").map(|it| (it.session, it.modify_index)).collect();
     assert_eq!(left, [(None, 2621); 3]);
 }
 
@@ -217,18 +217,18 @@ fn a_session_ends_after_twice_its_time() {
     let mut store = Store::new();
     let ttl = Duration::from_secs(10);
     for number in [1, 2] {
-        store.begin_session(Time::ZERO, Session { ttl, ..session(number) }).expect("it is new");
+        store.create_session(Time::ZERO, Session { ttl, ..session(number) }).expect("it is new");
     }
-    store.begin_session(Time::ZERO, session(3)).expect("it is new");
+    store.create_session(Time::ZERO, session(3)).expect("it is new");
     assert_eq!(store.renew_session(seconds(3), id(2)).map(|it| it.id), Some(id(2)));
     assert_eq!(store.renew_session(seconds(3), id(3)).map(|it| it.id), Some(id(3)));
     assert_eq!(store.renew_session(seconds(3), id(4)), None);
-    assert_eq!(store.next_end(), Some(seconds(20)));
+    assert_eq!(store.next_expiry(), Some(seconds(20)));
     assert_eq!(store.expire(Time::from_nanos(19_999_999_999)), None);
     store.expire(seconds(20)).expect("one has come to its end");
-    assert_eq!((store.session(id(1)), store.next_end()), (None, Some(seconds(23))));
+    assert_eq!((store.session(id(1)), store.next_expiry()), (None, Some(seconds(23))));
     store.expire(seconds(1000)).expect("one has come to its end");
-    assert_eq!((store.expire(seconds(1000)), store.next_end()), (None, None));
+    assert_eq!((store.expire(seconds(1000)), store.next_expiry()), (None, None));
     assert_eq!(store.sessions().map(|it| it.id).collect::<Vec<_>>(), [id(3)]);
 }
 
@@ -261,7 +261,7 @@ fn what_readers_wait_for() {
             assert_eq!(it.ask(key, ask), "true", "{name}");
         }
         let found = match read.strip_suffix('*') {
-            Some(prefix) => it.store.index_below(prefix.as_bytes()),
+            Some(prefix) => it.store.prefix_index(prefix.as_bytes()),
             None => it.store.index_of(read.as_bytes()),
         };
         assert_eq!(found, index, "{name}");
@@ -276,25 +276,25 @@ fn who_waits_for_sessions_hears_of_begins_and_ends_alone() {
         |store: &Store| core::mem::replace(&mut before, store.sessions_index()) < store.sessions_index();
     it.ask("k", Acquire(1, "v"));
     assert!(!moves(&it.store), "sess-block-other");
-    it.store.begin_session(it.now, session(2)).expect("it is new");
+    it.store.create_session(it.now, session(2)).expect("it is new");
     assert!(moves(&it.store), "sess-block-create");
     it.store.renew_session(it.now, id(2));
     assert!(!moves(&it.store), "sess-block-renew");
-    it.store.end_session(it.now, id(2));
+    it.store.destroy_session(it.now, id(2));
     assert!(moves(&it.store), "sess-block-destroy");
-    assert_eq!(it.store.end_session(it.now, id(2)), None, "destroy-unknown");
+    assert_eq!(it.store.destroy_session(it.now, id(2)), None, "destroy-unknown");
     assert!(!moves(&it.store), "destroy-unknown");
 }
 
 #[test]
 fn what_no_log_could_hold_is_refused() {
     let mut store = Store::new();
-    store.begin_session(Time::ZERO, session(1)).expect("it is new");
-    assert_eq!(store.begin_session(Time::ZERO, session(1)), Err(Failure::SessionExists(id(1))));
+    store.create_session(Time::ZERO, session(1)).expect("it is new");
+    assert_eq!(store.create_session(Time::ZERO, session(1)), Err(Failure::SessionExists(id(1))));
     let checks = vec!["c".repeat(95); 6001];
     let large = Session { service_checks: checks, node: String::new(), ..session(2) };
     let refused = Failure::SessionTooLarge { size: 600_100, max: 600_000 };
-    assert_eq!(store.begin_session(Time::ZERO, large), Err(refused));
+    assert_eq!(store.create_session(Time::ZERO, large), Err(refused));
     let (key, condition) = (Bytes::from("k"), Condition::Always);
     for (len, allowed) in [(999_999, true), (1_000_000, false)] {
         let value = vec![0; len].into();

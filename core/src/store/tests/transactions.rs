@@ -67,7 +67,7 @@ type Line<'a> = (&'a str, u64, Vec<Operation>, core::result::Result<&'a [Result]
 fn follow(store: &mut Store, lines: Vec<Line<'_>>) {
     for (name, index, operations, expected) in lines {
         store.apply(Time::ZERO, Commit { index: index - 1, changes: vec![] });
-        let before = store.whole(Time::ZERO);
+        let before = store.to_commit(Time::ZERO);
         let (outcome, commit) = store.transact(Time::ZERO, &operations);
         match (outcome, expected) {
             (Ok(found), Ok(expected)) => {
@@ -92,7 +92,11 @@ fn follow(store: &mut Store, lines: Vec<Line<'_>>) {
                 let found: Vec<(usize, String)> = failed.iter().map(words).collect();
                 let expected: Vec<_> = expected.iter().map(|(at, what)| (*at, named(what))).collect();
                 assert_eq!(found, expected, "{name}");
-                assert_eq!((commit, store.whole(Time::ZERO)), (None, before), "{name} has left something");
+                assert_eq!(
+                    (commit, store.to_commit(Time::ZERO)),
+                    (None, before),
+                    "{name} has left something"
+                );
             }
             (outcome, _) => panic!("{name}: {outcome:?}"),
         }
@@ -203,7 +207,7 @@ fn keys() {
             ),
         ],
     );
-    let left: Vec<_> = store.below(b"").map(|it| it.key.clone()).collect();
+    let left: Vec<_> = store.with_prefix(b"").map(|it| it.key.clone()).collect();
     assert_eq!(left, ["/lead//x", "tx/new0"]);
 }
 
@@ -212,7 +216,7 @@ fn locks() {
     let store = &mut Store::new();
     let short = |number| Session { lock_delay: Duration::from_secs(2), ..session(number) };
     for number in [1, 2] {
-        store.begin_session(Time::ZERO, short(number)).expect("it is new");
+        store.create_session(Time::ZERO, short(number)).expect("it is new");
     }
     follow(
         store,
@@ -250,7 +254,7 @@ fn locks() {
             ("lock-delay-1", 186, vec![lock("tx/l", "me", 1)], Ok(&[("tx/l", "", 2, 1, 179, 186)])),
         ],
     );
-    store.end_session(Time::ZERO, id(1)).expect("it was there");
+    store.destroy_session(Time::ZERO, id(1)).expect("it was there");
     follow(
         store,
         vec![
@@ -274,7 +278,7 @@ fn locks() {
 fn a_transaction_hands_a_lock_over() {
     let store = &mut Store::new();
     for number in [1, 2] {
-        store.begin_session(Time::ZERO, session(number)).expect("it is new");
+        store.create_session(Time::ZERO, session(number)).expect("it is new");
     }
     follow(
         store,

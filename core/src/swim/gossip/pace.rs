@@ -15,7 +15,7 @@ use crate::timers::Tick;
 /// each, with next to nothing in it. Only when there is more news than a round's packets hold, as when
 /// a thousand join at once, do rounds follow each other at the shortest gap until all has been told.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct RoundSchedule {
     /// Rounds at the slow pace fall on whole intervals after this moment.
     phase: Time,
     last_round: Option<Time>,
@@ -37,10 +37,10 @@ pub(super) enum Next {
     Soon,
 }
 
-impl Pace {
+impl RoundSchedule {
     /// A pace whose slow rounds fall on whole intervals after `phase`.
     pub(super) fn new(phase: Time) -> Self {
-        Pace { phase, ..Pace::default() }
+        RoundSchedule { phase, ..RoundSchedule::default() }
     }
 
     pub(super) fn fresh(&mut self, cx: &mut Context) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 /// What a broadcast is about; a newer one about the same replaces it.
 #[derive(Clone, Debug)]
-pub(super) enum About {
+pub(super) enum Subject {
     Member(Arc<str>),
     /// A number that stands for a key of the registry.
     Topic(u64),
@@ -33,7 +33,7 @@ const _: () = assert!(size_of::<Rank>() == 16, "a rank is moved with each transm
 pub(super) struct Broadcast {
     pub(super) rank: Rank,
     pub(super) bytes: Bytes,
-    pub(super) about: Option<About>,
+    pub(super) about: Option<Subject>,
     pub(super) waiter: Option<Waiter>,
 }
 

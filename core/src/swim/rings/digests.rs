@@ -32,30 +32,30 @@ impl Swim {
     pub(super) fn remind_next(&mut self, cx: &mut Context, state: &mut State) {
         state.store.expire(cx.now);
         let named = state.store.digest(cx.now, state.pace.young(cx.now), PACKETS_MAX * IDS_MAX);
-        let more = state.store.has_unnamed();
+        let more = state.store.has_unadvertised();
         let turn = state.pace.on_digest(cx.now, more);
         for (successors, classes) in self.rings_of(named.iter().map(|(_, class)| *class)) {
-            if let Some(target) = successors.reminded(turn) {
+            if let Some(target) = successors.digest_target(turn) {
                 let named = named.iter().filter(|(_, class)| classes.contains(class));
                 let wrong = u64::from(bug!(cx, NamesAnything)) << 32;
-                self.remind(cx, target, named.map(|(id, _)| *id ^ wrong));
+                self.send_digest(cx, target, named.map(|(id, _)| *id ^ wrong));
             }
         }
     }
 
-    fn remind(&mut self, cx: &mut Context, to: &Identity, ids: impl Iterator<Item = Id>) {
+    fn send_digest(&mut self, cx: &mut Context, to: &Identity, ids: impl Iterator<Item = Id>) {
         let ids: Vec<Id> = ids.collect();
         let me = self.me.clone();
         for ids in ids.chunks(self.ids_max(cx)) {
             cx.metrics.digests += 1;
             self.packets.begin().push_with(|out| digest::encode_have(&me, ids.iter().copied(), out));
-            self.finish_said(cx, to);
+            self.finish_ring_packet(cx, to);
         }
     }
 
     /// Sends what was put together for a member on the rings. A flipped bit would make another update of one that is
     /// given, and all would tell it on: hence a checksum.
-    pub(in crate::swim) fn finish_said(&mut self, cx: &mut Context, to: &Identity) {
+    pub(in crate::swim) fn finish_ring_packet(&mut self, cx: &mut Context, to: &Identity) {
         self.packets.finish(cx, to.addr, to.versions.protocol_max >= CRC_SINCE);
     }
 
@@ -67,10 +67,10 @@ impl Swim {
 
     /// Puts a digest behind a ping or an ack that has `free` bytes left, to a member on the rings that understands
     /// these classes.
-    pub(in crate::swim) fn remind_along(&mut self, cx: &Context, classes: &[Class], free: usize) {
+    pub(in crate::swim) fn piggyback_digest(&mut self, cx: &Context, classes: &[Class], free: usize) {
         let Some(state) = &mut self.rings.state else { return };
         let room = free.saturating_sub(MESSAGE_OVERHEAD + digest::overhead(&self.me));
-        let ids = state.store.riding(cx.now, RIDING_MAX.min(room / ID_LEN), classes);
+        let ids = state.store.piggybacked(cx.now, RIDING_MAX.min(room / ID_LEN), classes);
         if !ids.is_empty() {
             let me = &self.me;
             self.packets.parts().push_with(|out| digest::encode_have(me, ids.into_iter(), out));
@@ -85,7 +85,7 @@ impl Swim {
         match Digest::decode(body) {
             Ok(Digest::Have { from: name, ids }) => self.on_have(cx, name, ids.iter()),
             Ok(Digest::Want { from: name, ids }) => self.on_want(cx, name, ids.iter().take(IDS_MAX)),
-            Ok(Digest::Given(ids)) => ids.iter().for_each(|id| self.rings.see(cx, id)),
+            Ok(Digest::Given(ids)) => ids.iter().for_each(|id| self.rings.mark_seen(cx, id)),
             Ok(Digest::Ages(ages)) => {
                 let state = self.rings.state(cx);
                 state.ages = ages.iter().map(|(millis, hops)| Age::heard(millis, hops)).collect();
@@ -110,23 +110,23 @@ impl Swim {
         let missing: Vec<Id> =
             ids.filter(|id| !state.store.has(*id) && state.wants.add(cx.now, *id, &member.name)).collect();
         state.plan(cx);
-        self.ask_for(cx, &member, &missing);
+        self.request_updates(cx, &member, &missing);
     }
 
-    fn ask_for(&mut self, cx: &mut Context, from: &Identity, missing: &[Id]) {
+    fn request_updates(&mut self, cx: &mut Context, from: &Identity, missing: &[Id]) {
         let me = self.me.clone();
         for ids in missing.chunks(self.ids_max(cx)) {
             cx.metrics.updates_missed += ids.len() as u64;
             self.packets.begin().push_with(|out| digest::encode_want(&me, ids.iter().copied(), out));
-            self.finish_said(cx, from);
+            self.finish_ring_packet(cx, from);
         }
     }
 
     /// Asks once more for what has not come.
-    pub(super) fn ask_again(&mut self, cx: &mut Context, state: &mut State) {
+    pub(super) fn retry_requests(&mut self, cx: &mut Context, state: &mut State) {
         for (name, missing) in state.wants.due(cx.now) {
             if let Some(member) = self.on_the_rings(&name) {
-                self.ask_for(cx, &member, &missing);
+                self.request_updates(cx, &member, &missing);
             }
         }
     }
@@ -152,7 +152,7 @@ impl Swim {
                 cx.metrics.updates_given += 1;
             }
             parts.push_with(|out| digest::encode_given(given.iter().map(|(id, ..)| *id), out));
-            self.finish_said(cx, &member);
+            self.finish_ring_packet(cx, &member);
         }
     }
 }

@@ -20,32 +20,32 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use self::age::Age;
-use self::pace::Pace;
-use self::store::{Origin, Store};
-use self::wants::Wants;
+use self::pace::RingSchedule;
+use self::store::{Origin, RecentUpdates};
+use self::wants::MissingUpdates;
 use crate::context::Context;
 use crate::swim::gossip::{Class, Waiter};
 use crate::time::Time;
 use crate::timers::Tick;
 use crate::trace::Cause;
 
-pub(crate) use self::order::Order;
-pub(crate) use self::pace::Haste;
+pub(crate) use self::order::RingOrder;
+pub(crate) use self::pace::Priority;
 pub(crate) use self::store::{Id, STORED_MAX, id_of_member, id_of_message, id_of_suspicion};
 pub(crate) use self::successors::{Successors, on_rings};
 pub(crate) use self::wants::WANTED_MAX;
 
 /// Something to be told on the rings.
 #[derive(Clone, Debug)]
-pub(crate) struct News {
+pub(crate) struct GossipUpdate {
     pub(crate) id: Id,
     pub(crate) class: Class,
     /// What it is about, if a newer update takes its place.
     pub(crate) topic: Option<u64>,
     pub(crate) bytes: Bytes,
     /// This node is the first to say it: a few more are told.
-    pub(crate) first: bool,
-    pub(crate) haste: Haste,
+    pub(crate) is_origin: bool,
+    pub(crate) priority: Priority,
     /// Since when it is known, if that is not now.
     pub(crate) since: Option<Time>,
     /// How many updates of its class may wait.
@@ -61,13 +61,13 @@ pub(crate) struct Rings {
 
 #[derive(Clone, Debug)]
 struct State {
-    store: Store,
+    store: RecentUpdates,
     /// What the next rounds tell, by class.
     waiting: [VecDeque<Id>; Class::ALL.len()],
     /// Who waits until an update is told, and has had time to reach everybody.
     waiters: VecDeque<(Time, Waiter)>,
-    wants: Wants,
-    pace: Pace,
+    wants: MissingUpdates,
+    pace: RingSchedule,
     /// How old the next messages of the packet being read are.
     ages: VecDeque<Age>,
     /// How old the one being read is.
@@ -77,11 +77,11 @@ struct State {
 impl State {
     fn new(cx: &Context, hash_seed: u64) -> Self {
         State {
-            store: Store::new(hash_seed),
+            store: RecentUpdates::new(hash_seed),
             waiting: Default::default(),
             waiters: VecDeque::new(),
-            wants: Wants::new(),
-            pace: Pace::new(&cx.config.gossip),
+            wants: MissingUpdates::new(),
+            pace: RingSchedule::new(&cx.config.gossip),
             ages: VecDeque::new(),
             age: Age::default(),
         }
@@ -164,15 +164,15 @@ impl Rings {
     }
 
     /// Takes in something to be told. A newer update about the same takes the place of an older one.
-    pub(crate) fn add(&mut self, cx: &mut Context, news: &News, waiter: Option<Waiter>) {
+    pub(crate) fn add(&mut self, cx: &mut Context, news: &GossipUpdate, waiter: Option<Waiter>) {
         let state = self.state(cx);
         if state.is_over(cx.now) {
             // As if its memory had been given back meanwhile.
-            state.pace = Pace::new(&cx.config.gossip);
+            state.pace = RingSchedule::new(&cx.config.gossip);
         }
         // Whoever accuses this node is told that it lives.
         let from =
-            if let (Cause::Packet(from), false) = (&cx.cause, news.first) { Some(*from) } else { None };
+            if let (Cause::Packet(from), false) = (&cx.cause, news.is_origin) { Some(*from) } else { None };
         let mut age = if from.is_some() { state.age } else { Age::default() };
         age.time = age.time.max(news.since.map_or(Duration::ZERO, |since| cx.now.since(since)));
         if from.is_some() {
@@ -181,8 +181,8 @@ impl Rings {
             cx.metrics.news_hops += u64::from(age.hops);
         }
         state.wants.settle(news.id);
-        let untold = state.store.add(cx.now, news, Origin { from, first: news.first, age });
-        if untold && news.haste != Haste::Never {
+        let untold = state.store.add(cx.now, news, Origin { from, first: news.is_origin, age });
+        if untold && news.priority != Priority::DigestOnly {
             let queue = &mut state.waiting[news.class as usize];
             queue.push_back(news.id);
             if queue.len() > news.depth_max {
@@ -192,12 +192,12 @@ impl Rings {
             }
         }
         state.waiters.extend(waiter.map(|waiter| (cx.now + cx.config.gossip.interval, waiter)));
-        state.pace.on_news(cx.now, news.haste);
+        state.pace.on_news(cx.now, news.priority);
         state.plan(cx);
     }
 
     /// An update is known, though there is nothing to tell of it.
-    pub(crate) fn see(&mut self, cx: &mut Context, id: Id) {
+    pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {
         let state = self.state(cx);
         state.wants.settle(id);
         state.store.see(cx.now, id);

@@ -16,7 +16,7 @@ const STRANGE_MAX: u32 = 16;
 /// The members of one view in the order of each ring. What other views have otherwise is taken into account, so that
 /// it serves all nodes of a cluster: a hundred thousand of them cannot each look at all others.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Order {
+pub(crate) struct RingOrder {
     members: Trie<Member>,
     identities: Vec<Arc<Identity>>,
     /// By ring: where each stands, and its place among the identities.
@@ -25,7 +25,7 @@ pub(crate) struct Order {
     strange: u32,
 }
 
-impl Order {
+impl RingOrder {
     fn of(members: &Trie<Member>) -> Self {
         let all = members.iter().filter(|member| on_rings(member));
         let identities: Vec<_> = all.map(|member| member.identity.clone()).collect();
@@ -35,7 +35,7 @@ impl Order {
             order.sort_unstable();
             order
         });
-        Order { members: members.clone(), identities, rings, strange: 0 }
+        RingOrder { members: members.clone(), identities, rings, strange: 0 }
     }
 
     /// The same as [`Successors::find`] finds among these members.

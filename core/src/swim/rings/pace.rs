@@ -7,13 +7,13 @@ use crate::time::Time;
 
 /// How long an update may wait for others to share its packets while news keeps coming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Haste {
+pub(crate) enum Priority {
     /// What people and programs wait for: events, queries, services, leaves.
-    Prompt,
+    Immediate,
     /// Suspicions and refutations: seconds are left for them.
-    Late,
+    Deferred,
     /// Nobody is told: all find out by themselves, at the same time. Digests name it to who did not.
-    Never,
+    DigestOnly,
 }
 
 /// When the next round and the next digest leave.
@@ -21,7 +21,7 @@ pub(crate) enum Haste {
 /// A single update leaves at once. While news keeps coming, the gap between rounds grows, so that packets are fuller:
 /// processor time follows packets. Digests come less often then, too.
 #[derive(Clone, Debug)]
-pub(super) struct Pace {
+pub(super) struct RingSchedule {
     /// When the next round leaves; [`Time::MAX`]: there is nothing to tell.
     pub(super) round: Time,
     last_round: Time,
@@ -37,9 +37,9 @@ pub(super) struct Pace {
     turn: usize,
 }
 
-impl Pace {
+impl RingSchedule {
     pub(super) fn new(config: &config::Gossip) -> Self {
-        Pace {
+        RingSchedule {
             round: Time::MAX,
             last_round: Time::ZERO,
             digest: Time::MAX,
@@ -61,16 +61,16 @@ impl Pace {
     }
 
     /// Something new is there. It leaves at once, unless a round has left just before.
-    pub(super) fn on_news(&mut self, now: Time, haste: Haste) {
+    pub(super) fn on_news(&mut self, now: Time, haste: Priority) {
         let gap = match haste {
-            Haste::Prompt => Some(self.shortest),
-            Haste::Late => Some(self.gap(now)),
-            Haste::Never => None,
+            Priority::Immediate => Some(self.shortest),
+            Priority::Deferred => Some(self.gap(now)),
+            Priority::DigestOnly => None,
         };
         if let Some(gap) = gap {
             self.round = self.round.min(now.max(self.last_round + gap));
         }
-        if haste == Haste::Prompt {
+        if haste == Priority::Immediate {
             self.prompt_until = now + self.interval;
             self.digest = self.digest.min(now + self.digests(now));
         }

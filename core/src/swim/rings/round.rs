@@ -18,7 +18,7 @@ use crate::wire::limits::{COMPOUND_PARTS_MAX, CRC_OVERHEAD};
 /// Packets of a round to one member at most; the rest waits for the next one.
 pub(super) const PACKETS_MAX: usize = 4;
 /// Members that are told beside the next ones on the rings by who is the first to say something.
-const FIRST_TOLD: usize = 4;
+const ORIGIN_FANOUT: usize = 4;
 
 /// Updates in a packet at most: one part is for their ages.
 const UPDATES_MAX: usize = COMPOUND_PARTS_MAX - 1;
@@ -27,7 +27,7 @@ pub(super) const UPDATE_OVERHEAD: usize = MESSAGE_OVERHEAD + AGE_LEN;
 
 /// An update on its way out.
 #[derive(Clone, Debug)]
-pub(super) struct Told {
+pub(super) struct OutgoingUpdate {
     pub(super) class: Class,
     pub(super) bytes: Bytes,
     pub(super) origin: Origin,
@@ -40,13 +40,13 @@ impl Swim {
     pub(crate) fn on_rings_tick(&mut self, cx: &mut Context) {
         let Some(mut state) = self.rings.state.take() else { return };
         if state.pace.round <= cx.now {
-            self.tell_next(cx, &mut state);
+            self.send_round(cx, &mut state);
         }
         if state.pace.digest <= cx.now {
             self.remind_next(cx, &mut state);
         }
         if state.wants.next <= cx.now {
-            self.ask_again(cx, &mut state);
+            self.retry_requests(cx, &mut state);
         }
         let over = state.waiters.partition_point(|(until, _)| *until <= cx.now);
         for (_, waiter) in state.waiters.drain(..over) {
@@ -59,7 +59,7 @@ impl Swim {
     }
 
     /// Tells the next members what is new.
-    fn tell_next(&mut self, cx: &mut Context, state: &mut State) {
+    fn send_round(&mut self, cx: &mut Context, state: &mut State) {
         let successors = self.members.successors();
         if successors.is_empty() {
             if self.others_alive() {
@@ -71,27 +71,32 @@ impl Swim {
         }
         let news = self.take_round(cx, state);
         for (successors, classes) in self.rings_of(news.iter().map(|news| news.class)) {
-            for target in successors.told() {
-                self.tell_one(cx, target, classes, news.iter());
+            for target in successors.targets() {
+                self.send_updates_to(cx, target, classes, news.iter());
                 if bug!(cx, RepeatsItself) {
-                    self.tell_one(cx, target, classes, news.iter());
+                    self.send_updates_to(cx, target, classes, news.iter());
                 }
             }
         }
         if news.iter().any(|news| news.origin.first) {
-            let others = self.members.random(&mut cx.rng, FIRST_TOLD, |member| {
+            let others = self.members.random(&mut cx.rng, ORIGIN_FANOUT, |member| {
                 on_rings(member)
                     && *member.name() != *self.me
-                    && !successors.told().any(|told| told.place == member.identity.place)
+                    && !successors.targets().any(|told| told.place == member.identity.place)
             });
             for Member { identity, .. } in &others {
                 let classes = Class::understood(identity.keeps_registry());
-                self.tell_one(cx, identity, classes, news.iter().filter(|news| news.origin.first));
+                self.send_updates_to(cx, identity, classes, news.iter().filter(|news| news.origin.first));
             }
         }
-        for Member { identity, .. } in self.members.dead_to_tell(&mut cx.rng, successors.told().count()) {
+        for Member { identity, .. } in self.members.dead_targets(&mut cx.rng, successors.targets().count()) {
             if identity.on_rings() {
-                self.tell_one(cx, &identity, Class::understood(identity.keeps_registry()), news.iter());
+                self.send_updates_to(
+                    cx,
+                    &identity,
+                    Class::understood(identity.keeps_registry()),
+                    news.iter(),
+                );
             }
         }
         state.pace.on_round(cx.now, state.is_waiting());
@@ -117,7 +122,7 @@ impl Swim {
     }
 
     /// Takes what fits the packets of a round, in the order of the classes.
-    fn take_round(&self, cx: &Context, state: &mut State) -> SmallVec<[Told; 4]> {
+    fn take_round(&self, cx: &Context, state: &mut State) -> SmallVec<[OutgoingUpdate; 4]> {
         let mut news = SmallVec::new();
         let room = self.room_for_news(cx);
         let (mut packets, mut free, mut parts) = (0, 0, 0);
@@ -135,14 +140,14 @@ impl Swim {
                     }
                     free = free.saturating_sub(size);
                     parts += 1;
-                    news.push(Told {
+                    news.push(OutgoingUpdate {
                         class: entry.class,
                         bytes: entry.bytes.clone(),
                         origin: entry.origin,
                         age: entry.age(cx.now),
                     });
                 }
-                state.store.told(*id);
+                state.store.mark_sent(*id);
                 queue.pop_front();
             }
         }
@@ -156,21 +161,22 @@ impl Swim {
     }
 
     /// Sends a member what it does not know yet of these classes, in as many packets as that takes.
-    fn tell_one<'n>(
+    fn send_updates_to<'n>(
         &mut self,
         cx: &mut Context,
         to: &Identity,
         classes: &[Class],
-        news: impl Iterator<Item = &'n Told>,
+        news: impl Iterator<Item = &'n OutgoingUpdate>,
     ) {
-        let is_news = |news: &&Told| classes.contains(&news.class) && news.origin.from != Some(to.addr);
-        let news: SmallVec<[&Told; 8]> = news.filter(is_news).collect();
+        let is_news =
+            |news: &&OutgoingUpdate| classes.contains(&news.class) && news.origin.from != Some(to.addr);
+        let news: SmallVec<[&OutgoingUpdate; 8]> = news.filter(is_news).collect();
         for news in packed(&news, self.room_for_news(cx), |news| news.bytes.len() + UPDATE_OVERHEAD) {
             self.send_news(cx, to, news);
         }
     }
 
-    fn send_news(&mut self, cx: &mut Context, to: &Identity, news: &[&Told]) {
+    fn send_news(&mut self, cx: &mut Context, to: &Identity, news: &[&OutgoingUpdate]) {
         let parts = self.packets.begin();
         parts.push_with(|out| encode_ages(news.iter().map(|news| news.age.said()), out));
         for news in news {
@@ -178,7 +184,7 @@ impl Swim {
         }
         cx.metrics.gossip_packets += 1;
         cx.metrics.updates_told += news.len() as u64;
-        self.finish_said(cx, to);
+        self.finish_ring_packet(cx, to);
     }
 }
 

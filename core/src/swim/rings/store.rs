@@ -9,9 +9,9 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
-use super::News;
+use super::GossipUpdate;
 use super::age::Age;
-use super::pace::Haste;
+use super::pace::Priority;
 use crate::hash;
 use crate::swim::gossip::Class;
 use crate::swim::member::{Incarnation, State};
@@ -78,7 +78,7 @@ pub(super) struct Entry {
     /// It waits for the next round.
     waits: bool,
     /// Digests that have named it.
-    named: u8,
+    advertised: u8,
 }
 
 impl Entry {
@@ -109,7 +109,7 @@ type Hashed<V> = HashMap<u64, V, foldhash::fast::FixedState>;
 
 /// Updates by ID.
 #[derive(Clone, Debug)]
-pub(super) struct Store {
+pub(super) struct RecentUpdates {
     entries: Hashed<Entry>,
     /// In the order in which they were learned.
     order: VecDeque<(Time, Id)>,
@@ -122,10 +122,10 @@ pub(super) struct Store {
     turn: usize,
 }
 
-impl Store {
+impl RecentUpdates {
     pub(super) fn new(hash_seed: u64) -> Self {
         let hasher = foldhash::fast::FixedState::with_seed(hash_seed);
-        Store {
+        RecentUpdates {
             entries: HashMap::with_hasher(hasher.clone()),
             order: VecDeque::new(),
             topics: HashMap::with_hasher(hasher),
@@ -149,8 +149,8 @@ impl Store {
     }
 
     /// Keeps an update; of a topic only the latest. Returns whether it has to be put into the next round.
-    pub(super) fn add(&mut self, now: Time, news: &News, origin: Origin) -> bool {
-        let News { id, class, topic, .. } = *news;
+    pub(super) fn add(&mut self, now: Time, news: &GossipUpdate, origin: Origin) -> bool {
+        let GossipUpdate { id, class, topic, .. } = *news;
         self.expire(now);
         if let Some(topic) = topic {
             let latest = self.topics.entry(topic).or_default();
@@ -163,16 +163,16 @@ impl Store {
         }
         let bytes = news.bytes.clone();
         let len = bytes.len();
-        let waits = news.haste != Haste::Never;
-        let entry = Entry { class, bytes, topic, learned: now, origin, waits, named: 0 };
+        let waits = news.priority != Priority::DigestOnly;
+        let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
         let waited = match self.entries.get_mut(&id) {
             // It was forgotten in between, by this node alone.
             Some(known) if !origin.first && len > 0 && known.bytes == entry.bytes => return false,
             // Another member says the same.
             Some(known) => {
                 self.bytes -= known.bytes.len();
-                let (waited, named) = (known.waits, known.named);
-                *known = Entry { named, waits: waited || waits, ..entry };
+                let (waited, named) = (known.waits, known.advertised);
+                *known = Entry { advertised: named, waits: waited || waits, ..entry };
                 waited
             }
             None => {
@@ -194,7 +194,8 @@ impl Store {
         if !self.entries.contains_key(&id) {
             let origin = Origin { from: None, first: false, age: Age::default() };
             let (class, bytes) = (Class::Member, Bytes::new());
-            let entry = Entry { class, bytes, topic: None, learned: now, origin, waits: false, named: 0 };
+            let entry =
+                Entry { class, bytes, topic: None, learned: now, origin, waits: false, advertised: 0 };
             self.entries.insert(id, entry);
             self.order.push_back((now, id));
             if self.order.len() > STORED_MAX {
@@ -204,7 +205,7 @@ impl Store {
     }
 
     /// An update was told in a round.
-    pub(super) fn told(&mut self, id: Id) {
+    pub(super) fn mark_sent(&mut self, id: Id) {
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.waits = false;
         }
@@ -253,13 +254,14 @@ impl Store {
     pub(super) fn digest(&mut self, now: Time, young: Duration, max: usize) -> Vec<(Id, Class)> {
         let end = self.order.partition_point(|(learned, _)| now.since(*learned) >= young);
         // They are named in the order in which they were learned: those named often enough stand first.
-        let is_settled = |(_, id): &(Time, Id)| self.entries.get(id).is_none_or(|entry| entry.named >= NAMED);
+        let is_settled =
+            |(_, id): &(Time, Id)| self.entries.get(id).is_none_or(|entry| entry.advertised >= NAMED);
         self.settled += self.order.range(self.settled.min(end)..end).take_while(|it| is_settled(it)).count();
         let start = self.settled.min(end);
         let mut named = Vec::new();
         for (_, id) in self.order.range(start..end) {
             let Some(entry) = self.entries.get_mut(id) else { continue };
-            entry.named += 1;
+            entry.advertised += 1;
             if entry.is_named(*id) {
                 named.push((*id, entry.class));
             }
@@ -271,13 +273,13 @@ impl Store {
     }
 
     /// Whether there is anything that digests have to name.
-    pub(super) fn has_unnamed(&self) -> bool {
+    pub(super) fn has_unadvertised(&self) -> bool {
         let last = self.order.back().and_then(|(_, id)| self.entries.get(id));
-        last.is_some_and(|entry| entry.named < NAMED)
+        last.is_some_and(|entry| entry.advertised < NAMED)
     }
 
     /// What rides on a ping or an ack: updates that everybody should have, `max` at most, in turn.
-    pub(super) fn riding(&mut self, now: Time, max: usize, classes: &[Class]) -> Vec<Id> {
+    pub(super) fn piggybacked(&mut self, now: Time, max: usize, classes: &[Class]) -> Vec<Id> {
         let older = |age| self.order.partition_point(|(learned, _)| now.since(*learned) >= age);
         let (start, end) = (older(RIDING.end), older(RIDING.start));
         let len = end - start;
@@ -303,24 +305,33 @@ mod tests {
         Time::ZERO + Duration::from_millis(millis)
     }
 
-    fn news(id: Id, topic: Option<u64>, len: usize) -> News {
+    fn news(id: Id, topic: Option<u64>, len: usize) -> GossipUpdate {
         let bytes = Bytes::from(alloc::vec![1; len]);
-        let (class, haste) = (Class::Event, Haste::Prompt);
-        News { id, class, topic, bytes, first: false, haste, since: None, depth_max: 10 }
+        let (class, haste) = (Class::Event, Priority::Immediate);
+        GossipUpdate {
+            id,
+            class,
+            topic,
+            bytes,
+            is_origin: false,
+            priority: haste,
+            since: None,
+            depth_max: 10,
+        }
     }
 
-    fn add(store: &mut Store, now: Time, news: &News) -> bool {
+    fn add(store: &mut RecentUpdates, now: Time, news: &GossipUpdate) -> bool {
         store.add(now, news, Origin { from: None, first: true, age: Age::default() })
     }
 
-    fn named(store: &mut Store, now: Time) -> Vec<Id> {
+    fn named(store: &mut RecentUpdates, now: Time) -> Vec<Id> {
         store.digest(now, YOUNG, 100).into_iter().map(|(id, _)| id).collect()
     }
 
     #[test]
     fn each_update_is_named_four_times_once_it_is_not_young_any_more() {
-        let mut store = Store::new(1);
-        assert!(add(&mut store, at(0), &news(2, None, 5)) && store.has_unnamed());
+        let mut store = RecentUpdates::new(1);
+        assert!(add(&mut store, at(0), &news(2, None, 5)) && store.has_unadvertised());
         assert!(named(&mut store, at(5)).is_empty());
         add(&mut store, at(15), &news(10, None, 5));
         assert_eq!(named(&mut store, at(20)), [2]);
@@ -328,7 +339,7 @@ mod tests {
             assert_eq!(named(&mut store, at(30)), [2, 10]);
         }
         assert_eq!(named(&mut store, at(40)), [10]);
-        assert!(named(&mut store, at(50)).is_empty() && !store.has_unnamed());
+        assert!(named(&mut store, at(50)).is_empty() && !store.has_unadvertised());
         // From another member's whole state.
         let origin = Origin { from: None, first: false, age: Age::default() };
         assert!(store.add(at(50), &news(18, None, 5), origin) && named(&mut store, at(100)).is_empty());
@@ -338,7 +349,7 @@ mod tests {
 
     #[test]
     fn a_newer_update_takes_the_place_of_an_older_one_and_suspicions_add_up() {
-        let mut store = Store::new(1);
+        let mut store = RecentUpdates::new(1);
         let suspicions = ["a", "b"].map(|from| id_of_suspicion("n1", 3, from));
         let alive = id_of_member("n1", State::Alive, 4);
         for id in suspicions {
@@ -355,7 +366,7 @@ mod tests {
 
     #[test]
     fn it_keeps_its_bounds() {
-        let mut store = Store::new(1);
+        let mut store = RecentUpdates::new(1);
         for i in 0..10_000 {
             add(&mut store, at(i), &news(i * 8 + MESSAGE, Some(i), 1000));
             assert!(

@@ -9,8 +9,8 @@ use crate::swim::member::{Identity, Member};
 use crate::trie::Record as _;
 
 /// Rings on which the next member is told what is new: so many copies reach everybody.
-pub(super) const TOLD: usize = 3;
-/// All rings: on those behind the first [`TOLD`] the next member gets digests.
+pub(super) const FANOUT: usize = 3;
+/// All rings: on those behind the first [`FANOUT`] the next member gets digests.
 pub(super) const RINGS: usize = 7;
 
 /// The next member on a ring.
@@ -87,14 +87,14 @@ impl Successors {
     }
 
     /// Those who are told what is new.
-    pub(crate) fn told(&self) -> impl Iterator<Item = &Arc<Identity>> {
-        self.found.iter().take(TOLD).map(|held| &held.identity)
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &Arc<Identity>> {
+        self.found.iter().take(FANOUT).map(|held| &held.identity)
     }
 
     /// Who gets a digest when it is this turn. In a small cluster, where all are told, these get them as well.
-    pub(super) fn reminded(&self, turn: usize) -> Option<&Arc<Identity>> {
-        let (told, others) = self.found.split_at(self.found.len().min(TOLD));
-        let turns = self.found.len().clamp(1, RINGS - TOLD);
+    pub(super) fn digest_target(&self, turn: usize) -> Option<&Arc<Identity>> {
+        let (told, others) = self.found.split_at(self.found.len().min(FANOUT));
+        let turns = self.found.len().clamp(1, RINGS - FANOUT);
         others.iter().chain(told).nth(turn % turns).map(|held| &held.identity)
     }
 
@@ -127,7 +127,7 @@ mod tests {
     use crate::lamport::LamportTime;
     use crate::swim::member::{State, Status, Versions};
     use crate::swim::members::Members;
-    use crate::swim::rings::Order;
+    use crate::swim::rings::RingOrder;
 
     /// A member; without the marker it is on no ring.
     fn member(members: &Members, name: &str, state: State, marked: bool) -> Member {
@@ -165,7 +165,7 @@ mod tests {
     #[quickcheck]
     fn the_order_of_all_leads_to_the_same(steps: Vec<(u8, u8, bool)>) {
         let mut members = Members::new(7, "me".into());
-        let mut order = Order::default();
+        let mut order = RingOrder::default();
         for i in 0..100 {
             members.put(member(&members, &format!("n{i}"), State::Alive, true));
         }
@@ -198,8 +198,8 @@ mod tests {
         let mut told: BTreeMap<String, usize> = BTreeMap::new();
         for member in all.trie().iter() {
             let found = Successors::find(member.identity.place, all.trie().iter());
-            assert_eq!((found.found.len(), found.told().count()), (RINGS, TOLD));
-            found.told().for_each(|to| *told.entry(to.name.to_string()).or_default() += 1);
+            assert_eq!((found.found.len(), found.targets().count()), (RINGS, FANOUT));
+            found.targets().for_each(|to| *told.entry(to.name.to_string()).or_default() += 1);
         }
         assert_eq!(told.values().sum::<usize>(), 3 * 200);
         assert!(told.len() == 200 && told.values().all(|by| (2..=4).contains(by)), "{told:?}");

@@ -23,45 +23,45 @@ const DEATH_AFTER: Duration = Duration::from_millis(300);
 const NAMERS_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
-struct Want {
+struct MissingUpdate {
     /// Who has named it, the latest last.
-    namers: SmallVec<[Name; NAMERS_MAX]>,
+    sources: SmallVec<[Name; NAMERS_MAX]>,
     /// Who was asked last.
     asked: Option<Name>,
     tries: u32,
     next: Time,
 }
 
-impl Want {
+impl MissingUpdate {
     fn add_namer(&mut self, name: &Name) {
-        self.namers.retain(|known| known != name);
-        if self.namers.len() == NAMERS_MAX {
-            self.namers.remove(0);
+        self.sources.retain(|known| known != name);
+        if self.sources.len() == NAMERS_MAX {
+            self.sources.remove(0);
         }
-        self.namers.push(name.clone());
+        self.sources.push(name.clone());
     }
 
     /// Whom to ask now: the latest who has named it, but nobody twice in a row if there is a choice.
     fn next_asked(&mut self) -> Option<Name> {
-        let other = self.namers.iter().rev().find(|name| self.asked.as_ref() != Some(name));
-        self.asked = other.or(self.namers.last()).cloned();
+        let other = self.sources.iter().rev().find(|name| self.asked.as_ref() != Some(name));
+        self.asked = other.or(self.sources.last()).cloned();
         self.asked.clone()
     }
 }
 
 /// Updates that are missing.
 #[derive(Clone, Debug)]
-pub(super) struct Wants {
-    missing: BTreeMap<Id, Want>,
+pub(super) struct MissingUpdates {
+    missing: BTreeMap<Id, MissingUpdate>,
     /// When to ask again, at the earliest.
     pub(super) next: Time,
     /// Who has given something since this node asked last.
     gives: Option<Name>,
 }
 
-impl Wants {
+impl MissingUpdates {
     pub(super) const fn new() -> Self {
-        Wants { missing: BTreeMap::new(), next: Time::MAX, gives: None }
+        MissingUpdates { missing: BTreeMap::new(), next: Time::MAX, gives: None }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -90,14 +90,14 @@ impl Wants {
         let (asked, next) =
             if is_death(id) { (None, now + DEATH_AFTER) } else { (Some(from.clone()), now + AGAIN) };
         let tries = u32::from(asked.is_some());
-        self.missing.insert(id, Want { namers: smallvec![from.clone()], asked, tries, next });
+        self.missing.insert(id, MissingUpdate { sources: smallvec![from.clone()], asked, tries, next });
         self.next = self.next.min(next);
         tries > 0
     }
 
     /// An update is here, or nobody has it any more.
     pub(super) fn settle(&mut self, id: Id) {
-        if let Some(Want { asked: Some(name), .. }) = self.missing.remove(&id) {
+        if let Some(MissingUpdate { asked: Some(name), .. }) = self.missing.remove(&id) {
             self.gives = Some(name);
         }
     }
@@ -106,7 +106,7 @@ impl Wants {
     pub(super) fn due(&mut self, now: Time) -> BTreeMap<Name, Vec<Id>> {
         // An answer has room for a part of what was asked for. Who gives one has the rest.
         if let Some(gives) = self.gives.take() {
-            for want in self.missing.values_mut().filter(|want| want.namers.contains(&gives)) {
+            for want in self.missing.values_mut().filter(|want| want.sources.contains(&gives)) {
                 want.tries = want.tries.min(1);
             }
         }
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     /// Who is asked when it is time.
-    fn asked(wants: &mut Wants) -> Vec<Name> {
+    fn asked(wants: &mut MissingUpdates) -> Vec<Name> {
         let now = wants.next;
         wants.due(now).into_keys().collect()
     }
@@ -140,7 +140,7 @@ mod tests {
         let [_, b, c] = &names;
         for (id, at_once) in [(2, true), (3, false)] {
             assert_eq!(is_death(id), !at_once);
-            let mut wants = Wants::new();
+            let mut wants = MissingUpdates::new();
             let asks = names.each_ref().map(|name| wants.add(Time::ZERO, id, name));
             assert_eq!(asks, [at_once, false, false]);
             assert_eq!([0; 4].map(|_| asked(&mut wants)), [c, b, c, b].map(|name| [name.clone()]));
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn whoever_names_it_is_asked_even_after_others_were_asked_in_vain() {
         let [silent, other]: [Name; 2] = ["silent".into(), "other".into()];
-        let mut wants = Wants::new();
+        let mut wants = MissingUpdates::new();
         assert!(wants.add(Time::ZERO, 2, &silent), "asked at once");
         for _ in 1..TRIES {
             assert_eq!(asked(&mut wants), core::slice::from_ref(&silent));

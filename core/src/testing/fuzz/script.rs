@@ -15,7 +15,7 @@ use crate::command::{Reply, Token};
 use crate::config::Config;
 use crate::error::Misuse;
 use crate::event::QueryId;
-use crate::holdings::Holding;
+use crate::holdings::ResourceUsage;
 use crate::input::{CheckId, Input, PersistId, ResolveId, StreamEvent, StreamId};
 use crate::lamport::LamportTime;
 use crate::node::Node;
@@ -23,7 +23,7 @@ use crate::output::{Output, Persist, StreamAction};
 use crate::registry::check::Health;
 use crate::registry::record::{Body, Key, Kind, Record, Stamp, Update};
 use crate::registry::service::{Service, Text};
-use crate::registry::session::Session;
+use crate::registry::session::SyncSession;
 use crate::registry::table::SHARED_KEY;
 use crate::serf::{OFFER, Offer, Serf, WANT};
 use crate::swim::member::{Incarnation, Versions};
@@ -216,7 +216,7 @@ impl Drive {
         self.next += 1;
         let id = QueryId { ltime, id: self.next as u32 };
         let said = if how & 1 == 0 { OFFER } else { WANT };
-        self.datagram(at, &Serf::say_of_large(said, Offer::of(&message), id, at, &from));
+        self.datagram(at, &Serf::encode_large_query(said, Offer::of(&message), id, at, &from));
     }
 
     /// A member that knows what the node does, and a few records more, begins to compare: no fuzzer would
@@ -232,7 +232,7 @@ impl Drive {
             let record = Record::of(table.seed(), key, stamp, Body::Service(service));
             table.write(Update::Put(record), Time::MAX);
         }
-        let Some(opening) = Session::compare(&mut table, SHARED_KEY).take_opening() else { return };
+        let Some(opening) = SyncSession::compare(&mut table, SHARED_KEY).take_opening() else { return };
         let id = self.accept(script.address());
         let mut message = Vec::new();
         frame::encode_registry(&opening, &mut message);
@@ -357,7 +357,7 @@ impl Drive {
         let members = self.node.members();
         assert!(members.get("fuzzed").is_some(), "it forgot itself");
         assert!(stats.members <= members.len(), "{} of {} members", stats.members, members.len());
-        if let Some(holding) = self.node.holdings().find(Holding::is_over) {
+        if let Some(holding) = self.node.holdings().find(ResourceUsage::is_over) {
             panic!("more than is allowed: {holding}");
         }
         assert!(stats.health_score <= 8, "health score {}", stats.health_score);

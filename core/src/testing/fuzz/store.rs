@@ -25,20 +25,20 @@ pub fn store_log(bytes: &[u8]) {
         read.fault.is_some() || read.good_len == log.len() || read.good_len == 0,
         "something is left out"
     );
-    let whole = read.store.whole(Time::ZERO);
-    assert_eq!(kept::read(&log[..read.good_len], Time::ZERO).store.whole(Time::ZERO), whole);
+    let whole = read.store.to_commit(Time::ZERO);
+    assert_eq!(kept::read(&log[..read.good_len], Time::ZERO).store.to_commit(Time::ZERO), whole);
     let mut written = Vec::new();
     kept::start(&mut written, &whole);
     let again = kept::read(&written, Time::ZERO);
     assert_eq!((again.fault, again.good_len), (None, written.len()));
-    assert_eq!(again.store.whole(Time::ZERO), whole, "what was read is written otherwise");
+    assert_eq!(again.store.to_commit(Time::ZERO), whole, "what was read is written otherwise");
     live_on(read.store);
 }
 
 /// A good log: a byte for the kind of an entry, one for the length of its value, the value, and again.
 fn entries(mut bytes: &[u8]) -> Vec<u8> {
     let mut log = Vec::new();
-    kept::start(&mut log, &Store::new().whole(Time::ZERO));
+    kept::start(&mut log, &Store::new().to_commit(Time::ZERO));
     while let [kind, len, rest @ ..] = bytes {
         let (value, rest) = rest.split_at(usize::from(*len).min(rest.len()));
         let key = KINDS[usize::from(*kind) % KINDS.len()];
@@ -51,7 +51,7 @@ fn entries(mut bytes: &[u8]) -> Vec<u8> {
 /// Each key is written by each session, and all sessions end.
 fn live_on(mut store: Store) {
     let keys: Vec<Bytes> =
-        store.below(b"").map(|entry| entry.key.clone()).filter(|key| !key.is_empty()).collect();
+        store.with_prefix(b"").map(|entry| entry.key.clone()).filter(|key| !key.is_empty()).collect();
     let sessions: Vec<SessionId> = store.sessions().map(|session| session.id).collect();
     let later = Time::ZERO + Duration::from_secs(3600);
     for session in sessions {
@@ -64,8 +64,8 @@ fn live_on(mut store: Store) {
             assert_eq!(store.index(), before + u64::from(commit.is_some()));
         }
         store.renew_session(later, session);
-        store.end_session(later, session);
+        store.destroy_session(later, session);
     }
     while store.expire(Time::MAX).is_some() {}
-    assert_eq!((store.sessions().count(), store.next_end()), (0, None));
+    assert_eq!((store.sessions().count(), store.next_expiry()), (0, None));
 }

@@ -10,7 +10,7 @@ use tidings_core::registry::record::{Body, Key, Kind, Record, Stamp};
 use tidings_core::registry::service::Service;
 
 use super::issued::Issued;
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::net::HostId;
 use crate::watch::Violation;
 
@@ -30,7 +30,7 @@ impl Forwards {
     /// A request was answered: what the other agent wrote, if it was one of these and is confirmed.
     pub(super) fn answered(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         issued: &Issued,
         token: Token,
         well: bool,

@@ -22,12 +22,12 @@ use tidings_core::{Command, Decision, Input, Node, Output, Status, Time, Token};
 
 use self::forwards::Forwards;
 use self::issued::{Issued, of};
-use self::promises::Promises;
+use self::promises::Obligations;
 use self::readers::Readers;
-use self::records::Held;
+use self::records::RecordHistory;
 use self::ttl::Ttls;
 use self::writes::Writes;
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::host::Host;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
@@ -38,7 +38,7 @@ use crate::world::World;
 pub(super) struct Registries {
     issued: Issued,
     hosts: Vec<HostState>,
-    promises: Promises,
+    promises: Obligations,
     forwards: Forwards,
 }
 
@@ -48,7 +48,7 @@ struct HostState {
     /// It has been seen to start.
     known: bool,
     view: RegistryView,
-    held: Held,
+    held: RecordHistory,
     readers: Readers,
     ttls: Ttls,
     writes: Writes,
@@ -66,7 +66,7 @@ impl Registries {
     pub(super) fn see<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         observed: &Observation<'_>,
         lies: bool,
         healing: impl Fn() -> bool,
@@ -102,7 +102,7 @@ impl Registries {
     fn answered<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         token: Token,
         well: bool,
     ) -> Option<Violation> {
@@ -119,7 +119,7 @@ impl Registries {
         None
     }
 
-    fn started<R>(&mut self, place: Place<'_>, host: &Host<R>, node: &Node) -> Option<Violation> {
+    fn started<R>(&mut self, place: CheckContext<'_>, host: &Host<R>, node: &Node) -> Option<Violation> {
         let Registries { hosts, issued, promises, .. } = self;
         promises.started(place.host, place.world_time);
         let before = std::mem::take(&mut hosts[place.host]);
@@ -148,7 +148,7 @@ impl Registries {
     fn input<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         node: &Node,
         input: &Input<'_>,
         lies: bool,
@@ -179,7 +179,7 @@ impl Registries {
     fn decided<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         decision: &Decision,
         healing: impl Fn() -> bool,
     ) -> Option<Violation> {
@@ -207,7 +207,13 @@ impl Registries {
 
 impl HostState {
     /// Looks at what the last input changed.
-    fn look(&mut self, issued: &Issued, place: Place<'_>, node: &Node, lies: bool) -> Option<Violation> {
+    fn look(
+        &mut self,
+        issued: &Issued,
+        place: CheckContext<'_>,
+        node: &Node,
+        lies: bool,
+    ) -> Option<Violation> {
         let forgotten = std::mem::take(&mut self.forgotten);
         let view = node.registry();
         let changed = !view.same(&self.view);

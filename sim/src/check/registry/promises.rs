@@ -9,7 +9,7 @@ use tidings_core::registry::record::{Key, Record, Stamp};
 use tidings_core::{Status, Time};
 
 use super::issued::Issued;
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::check::{bounds, liveness};
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -20,7 +20,7 @@ use crate::world::World;
 const OPEN_MAX: usize = 4096;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Promises {
+pub(super) struct Obligations {
     due: BTreeMap<(Time, u64), Promise>,
     made: u64,
     /// When each host's process started; `None`: it does not run.
@@ -37,7 +37,7 @@ struct Promise {
     to: Vec<HostId>,
 }
 
-impl Promises {
+impl Obligations {
     pub(super) fn void(&mut self) {
         self.due.clear();
     }
@@ -54,7 +54,13 @@ impl Promises {
     }
 
     /// A host has written something.
-    pub(super) fn make<R: Rider>(&mut self, world: &World<R>, place: Place<'_>, key: &Key, stamp: Stamp) {
+    pub(super) fn make<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        place: CheckContext<'_>,
+        key: &Key,
+        stamp: Stamp,
+    ) {
         let config = world.host(place.host).config();
         let bound = bounds::spread(config, world.hosts().len());
         let (true, Some(bound)) = (liveness::is_peace(world, config), bound) else { return };

@@ -8,7 +8,7 @@ use tidings_core::registry::{NODE_MAINTENANCE, RegistryView, SERVICE_MAINTENANCE
 use tidings_core::{Node, Status};
 
 use super::issued::of;
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::watch::Violation;
 
 const READS: &str = "R7 reads see own writes";
@@ -32,7 +32,7 @@ impl Readers {
     /// Looks at what is shown otherwise than before.
     pub(super) fn changed(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         node: &Node,
         view: &RegistryView,
     ) -> Option<Violation> {
@@ -42,7 +42,7 @@ impl Readers {
 
     pub(super) fn shown(
         &self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         node: &Node,
         view: &RegistryView,
         name: &str,
@@ -76,7 +76,7 @@ impl Readers {
 
 /// R7: what was asked is to be read now.
 pub(super) fn own_write(
-    place: Place<'_>,
+    place: CheckContext<'_>,
     view: &RegistryView,
     command: &RegistryCommand,
 ) -> Option<Violation> {

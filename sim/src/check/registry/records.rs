@@ -8,13 +8,13 @@ use tidings_core::registry::record::{Key, Kind, Record, Stamp};
 use tidings_core::{Node, Status};
 
 use super::issued::{Issued, of};
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::hash::FastMap;
 use crate::watch::Violation;
 
 /// What is remembered of the records a host holds.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Held {
+pub(super) struct RecordHistory {
     /// How many of each owner.
     owners: FastMap<Arc<str>, usize>,
     /// The stamps at which records were when they were taken back, by owner.
@@ -23,7 +23,7 @@ pub(super) struct Held {
 
 /// Where a change is looked at.
 pub(super) struct Scene<'a> {
-    pub(super) place: Place<'a>,
+    pub(super) place: CheckContext<'a>,
     pub(super) node: &'a Node,
     pub(super) issued: &'a Issued,
     /// What the host holds now.
@@ -45,7 +45,7 @@ impl Scene<'_> {
     }
 }
 
-impl Held {
+impl RecordHistory {
     /// A host starts with these.
     pub(super) fn begin(&mut self, view: &RegistryView) {
         for record in view.records() {

@@ -13,7 +13,7 @@ use tidings_core::registry::record::{Body, Key, Kind, Record, Stamp};
 use tidings_core::registry::service::Service;
 use tidings_core::{Status, Time};
 
-use super::records::{Held, Scene};
+use super::records::{RecordHistory, Scene};
 use super::*;
 use crate::cluster::Cluster;
 use crate::registry::Registration;
@@ -44,16 +44,16 @@ fn record(seed: u64, key: Key, (generation, version): (u64, u64), port: i64) -> 
     Record::of(seed, key, Stamp { generation, version }, body)
 }
 
-fn place(name: &'static str, host: usize) -> Place<'static> {
+fn place(name: &'static str, host: usize) -> CheckContext<'static> {
     let name = Box::leak(Box::new(name.to_owned()));
-    Place { world_time: Time::ZERO, local: Time::ZERO, name, host }
+    CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host }
 }
 
 /// What n0 holds, told change by change.
 struct History {
     cluster: Cluster,
     issued: Issued,
-    held: Held,
+    held: RecordHistory,
     view: Vec<Record>,
     forgotten: BTreeSet<Arc<str>>,
 }
@@ -61,7 +61,13 @@ struct History {
 impl History {
     fn new() -> Self {
         let (view, forgotten) = (Vec::new(), BTreeSet::new());
-        History { cluster: cluster(), issued: Issued::default(), held: Held::default(), view, forgotten }
+        History {
+            cluster: cluster(),
+            issued: Issued::default(),
+            held: RecordHistory::default(),
+            view,
+            forgotten,
+        }
     }
 
     fn service(&self, owner: &str, stamp: (u64, u64)) -> Record {
@@ -205,9 +211,9 @@ fn in_peace_all_hear_of_a_change_and_of_an_expiry_within_the_bound() {
         let issued = Issued::default();
         let (kind, id) = if ttl.is_some() { (Kind::Check, "ttl:web") } else { (Kind::Service, "web") };
         let promise = |stamp| {
-            let mut promises = Promises::default();
+            let mut promises = Obligations::default();
             (0..3).for_each(|host| promises.started(host, Time::ZERO));
-            let place = Place { world_time: cluster.now(), ..place("n0", 0) };
+            let place = CheckContext { world_time: cluster.now(), ..place("n0", 0) };
             promises.make(&cluster, place, &key("n0", kind, id), stamp);
             promises
         };

@@ -9,7 +9,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::record::Record;
 use tidings_core::{Node, Time};
 
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::watch::Violation;
 
 /// What the record of a check says that nobody refreshed.
@@ -92,7 +92,7 @@ impl Ttls {
     /// R3: a record of the host's own has changed, at the latest input, which came at `last`.
     pub(super) fn changed(
         &self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         last: Time,
         old: Option<&Record>,
         new: &Record,
@@ -119,7 +119,7 @@ impl Ttls {
     }
 
     /// R4 at the owner: at `last` it was time for some to have expired, for whoever looks.
-    pub(super) fn overdue(&mut self, place: Place<'_>, last: Time, node: &Node) -> Option<Violation> {
+    pub(super) fn overdue(&mut self, place: CheckContext<'_>, last: Time, node: &Node) -> Option<Violation> {
         while let Some((ends, id)) = self.due.first().filter(|(ends, _)| *ends <= last).cloned() {
             self.due.pop_first();
             let Some(check) = node.check(&id) else { continue };

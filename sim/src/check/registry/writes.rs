@@ -8,7 +8,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::record::{Key, Kind, Stamp};
 
 use super::issued::Issued;
-use crate::check::place::Place;
+use crate::check::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
@@ -25,7 +25,7 @@ impl Writes {
     /// A request about an instance has been carried out.
     pub(super) fn carried_out(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         issued: &Issued,
         token: Token,
         command: &RegistryCommand,
@@ -58,7 +58,7 @@ impl Writes {
     /// The host's process has started again, and goes on with this.
     pub(super) fn restarted<R>(
         &mut self,
-        place: Place<'_>,
+        place: CheckContext<'_>,
         host: &Host<R>,
         issued: &Issued,
         view: &RegistryView,

@@ -35,7 +35,7 @@ pub(crate) struct Leader {
 }
 
 /// The same as in the library, where it is documented.
-pub(crate) trait Ballots {
+pub(crate) trait Elections {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease>;
 
     fn turn<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, u64>;

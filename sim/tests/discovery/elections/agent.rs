@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use tidings_core::store::{Change, Commit, Entry, Failure, Session, SessionId, Store};
 use tidings_core::{Node, StreamAction, StreamEvent, Time};
-use tidings_sim::{Draw, Rider, RiderInput, RiderOutput, RiderStream};
+use tidings_sim::{Rider, RiderInput, RiderOutput, RiderStream, SeededRng};
 
 use super::Setup;
 use super::api::{self, Call, SessionFields, answer};
@@ -62,7 +62,7 @@ type Reply = (RiderStream, Answer);
 pub(super) struct Agent {
     setup: Setup,
     history: Shared,
-    draw: Draw,
+    draw: SeededRng,
     clock: Clock,
     store: DurableStore<Reply>,
     queries: Vec<BlockingQuery>,
@@ -112,7 +112,7 @@ impl Rider for Agent {
 
 impl Agent {
     /// A new process on its host.
-    pub(super) fn new(setup: Setup, history: Shared, mut draw: Draw) -> Self {
+    pub(super) fn new(setup: Setup, history: Shared, mut draw: SeededRng) -> Self {
         let clock = Clock::of(&mut draw);
         let draw = draw.part(history.borrow_mut().number());
         let (store, next_invalidation) = (DurableStore::of(Store::new(), None), Time::MAX);
@@ -153,7 +153,7 @@ impl Agent {
         }
         if now >= self.next_invalidation {
             self.plan_invalidation(now);
-            let holders = self.store.ahead.below(b"").filter_map(|entry| entry.session);
+            let holders = self.store.ahead.with_prefix(b"").filter_map(|entry| entry.session);
             let holders: Vec<SessionId> = holders.collect();
             if let Some(holder) = holders.get(self.draw.index(holders.len())) {
                 self.invalidate(now, *holder);
@@ -169,7 +169,7 @@ impl Agent {
 
     fn invalidate(&mut self, now: Time, session: SessionId) {
         if !self.history.borrow().is_calm {
-            let commit = self.store.ahead.end_session(now, session);
+            let commit = self.store.ahead.destroy_session(now, session);
             self.settle(now, commit, None);
         }
     }
@@ -217,11 +217,11 @@ impl Agent {
             Call::Begin(fields) => {
                 let session = self.session(&fields);
                 let id = format!("{{\"ID\":\"{}\"}}", session.id);
-                let commit = self.store.ahead.begin_session(now, session).expect("it is new");
+                let commit = self.store.ahead.create_session(now, session).expect("it is new");
                 (Some(commit), answer(StatusCode::OK, id))
             }
             Call::Renew(id) => return self.renew(now, stream, id),
-            Call::End(id) => (self.store.ahead.end_session(now, id), answer(StatusCode::OK, "true")),
+            Call::End(id) => (self.store.ahead.destroy_session(now, id), answer(StatusCode::OK, "true")),
         };
         self.settle(now, commit, Some((stream, answer)));
     }
@@ -264,7 +264,7 @@ impl Drop for Agent {
 fn moved(last: &Store, counts_anew: bool) -> Store {
     let index = if counts_anew { 1 } else { last.index() + 1 };
     let indexes = Change::Indexes { keys: index, sessions: index, forgotten: index };
-    let copies = last.below(b"").map(|entry| {
+    let copies = last.with_prefix(b"").map(|entry| {
         let (create_index, modify_index) = (index, index);
         Change::Put(Entry { session: None, lock_index: 0, create_index, modify_index, ..entry.clone() })
     });

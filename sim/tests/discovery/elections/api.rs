@@ -122,11 +122,11 @@ impl<'a> From<&'a Entry> for EntryJson<'a> {
 
 /// A reader waits for an index above this one.
 pub(super) fn index(store: &Store, key: &[u8], is_prefix: bool) -> u64 {
-    if is_prefix { store.index_below(key) } else { store.index_of(key) }
+    if is_prefix { store.prefix_index(key) } else { store.index_of(key) }
 }
 
 pub(super) fn read(store: &Store, key: &[u8], is_prefix: bool) -> Answer {
-    let entries = store.below(key).filter(|entry| is_prefix || entry.key == key);
+    let entries = store.with_prefix(key).filter(|entry| is_prefix || entry.key == key);
     let entries: Vec<EntryJson<'_>> = entries.map(EntryJson::from).collect();
     let status = if entries.is_empty() { StatusCode::NOT_FOUND } else { StatusCode::OK };
     let body = serde_json::to_vec(&entries).expect("entries can be written").into();

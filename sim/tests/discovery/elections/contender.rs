@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
-use tidings_core::discovery::{Bid, Candidate, Outcome, Standing};
+use tidings_core::discovery::{Candidate, ElectionRequest, ElectionState, Outcome};
 use tidings_core::{Node, Time};
-use tidings_sim::{Draw, Rider, RiderInput, RiderOutput, address};
+use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng, address};
 
 use super::history::{Shared, Stage};
 use super::{Setup, relay_of};
@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::discovery::error::Error;
 use crate::discovery::outcome;
 use crate::discovery::store::agent::{Agent, Connection};
-use crate::discovery::store::{Ballots as _, Lease};
+use crate::discovery::store::{Elections as _, Lease};
 use crate::time;
 
 /// What a contender may do wrong on purpose, to prove that it is found.
@@ -36,7 +36,7 @@ type Pending<T> = Pin<Box<dyn Future<Output = Result<T, Error>>>>;
 
 /// A request about the seat.
 struct Request {
-    bid: Bid,
+    bid: ElectionRequest,
     /// The candidate as it was before it.
     before: Candidate,
     answer: Pending<Option<Lease>>,
@@ -56,7 +56,7 @@ pub(super) struct Contender {
     host: usize,
     setup: Setup,
     history: Shared,
-    draw: Draw,
+    draw: SeededRng,
     clock: Clock,
     connection: Rc<Connection>,
     agent: Rc<Agent>,
@@ -97,7 +97,7 @@ impl Rider for Contender {
 
 impl Contender {
     /// A new process on this host.
-    pub(super) fn new(host: usize, setup: Setup, history: Shared, mut draw: Draw) -> Self {
+    pub(super) fn new(host: usize, setup: Setup, history: Shared, mut draw: SeededRng) -> Self {
         let clock = Clock::of(&mut draw);
         let draw = draw.part(history.borrow_mut().number());
         let connection = Rc::new(Connection::new(address(relay_of(host))));
@@ -143,7 +143,7 @@ impl Contender {
         let answer = self.request.as_mut().map(|request| time::poll(request.answer.as_mut()));
         let Some(Poll::Ready(answer)) = answer else { return false };
         let Some(Request { bid, before, .. }) = self.request.take() else { return false };
-        if self.has(Mistake::CountsFromAnswer) && bid == Bid::Hold && answer.is_ok() {
+        if self.has(Mistake::CountsFromAnswer) && bid == ElectionRequest::Hold && answer.is_ok() {
             self.candidate = before;
             self.candidate.poll_request(time);
         }
@@ -179,19 +179,19 @@ impl Contender {
         let Some(bid) = self.candidate.poll_request(time) else { return false };
         let (agent, seat, ttl) = (Rc::clone(&self.agent), self.seat.clone(), self.setup.ttl);
         match bid {
-            Bid::Turn => {
+            ElectionRequest::Turn => {
                 self.turn = Some(Box::pin(async move { agent.turn(&seat.ok_or(Error::Gone)?).await }));
                 return true;
             }
-            Bid::Hold if self.work.is_some() => self.history.borrow_mut().renewal_is(Stage::Sent),
-            Bid::Hold => {}
-            Bid::Stand => (self.turn, self.stood) = (None, now),
-            Bid::Resign => self.turn = None,
+            ElectionRequest::Hold if self.work.is_some() => self.history.borrow_mut().renewal_is(Stage::Sent),
+            ElectionRequest::Hold => {}
+            ElectionRequest::Stand => (self.turn, self.stood) = (None, now),
+            ElectionRequest::Resign => self.turn = None,
         }
         let request = async move {
             match (bid, &seat) {
-                (Bid::Stand, _) => return agent.stand("", b"", ttl).await.map(Some),
-                (Bid::Resign, Some(seat)) => agent.resign(seat).await?,
+                (ElectionRequest::Stand, _) => return agent.stand("", b"", ttl).await.map(Some),
+                (ElectionRequest::Resign, Some(seat)) => agent.resign(seat).await?,
                 (_, Some(seat)) => agent.hold(seat).await?,
                 (_, None) => return Err(Error::Gone),
             }
@@ -218,7 +218,7 @@ impl Contender {
         let (standing, end_by) = (self.candidate.standing(time), self.end_by());
         let forced = self.clock.moment(end_by);
         let Some(work) = &mut self.work else {
-            if let Standing::Leading { token, .. } = standing {
+            if let ElectionState::Leading { token, .. } = standing {
                 let term = self.history.borrow_mut().begin(now, self.host, token, self.stood, forced);
                 let [shortest, longest] = self.setup.work;
                 let end = time + self.draw.between(shortest, longest);
@@ -226,7 +226,7 @@ impl Contender {
             }
             return false;
         };
-        if standing == Standing::Lost && !work.is_stopping {
+        if standing == ElectionState::Lost && !work.is_stopping {
             work.is_stopping = true;
             work.end = work.end.min(time + self.draw.between(Duration::ZERO, self.setup.ttl));
             if self.setup.mistake == Some(super::Mistake::Contender(Mistake::ResignsEarly)) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_core::Time;
-use tidings_sim::{LinkPick, Pick, Return, Shape, Trouble};
+use tidings_sim::{FaultKind, LinkPick, Pick, RestartMode, Shape};
 
 use super::history::Stage;
 use super::{Run, relay_of};
@@ -36,14 +36,14 @@ impl Run {
             0..5 => self.store_is_away(),
             5..9 => self.holder_is_away(),
             9..11 => self.one_way_is_lost(),
-            11 => Trouble::FullDisk { members: store },
+            11 => FaultKind::FullDisk { members: store },
             12 => {
                 let service = self.draw.between(Duration::ZERO, Duration::from_millis(300));
-                Trouble::SlowCpu { members: store, service, queue_bytes: None }
+                FaultKind::SlowCpu { members: store, service, queue_bytes: None }
             }
-            13 => Trouble::Delay { min: Duration::ZERO, mean: ttl / 40, links },
-            14 => Trouble::Loss { rate: 0.3, links },
-            _ => Trouble::ResetStreams { members: store, rate: 0.1 },
+            13 => FaultKind::Delay { min: Duration::ZERO, mean: ttl / 40, links },
+            14 => FaultKind::Loss { rate: 0.3, links },
+            _ => FaultKind::ResetStreams { members: store, rate: 0.1 },
         };
         let lasts = self.draw.between(self.shortest(&what), 2 * ttl);
         self.cluster.trouble(lasts, what);
@@ -84,41 +84,41 @@ impl Run {
     }
 
     /// A store that is moved has its keys again, but not its sessions: it has to wait until all work has ended.
-    fn shortest(&self, what: &Trouble) -> Duration {
-        let is_moved = matches!(what, Trouble::Crash { comes_back: Return::Afresh, .. });
+    fn shortest(&self, what: &FaultKind) -> Duration {
+        let is_moved = matches!(what, FaultKind::Crash { comes_back: RestartMode::Afresh, .. });
         if is_moved && !self.has(super::Mistake::MovesEarly) { self.setup.ttl } else { LOOK }
     }
 
     /// A holder or its agent is away.
-    fn holder_is_away(&mut self) -> Trouble {
+    fn holder_is_away(&mut self) -> FaultKind {
         let holder = self.history.borrow().last_holder;
         let members = Pick::These(vec![if self.draw.chance(0.5) { holder } else { relay_of(holder) }]);
         match self.draw.below(4) {
-            0 => Trouble::PowerLoss { members, comes_back: Return::WithState },
-            1 => Trouble::Crash { members, comes_back: Return::WithState, rolling: false },
-            2 => Trouble::Freeze { members },
-            _ => Trouble::Partition { shape: Shape::Apart(members) },
+            0 => FaultKind::PowerLoss { members, comes_back: RestartMode::WithState },
+            1 => FaultKind::Crash { members, comes_back: RestartMode::WithState, rolling: false },
+            2 => FaultKind::Freeze { members },
+            _ => FaultKind::Partition { shape: Shape::Apart(members) },
         }
     }
 
     /// Between a holder, its agent and the store, all that goes one way is lost.
-    fn one_way_is_lost(&mut self) -> Trouble {
+    fn one_way_is_lost(&mut self) -> FaultKind {
         let holder = self.history.borrow().last_holder;
         let relay = relay_of(holder);
         let ends = [(holder, relay), (relay, holder), (relay, 0), (0, relay)];
         let (from, to) = ends[self.draw.index(ends.len())];
         let links = LinkPick { from: Pick::These(vec![from]), to: Pick::These(vec![to]), both: false };
-        Trouble::Block { datagrams: true, streams: true, links }
+        FaultKind::Block { datagrams: true, streams: true, links }
     }
 
-    fn store_is_away(&mut self) -> Trouble {
+    fn store_is_away(&mut self) -> FaultKind {
         let members = Pick::These(vec![0]);
         match self.draw.below(5) {
-            0 => Trouble::PowerLoss { members, comes_back: Return::WithState },
-            1 => Trouble::Freeze { members },
-            2 => Trouble::Partition { shape: Shape::Apart(members) },
-            3 => Trouble::Crash { members, comes_back: Return::WithState, rolling: false },
-            _ => Trouble::Crash { members, comes_back: Return::Afresh, rolling: false },
+            0 => FaultKind::PowerLoss { members, comes_back: RestartMode::WithState },
+            1 => FaultKind::Freeze { members },
+            2 => FaultKind::Partition { shape: Shape::Apart(members) },
+            3 => FaultKind::Crash { members, comes_back: RestartMode::WithState, rolling: false },
+            _ => FaultKind::Crash { members, comes_back: RestartMode::Afresh, rolling: false },
         }
     }
 }

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tidings_core::Time;
-use tidings_sim::{Cluster, Draw, Latency, Purpose, each_seed};
+use tidings_sim::{Cluster, Latency, Purpose, SeededRng, each_seed};
 
 use self::agent::{Agent, Sessions};
 use self::contender::Contender;
@@ -67,7 +67,7 @@ type Host = Role<Agent, Role<Relay, Contender>>;
 
 struct Run {
     setup: Setup,
-    draw: Draw,
+    draw: SeededRng,
     history: Shared,
     cluster: Cluster<Host>,
 }
@@ -78,7 +78,7 @@ const fn relay_of(host: usize) -> usize {
 }
 
 impl Run {
-    fn start(seed: u64, setup: Setup, draw: Draw) -> Run {
+    fn start(seed: u64, setup: Setup, draw: SeededRng) -> Run {
         let history = Shared::default();
         history.borrow_mut().holders = setup.holders;
         let shared = Rc::clone(&history);
@@ -87,7 +87,7 @@ impl Run {
             .alone()
             .latency(Latency::Uniform { min: Duration::from_millis(1), max: setup.latency })
             .riding(move |host| {
-                let (draw, history) = (Draw::of(seed, Purpose::Work, host as u64), Rc::clone(&shared));
+                let (draw, history) = (SeededRng::of(seed, Purpose::Work, host as u64), Rc::clone(&shared));
                 match host {
                     0 => Role::Store(Agent::new(setup, history, draw).into()),
                     1..=RELAYS => Role::Client(Role::Store(Relay::default().into()).into()),
@@ -147,7 +147,7 @@ impl Setup {
 
 /// A run with one fault after the other. Returns how often a contender got the lock, or what was wrong.
 fn many_faults(seed: u64, sessions: Sessions, mistake: Option<Mistake>) -> Result<usize, String> {
-    let mut draw = Draw::of(seed, Purpose::Script, 0);
+    let mut draw = SeededRng::of(seed, Purpose::Script, 0);
     let holders = if draw.chance(0.7) { 1 } else { 2 };
     // With the longest one, the lock-delay is shorter.
     let ttl = Duration::from_secs(if draw.chance(0.05) { 90 } else { 10 + 10 * draw.below(2) });
@@ -179,7 +179,7 @@ fn never_more_at_work_than_allowed() {
 #[test]
 fn the_next_one_has_the_lock_in_time() {
     each_seed(0..100, |seed| {
-        let mut draw = Draw::of(seed, Purpose::Script, 1);
+        let mut draw = SeededRng::of(seed, Purpose::Script, 1);
         let loss = [Loss::Holder, Loss::Store, Loss::Nothing][draw.index(3)];
         let sessions = [Sessions::Leases, Sessions::Consul][draw.index(2)];
         let (holders, ttl) = (1 + draw.index(2), Duration::from_secs(10 + 10 * draw.below(2)));

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_sim::{
-    Cluster, Draw, Fault, Latency, LinkPick, Pick, Purpose, Return, Shape, Trouble, address, each_seed,
+    Cluster, Fault, FaultKind, Latency, LinkPick, Pick, Purpose, RestartMode, SeededRng, Shape, address,
+    each_seed,
 };
 
 use self::program::Program;
@@ -61,27 +62,28 @@ fn decode(bytes: &[u8]) -> [u64; 3] {
 
 /// What goes wrong, from the seed. All of it is over after `TIME`.
 fn faults(seed: u64) -> Vec<Fault> {
-    let mut draw = Draw::of(seed, Purpose::Script, 0);
+    let mut draw = SeededRng::of(seed, Purpose::Script, 0);
     let secs = Duration::from_secs;
     let mut faults = Vec::new();
     for _ in 0..2 + draw.index(8) {
         let program = Pick::These(vec![1 + draw.index(PROGRAMS)]);
         let at = draw.between(Duration::ZERO, TIME - secs(1));
-        let crash = |members| Trouble::Crash { members, comes_back: Return::WithState, rolling: false };
+        let crash =
+            |members| FaultKind::Crash { members, comes_back: RestartMode::WithState, rolling: false };
         let (what, longest) = match draw.below(10) {
             0..2 => (crash(Pick::These(vec![0])), 60),
             2 => (crash(program), 20),
-            3..5 => (Trouble::Partition { shape: Shape::Apart(program) }, 60),
-            5 => (Trouble::Loss { rate: 0.3, links: LinkPick::default() }, 30),
+            3..5 => (FaultKind::Partition { shape: Shape::Apart(program) }, 60),
+            5 => (FaultKind::Loss { rate: 0.3, links: LinkPick::default() }, 30),
             6 => {
                 let (min, mean) = (Duration::from_millis(10), Duration::from_millis(800));
-                (Trouble::Delay { min, mean, links: LinkPick::default() }, 30)
+                (FaultKind::Delay { min, mean, links: LinkPick::default() }, 30)
             }
             7 => {
                 let (rate, later) = (0.3, secs(3));
-                (Trouble::Duplicate { rate, later, links: LinkPick::default() }, 30)
+                (FaultKind::Duplicate { rate, later, links: LinkPick::default() }, 30)
             }
-            _ => (Trouble::Freeze { members: program }, 40),
+            _ => (FaultKind::Freeze { members: program }, 40),
         };
         let lasts = draw.between(Duration::from_millis(1), secs(longest)).min(TIME - at);
         faults.push(Fault::new(at, lasts, what));
@@ -100,7 +102,7 @@ fn registered(seed: u64, forgets: bool) -> Vec<usize> {
         .riding(move |host| match host {
             0 => Role::Store(Store::new(Rc::clone(&shared), forgets).into()),
             _ => {
-                let draw = Draw::of(seed, Purpose::Work, host as u64);
+                let draw = SeededRng::of(seed, Purpose::Work, host as u64);
                 Role::Client(Program::new(draw, address(0)).into())
             }
         })

@@ -1,19 +1,19 @@
-//! A program that has registered itself. It does with the core's [`Keeper`] what the client library does.
+//! A program that has registered itself. It does with the core's [`Registrar`] what the client library does.
 
 use std::net::SocketAddr;
 
-use tidings_core::discovery::{Keeper, Outcome, Upkeep};
+use tidings_core::discovery::{Outcome, Registrar, RegistrationRequest};
 use tidings_core::{Node, Time};
-use tidings_sim::{Draw, Rider, RiderInput, RiderOutput};
+use tidings_sim::{Rider, RiderInput, RiderOutput, SeededRng};
 
 use super::{Request, TTL, decode};
 use crate::clock::Clock;
 
 pub(super) struct Program {
     store: SocketAddr,
-    draw: Draw,
+    draw: SeededRng,
     clock: Clock,
-    keeper: Keeper,
+    keeper: Registrar,
     lease: u64,
     /// The number of the last request.
     requests: u64,
@@ -23,8 +23,8 @@ pub(super) struct Program {
 }
 
 impl Program {
-    pub(super) fn new(mut draw: Draw, store: SocketAddr) -> Self {
-        let (clock, keeper) = (Clock::of(&mut draw), Keeper::new(TTL, draw.seed(), Time::ZERO));
+    pub(super) fn new(mut draw: SeededRng, store: SocketAddr) -> Self {
+        let (clock, keeper) = (Clock::of(&mut draw), Registrar::new(TTL, draw.seed(), Time::ZERO));
         Program { store, draw, clock, keeper, lease: 0, requests: 0, pending: None, out: None }
     }
 }
@@ -34,7 +34,7 @@ impl Rider for Program {
         let time = self.clock.read(now);
         match input {
             RiderInput::Started { .. } => {
-                self.keeper = Keeper::new(TTL, self.draw.seed(), time);
+                self.keeper = Registrar::new(TTL, self.draw.seed(), time);
                 // An answer to an earlier run of the process has a smaller number.
                 self.requests = time.as_nanos();
             }
@@ -53,9 +53,9 @@ impl Rider for Program {
         }
         if let Some(upkeep) = self.keeper.poll_request(time) {
             let request = match upkeep {
-                Upkeep::Put => Request::Put,
-                Upkeep::Keep => Request::Renew { lease: self.lease },
-                Upkeep::Remove => Request::Remove { lease: self.lease },
+                RegistrationRequest::Put => Request::Put,
+                RegistrationRequest::Keep => Request::Renew { lease: self.lease },
+                RegistrationRequest::Remove => Request::Remove { lease: self.lease },
             };
             self.requests += 1;
             self.pending = Some((self.requests, time + self.keeper.patience()));

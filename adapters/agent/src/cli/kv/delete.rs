@@ -5,9 +5,9 @@ use clap::{ArgAction, Parser};
 use super::super::flags::boolean;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::WebFlags;
+use super::super::web::HttpFlags;
 use super::key;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -28,7 +28,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "INDEX")]
     modify_index: Option<u64>,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -57,7 +57,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     } else {
         store.wait(terminal, store.delete(key, flags.modify_index)).await?
     };
-    let key = Tame(key);
+    let key = EscapedText(key);
     if !is_deleted {
         return Err(Failure::Nothing(format!("Error: did not delete {key}: the key has changed since")));
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::super::store::{Entry, Store};
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::WebFlags;
+use super::super::web::HttpFlags;
 use super::key;
 
 #[derive(Debug, Parser)]
@@ -18,7 +18,7 @@ use super::key;
 )]
 pub(crate) struct Flags {
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }

@@ -8,9 +8,9 @@ use super::super::format::Format;
 use super::super::store::{Entry, Store};
 use super::super::table;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::WebFlags;
+use super::super::web::HttpFlags;
 use super::key;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -43,7 +43,7 @@ pub(crate) struct Flags {
         require_equals = true, value_parser = boolean, default_value = "false")]
     raw: bool,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -69,7 +69,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         };
     }
     let Some(entry) = store.wait(terminal, store.get(key)).await? else {
-        return Err(Failure::Nothing(format!("Error: no key '{}'", Tame(key))));
+        return Err(Failure::Nothing(format!("Error: no key '{}'", EscapedText(key))));
     };
     match format {
         Format::Json => format.print(terminal, &entry, String::new),
@@ -95,7 +95,7 @@ impl Flags {
                 text.push_str("\n\n");
             } else {
                 // A line for each, whatever is in it.
-                text.push_str(&format!("{}:{}\n", Tame(&entry.key), Tame(&self.value(entry)?)));
+                text.push_str(&format!("{}:{}\n", EscapedText(&entry.key), EscapedText(&self.value(entry)?)));
             }
         }
         terminal.stdout.write_all(text.as_bytes())?;
@@ -128,6 +128,6 @@ impl Flags {
 
 /// Writes keys, one in a line.
 pub(super) fn show_keys(format: Format, terminal: &mut Terminal<'_>, keys: &[String]) -> Result<u8, Failure> {
-    let text = || keys.iter().map(|key| Tame(key).to_string()).collect::<Vec<_>>().join("\n");
+    let text = || keys.iter().map(|key| EscapedText(key).to_string()).collect::<Vec<_>>().join("\n");
     if format == Format::Text && keys.is_empty() { Ok(0) } else { format.print(terminal, &keys, text) }
 }

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::super::store::{Condition, Store, VALUE_MAX, in_path, set};
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::{Trouble, WebFlags};
+use super::super::web::{HttpFlags, RequestError};
 use super::{key, put};
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 use crate::text;
 
 /// Operations of a transaction, at most.
@@ -33,7 +33,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -78,7 +78,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     let written = Cell::new(0);
     store.wait(terminal, write(&store, given, &written)).await.map_err(|trouble| {
-        let (Trouble::Away(why) | Trouble::Refused(why)) = trouble;
+        let (RequestError::Unavailable(why) | RequestError::Refused(why)) = trouble;
         let written = written.get();
         Failure::Line(format!("Error importing: {why}; {written} of {all} keys are known to be written"))
     })?;
@@ -146,7 +146,7 @@ fn check(key: &[u8], value: &str) -> Result<(), String> {
 
 /// A key as errors show it.
 fn abridged(key: &[u8]) -> String {
-    Tame(&String::from_utf8_lossy(&key[..key.len().min(200)])).to_string()
+    EscapedText(&String::from_utf8_lossy(&key[..key.len().min(200)])).to_string()
 }
 
 /// A whole number, also as programs write it for which numbers have 53 bits.
@@ -181,7 +181,11 @@ impl<I: Iterator<Item = (Vec<u8>, Given)>> Iterator for Batches<I> {
 }
 
 /// Writes all, several requests at once, and counts what is written.
-async fn write(store: &Store, given: BTreeMap<Vec<u8>, Given>, written: &Cell<usize>) -> Result<(), Trouble> {
+async fn write(
+    store: &Store,
+    given: BTreeMap<Vec<u8>, Given>,
+    written: &Cell<usize>,
+) -> Result<(), RequestError> {
     let batches = RefCell::new(Batches(given.into_iter().peekable()));
     let next = || batches.borrow_mut().next();
     let work = || async {
@@ -195,12 +199,12 @@ async fn write(store: &Store, given: BTreeMap<Vec<u8>, Given>, written: &Cell<us
     tokio::try_join!(work(), work(), work(), work(), work(), work(), work(), work()).map(|_| ())
 }
 
-async fn write_batch(store: &Store, batch: Vec<(Vec<u8>, Given)>) -> Result<(), Trouble> {
+async fn write_batch(store: &Store, batch: Vec<(Vec<u8>, Given)>) -> Result<(), RequestError> {
     if let [(key, given)] = batch.as_slice() {
         let value = BASE64_STANDARD.decode(&given.value).unwrap_or_default();
         let put = store.put(key, value, given.flags, Condition::Always).await;
         return put.map(|_| ()).map_err(|trouble| match trouble {
-            Trouble::Refused(why) => Trouble::Refused(format!("key '{}': {why}", abridged(key))),
+            RequestError::Refused(why) => RequestError::Refused(format!("key '{}': {why}", abridged(key))),
             away => away,
         });
     }
@@ -208,7 +212,7 @@ async fn write_batch(store: &Store, batch: Vec<(Vec<u8>, Given)>) -> Result<(), 
         .iter()
         .map(|(key, given)| set(&String::from_utf8_lossy(key), &given.value, given.flags))
         .collect();
-    store.transact(&operations).await?.map(|_| ()).map_err(|errors| Trouble::Refused(errors.join("; ")))
+    store.transact(&operations).await?.map(|_| ()).map_err(|errors| RequestError::Refused(errors.join("; ")))
 }
 
 #[cfg(test)]

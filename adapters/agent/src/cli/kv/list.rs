@@ -5,7 +5,7 @@ use clap::{ArgAction, Parser};
 use super::super::flags::boolean;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::WebFlags;
+use super::super::web::HttpFlags;
 use super::get::show_keys;
 use super::key;
 
@@ -23,7 +23,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<String>,
 }

@@ -11,10 +11,10 @@ use clap::{ArgAction, Parser};
 use super::super::flags::boolean;
 use super::super::store::{Condition, Store, VALUE_MAX};
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::WebFlags;
+use super::super::web::HttpFlags;
 use super::key;
 use crate::errors::reason;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// Bytes that are read of a value. Below this the agent decides: Consul can be set to take more than is usual.
 const INPUT_MAX: u64 = 32 << 20;
@@ -53,7 +53,7 @@ pub(crate) struct Flags {
         require_equals = true, value_parser = boolean, default_value = "false")]
     release: bool,
     #[command(flatten)]
-    web: WebFlags,
+    web: HttpFlags,
     #[arg(hide = true)]
     words: Vec<OsString>,
 }
@@ -103,7 +103,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     };
     let store = Store::new(flags.web.client(terminal)?);
     let is_written = store.wait(terminal, store.put(key.as_bytes(), value, flags.flags, condition)).await?;
-    let key = Tame(key);
+    let key = EscapedText(key);
     let (done, refused) = match condition {
         Condition::Always => ("Data written to", "it was not written"),
         Condition::Index(0) => ("Data written to", "the key is there already"),
@@ -129,7 +129,7 @@ pub(super) fn given(word: &[u8], max: u64) -> Result<Vec<u8>, Failure> {
 
 pub(super) fn read(file: &OsStr, max: u64) -> Result<Vec<u8>, Failure> {
     File::open(file).and_then(|file| read_at_most(file, max)).map_err(|error| {
-        Failure::Line(format!("Error reading '{}': {}", Tame(&file.to_string_lossy()), reason(&error)))
+        Failure::Line(format!("Error reading '{}': {}", EscapedText(&file.to_string_lossy()), reason(&error)))
     })
 }
 

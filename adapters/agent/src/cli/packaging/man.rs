@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::super::flags::Shown;
+use super::super::flags::FlagHelp;
 use super::super::version::VERSION;
 
 /// How flags are written, on every page that has some.
@@ -105,7 +105,7 @@ fn head(name: &str, synopsis: &str) -> String {
     )
 }
 
-fn option(page: &mut String, flag: &Shown) {
+fn option(page: &mut String, flag: &FlagHelp) {
     let value = flag.value.as_ref().map(|value| format!("=\\fI{}\\fR", escaped(value)));
     let (name, value) = (escaped(&flag.name), value.unwrap_or_default());
     let _ = writeln!(page, ".TP\n\\fB\\-{name}\\fR{value}\n{}", line(&flag.help));

@@ -15,7 +15,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::COMMANDS;
-use super::flags::Shown;
+use super::flags::FlagHelp;
 
 /// What a flag's value can be.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ enum Values {
 }
 
 impl Values {
-    fn of(flag: &Shown) -> Values {
+    fn of(flag: &FlagHelp) -> Values {
         let Some(value) = &flag.value else { return Values::Switch };
         match (flag.name.as_str(), value.to_ascii_lowercase().as_str()) {
             ("profile", _) => Values::Words(&["lan", "wan", "local"]),
@@ -48,7 +48,7 @@ impl Values {
 }
 
 /// The flags of a command worth offering: those that are supported.
-fn offered(command: &super::Command) -> Vec<Shown> {
+fn offered(command: &super::Command) -> Vec<FlagHelp> {
     (command.flags)().into_iter().filter(|flag| !flag.help.starts_with("(not supported)")).collect()
 }
 

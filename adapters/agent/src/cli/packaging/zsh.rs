@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::super::flags::Shown;
+use super::super::flags::FlagHelp;
 use super::{Values, groups, last_word, offered, takes_files};
 
 const HEAD: &str = r#"#compdef tidings
@@ -85,7 +85,7 @@ pub(super) fn script(commands: &[Command]) -> String {
 }
 
 /// A flag as `_arguments` takes it: its value follows an equals sign or in the next word.
-fn argument(flag: &Shown) -> String {
+fn argument(flag: &FlagHelp) -> String {
     // A flag that lists values may come several times; with others the last one counts.
     let star = if flag.help.contains("repeatable") || flag.help.contains("several times") { "*" } else { "" };
     let help = quoted(&flag.help).replace('[', "\\[").replace(']', "\\]");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::tag;
 use super::board::{Board, Row};
 use crate::operations::traffic::Traffic;
-use crate::quote::Tame;
+use crate::quote::EscapedText;
 
 /// How a piece of text looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub(super) fn render(board: &Board, now: Duration, width: usize, height: usize) 
         let newest = board.events.iter().rev().take(events - 1);
         lines.extend(newest.map(|(at, text)| {
             let ago = format!("{:>6} ago  ", span(now.saturating_sub(*at)));
-            vec![(Look::Faint, ago), (Look::Plain, Tame(text).to_string())]
+            vec![(Look::Faint, ago), (Look::Plain, EscapedText(text).to_string())]
         }));
     }
     lines.truncate(height);
@@ -65,14 +65,14 @@ fn head(board: &Board) -> Vec<Line> {
         false => String::new(),
     };
     let mut lines = vec![vec![
-        (Look::Strong, format!("{}  ", Tame(board.stat("agent", "name")))),
+        (Look::Strong, format!("{}  ", EscapedText(board.stat("agent", "name")))),
         (Look::Plain, format!("{} members: {} alive, ", board.rows.len(), count("alive"))),
         (if failed > 0 { Look::Bad } else { Look::Plain }, format!("{failed} failed")),
         (Look::Plain, format!(", {} leaving, {} left", count("leaving"), count("left"))),
         (Look::Faint, keys),
     ]];
     if let Some(why) = &board.away {
-        lines.push(vec![(Look::Bad, format!("{}; asking again until it answers", Tame(why)))]);
+        lines.push(vec![(Look::Bad, format!("{}; asking again until it answers", EscapedText(why)))]);
     }
     let serf = |key: &str| board.stat("serf", key).to_owned();
     let Some(traffic) = &board.traffic else {
@@ -126,9 +126,10 @@ fn member(board: &Board, Row { member, since }: &Row, now: Duration) -> Line {
     let cells = [member.name.clone(), member.gossip_addr().to_string(), member.status.clone(), since, trip];
     let looks = [Look::Plain, Look::Plain, look, Look::Plain, Look::Plain];
     let columns = COLUMNS.iter().zip(cells).zip(looks);
-    let mut line: Line =
-        columns.map(|(((_, width), cell), look)| (look, fit(&Tame(&cell).to_string(), *width))).collect();
-    line.push((Look::Faint, Tame(&tag::joined(&member.tags)).to_string()));
+    let mut line: Line = columns
+        .map(|(((_, width), cell), look)| (look, fit(&EscapedText(&cell).to_string(), *width)))
+        .collect();
+    line.push((Look::Faint, EscapedText(&tag::joined(&member.tags)).to_string()));
     line
 }
 

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde::ser::Serializer;
 use serde_json::{Value, json};
-use tidings_core::registry::catalog::{Catalog, Instance, Node, Shown};
+use tidings_core::registry::catalog::{Catalog, CatalogEntry, Instance, Node};
 use tidings_core::registry::check::{Check, CheckSpec, Definition, Health};
 use tidings_core::registry::service::Text;
 
@@ -93,7 +93,7 @@ impl Serialize for Headers<'_> {
     }
 }
 
-fn shown_check<'a>(node: &'a Node, shown: &'a Shown) -> Option<CheckEntry<'a>> {
+fn shown_check<'a>(node: &'a Node, shown: &'a CatalogEntry) -> Option<CheckEntry<'a>> {
     let entry = CheckEntry::new(node.name(), shown.id(), shown.record().check()?);
     Some(CheckEntry { create_index: shown.created, modify_index: shown.modified, ..entry })
 }
@@ -152,7 +152,8 @@ pub(crate) fn checks_faring(catalog: &Catalog, health: Option<Health>) -> Vec<Ch
     let wanted = |status: Health| health.is_none_or(|health| health == status);
     let mut checks = Vec::new();
     for status in [Health::Passing, Health::Warning, Health::Critical].into_iter().filter(|it| wanted(*it)) {
-        checks.extend(catalog.checks_faring(status).filter_map(|(node, shown)| shown_check(node, shown)));
+        checks
+            .extend(catalog.checks_with_status(status).filter_map(|(node, shown)| shown_check(node, shown)));
     }
     for node in catalog.nodes().filter(|node| node.membership().is_some_and(wanted)) {
         checks.extend(serf_health(node));

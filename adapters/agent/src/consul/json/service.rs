@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde::ser::Serializer;
-use tidings_core::registry::catalog::{Instance, Shown};
+use tidings_core::registry::catalog::{CatalogEntry, Instance};
 use tidings_core::registry::service::{Address, Service, Text, Weights};
 
 use super::node::{NodeAddress, NodeAddresses, NodeMeta, datacenter};
@@ -108,7 +108,7 @@ pub(crate) struct ServiceEntry<'a> {
 }
 
 /// An instance, as it is shown and as it is.
-pub(crate) fn service<'a>(shown: &'a Shown, service: &'a Service) -> ServiceEntry<'a> {
+pub(crate) fn service<'a>(shown: &'a CatalogEntry, service: &'a Service) -> ServiceEntry<'a> {
     ServiceEntry {
         id: shown.id(),
         service: &service.name,

@@ -5,7 +5,7 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::Malformed;
 use tidings_core::wire::msgpack::{Dialect, Reader, Writer};
 
-use crate::web::Written;
+use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -102,7 +102,7 @@ pub(super) fn read_answer(bytes: &Bytes) -> Result<Answer, Malformed> {
     })?;
     answer.body = match kind {
         EMPTY => Body::Empty,
-        JSON => Body::Written(Written::new(body)),
+        JSON => Body::Written(EncodedJson::new(body)),
         TEXT => Body::Text(String::from_utf8(body.into()).map_err(|_| Malformed::Utf8)?),
         "text/plain" => Body::Other("text/plain", body),
         _ => Body::Other("application/octet-stream", body),
@@ -143,7 +143,7 @@ mod tests {
             Body::Empty,
             Body::Text("No cluster leader".into()),
             Body::Json(json!([1, "a"])),
-            Body::Written(Written::new("[1]".into())),
+            Body::Written(EncodedJson::new("[1]".into())),
             Body::Other("text/plain", vec![0, 255].into()),
         ] {
             let shown = format!("{body:?}");

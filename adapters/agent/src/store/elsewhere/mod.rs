@@ -24,10 +24,10 @@ pub(crate) use self::message::{read_request, write_answer};
 use self::shared::{Joinable, Joined, SharedReads};
 use super::StoreError;
 use super::announce::{SERVICE, holders};
-use crate::catalog::{Directory, Watch};
+use crate::catalog::{LiveCatalog, Watch};
 use crate::log::{ConditionLog, Log};
 use crate::web::answer::Answer;
-use crate::web::params::{Since, Waiting};
+use crate::web::params::{BlockingQuery, Since};
 use crate::web::request::Request;
 
 /// So long an agent that has the store may take to take a request. It may be starting again.
@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const WAIT: &str = "10m";
 
 /// Who answers a request about the store.
-pub(crate) enum Answerer {
+pub(crate) enum ForwardResult {
     /// This agent.
     Here,
     /// Nobody has a store.
@@ -79,7 +79,7 @@ pub(crate) fn waiting_max(requests_max: u16) -> usize {
 pub(crate) struct Forwarder(Arc<Inner>);
 
 struct Inner {
-    directory: Directory,
+    directory: LiveCatalog,
     waiting_max: usize,
     waiting_permits: Arc<Semaphore>,
     read_permits: Arc<Semaphore>,
@@ -90,7 +90,7 @@ struct Inner {
 }
 
 impl Forwarder {
-    pub(crate) fn new(directory: Directory, log: Log) -> Self {
+    pub(crate) fn new(directory: LiveCatalog, log: Log) -> Self {
         let bounds = &directory.node().config().requests;
         let requests_max = bounds.per_member_max.min(bounds.open_max);
         let waiting_max = waiting_max(requests_max);
@@ -109,20 +109,20 @@ impl Forwarder {
     }
 
     /// Has a request answered by the agent that has the store. `announces`: this one has a store for all.
-    pub(crate) async fn answer(&self, announces: bool, request: &Request) -> Answerer {
+    pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
         let reply = match self.holder(announces).await {
             Ok(_) if request.method == Method::GET => self.read(request).await,
             Ok(_) => self.send(write_request(request, &request.params), Kind::Write, None).await,
             Err(error) => Err(error),
         };
         match reply {
-            Ok(bytes) => Answerer::Elsewhere(read_answer(&bytes).unwrap_or_else(|error| {
+            Ok(bytes) => ForwardResult::Elsewhere(read_answer(&bytes).unwrap_or_else(|error| {
                 let reason = format!("the answer of the agent that has the store cannot be read: {error}");
                 StoreError::Unknown(reason).into()
             })),
-            Err(Unanswered::Here) => Answerer::Here,
-            Err(Unanswered::NoStore) => Answerer::Nobody,
-            Err(Unanswered::Failed(error)) => Answerer::Elsewhere(error.into()),
+            Err(Unanswered::Here) => ForwardResult::Here,
+            Err(Unanswered::NoStore) => ForwardResult::Nobody,
+            Err(Unanswered::Failed(error)) => ForwardResult::Elsewhere(error.into()),
         }
     }
 
@@ -143,14 +143,14 @@ impl Forwarder {
         }
         if holders.len() > 1 {
             let names = holders.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>();
-            return Err(Unanswered::Failed(StoreError::Several(names.join(" and "))));
+            return Err(Unanswered::Failed(StoreError::MultipleStores(names.join(" and "))));
         }
         holders.into_iter().next().filter(|_| !announces).ok_or(Unanswered::Here)
     }
 
     async fn read(&self, request: &Request) -> Reply {
         let params = request.params.clone().without(&["pretty"]);
-        let Ok(Some(waiting @ Waiting { since: Since::Index(index), .. })) = params.waiting() else {
+        let Ok(Some(waiting @ BlockingQuery { since: Since::Index(index), .. })) = params.waiting() else {
             return self.read_now(write_request(request, &params)).await;
         };
         let params = params.without(&["index", "wait"]);

@@ -6,14 +6,14 @@ use std::time::Duration;
 use tidings_net::etcd::EtcdError;
 
 use super::Etcd;
-use crate::catalog::Directory;
+use crate::catalog::LiveCatalog;
 
 /// Time between attempts to end a session that cannot be ended now.
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Etcd {
     /// Goes on until it is dropped.
-    pub(in crate::store) async fn end_with_checks(&self, directory: &Directory) {
+    pub(in crate::store) async fn end_with_checks(&self, directory: &LiveCatalog) {
         let touched = directory.touched();
         directory.settled().await;
         // Nodes with sessions that must end and have not, and whether the catalog has changed there.
@@ -38,7 +38,7 @@ impl Etcd {
         }
     }
 
-    async fn end_on(&self, directory: &Directory, node: &str, has_changed: bool) -> Result<(), EtcdError> {
+    async fn end_on(&self, directory: &LiveCatalog, node: &str, has_changed: bool) -> Result<(), EtcdError> {
         let ends = match directory.catalog() {
             // It was never there as far as this agent knows, which may just know little.
             catalog if !has_changed && catalog.node(node).is_none() => Vec::new(),

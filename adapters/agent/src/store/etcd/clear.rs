@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use prost::Message as _;
 use tidings_core::store::{Behavior, Entry, SessionId};
-use tidings_net::etcd::calls::{REQUEST_BYTES, below, delete, made_at, one, put, txn, unchanged};
+use tidings_net::etcd::calls::{REQUEST_BYTES, created_at, delete, one, prefix, put, txn, unchanged};
 use tidings_net::etcd::messages::{KeyValue, RangeRequest, Request};
-use tidings_net::etcd::{EtcdError, Manner};
+use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::Backend;
-use super::records::{Kept, read_entry, read_hold, read_session, write_entry, write_mark};
+use super::records::{StoredSession, read_entry, read_hold, read_session, write_entry, write_mark};
 
 /// Keys that are freed at once, at most: each takes three operations of a transaction, of which there may be 128.
 const KEYS_AT_ONCE: usize = 40;
@@ -24,12 +24,12 @@ impl Backend {
     /// # Errors
     /// Some are held still: those that etcd or this agent cannot take are left out, and the last of them is the reason.
     pub(super) async fn clear_up(&self, id: SessionId) -> Result<(), EtcdError> {
-        let mut rest = below(self.places.hold(id, b""));
+        let mut rest = prefix(self.places.hold(id, b""));
         let (mut count, mut attempts, mut left_out) = (KEYS_AT_ONCE, 0, None);
         while attempts < ATTEMPTS {
             rest.limit = i64::try_from(count).unwrap_or(i64::MAX);
             let session = RangeRequest { keys_only: true, ..one(self.places.session(id)) };
-            let found = self.client.ranges(vec![session, rest.clone()], Manner::Repeatable).await?;
+            let found = self.client.ranges(vec![session, rest.clone()], RetryPolicy::Repeatable).await?;
             let [session, holds] = &found.ranges[..] else { return Ok(()) };
             if !session.is_empty() || holds.is_empty() {
                 return left_out.map_or(Ok(()), Err);
@@ -56,7 +56,7 @@ impl Backend {
         let keys: Vec<_> =
             holds.iter().filter_map(|kv| places.hold_at(&kv.key).map(|(_, key)| (key, kv))).collect();
         let ranges = keys.iter().map(|(key, _)| one(places.key(key))).collect();
-        let found = self.client.ranges(ranges, Manner::Repeatable).await?;
+        let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
         let (mut conditions, mut writes) = (vec![unchanged(places.session(id), 0)], Vec::new());
         let (mut delay, mut freed, mut bytes) = (None, 0, 0);
         for ((key, hold), kvs) in keys.iter().zip(&found.ranges) {
@@ -92,7 +92,7 @@ impl Backend {
         }
         // If it was not done, the lease ends by itself. To revoke it could end lock-delays: it may have been done at a
         // first attempt whose answer was lost.
-        let is_done = self.client.txn(&txn(conditions, writes), Manner::Repeatable).await?.succeeded;
+        let is_done = self.client.txn(&txn(conditions, writes), RetryPolicy::Repeatable).await?.succeeded;
         Ok(if is_done { freed } else { 0 })
     }
 
@@ -119,9 +119,9 @@ impl Backend {
     /// etcd is away.
     pub(super) async fn sweep(&self) -> Result<(), EtcdError> {
         let places = &self.places;
-        let holds = RangeRequest { keys_only: true, ..below(places.holds()) };
-        let ranges = vec![below(places.sessions()), below(places.nodes()), holds];
-        let found = self.client.ranges(ranges, Manner::Repeatable).await?;
+        let holds = RangeRequest { keys_only: true, ..prefix(places.holds()) };
+        let ranges = vec![prefix(places.sessions()), prefix(places.nodes()), holds];
+        let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
         let [sessions, nodes, holds] = &found.ranges[..] else { return Ok(()) };
         let names = nodes.iter().filter_map(|kv| places.name(b"n/", &kv.key));
         let names = names.map(|node| String::from_utf8_lossy(node).into_owned()).collect();
@@ -166,11 +166,11 @@ impl Backend {
     }
 
     /// Ends a session whose node's record is gone, or another one than when it began.
-    async fn end_with_node(&self, kept: &Kept, node_revision: i64) -> Result<bool, EtcdError> {
+    async fn end_with_node(&self, kept: &StoredSession, node_revision: i64) -> Result<bool, EtcdError> {
         let (id, node) = (kept.session.id, &kept.session.node);
-        let conditions = vec![made_at(self.places.node(node), node_revision)];
+        let conditions = vec![created_at(self.places.node(node), node_revision)];
         let end = txn(conditions, vec![delete(self.places.session(id))]);
-        let is_done = self.client.txn(&end, Manner::Repeatable).await?.succeeded;
+        let is_done = self.client.txn(&end, RetryPolicy::Repeatable).await?.succeeded;
         if is_done {
             self.log.info("store", format_args!("session {id} has ended with its node {node}"));
         }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::Time;
 use tidings_core::store::{Change, Commit, Condition, Entry, Operation, Session, SessionId, Store};
-use tidings_net::etcd::calls::{below, one};
+use tidings_net::etcd::calls::{one, prefix};
 use tidings_net::etcd::messages::RangeRequest;
-use tidings_net::etcd::{EtcdError, Manner};
+use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::Backend;
-use super::records::{Places, read_entry, read_session};
+use super::records::{KeyLayout, read_entry, read_session};
 
 /// How long lock-delays last in the store that decides, where no time goes by.
 const DELAYED: Duration = Duration::from_secs(1);
@@ -56,10 +56,10 @@ impl Need {
         needs
     }
 
-    fn range(&self, places: &Places) -> RangeRequest {
+    fn range(&self, places: &KeyLayout) -> RangeRequest {
         match self {
             Need::Key(key) => one(places.key(key)),
-            Need::Below(prefix) => below(places.key(prefix)),
+            Need::Below(prefix) => prefix(places.key(prefix)),
             Need::Delay(key) => one(places.delay(key)),
             Need::Session(id) => one(places.session(*id)),
         }
@@ -67,7 +67,7 @@ impl Need {
 }
 
 /// What was found of it.
-pub(super) struct Gathered {
+pub(super) struct ReadSet {
     pub(super) needs: BTreeSet<Need>,
     /// Of all of it.
     pub(super) revision: i64,
@@ -76,7 +76,7 @@ pub(super) struct Gathered {
     delays: Vec<Bytes>,
 }
 
-impl Gathered {
+impl ReadSet {
     /// A store that knows this and nothing else. Its next index is one above the revision.
     pub(super) fn store(&self) -> Store {
         let delays = self.delays.iter().map(|key| Change::Delay { key: key.clone(), time: DELAYED });
@@ -115,10 +115,10 @@ impl Gathered {
 }
 
 impl Backend {
-    pub(super) async fn gather(&self, operations: &[Operation]) -> Result<Gathered, EtcdError> {
+    pub(super) async fn gather(&self, operations: &[Operation]) -> Result<ReadSet, EtcdError> {
         let needs = Need::of(operations);
         let ranges = needs.iter().map(|need| need.range(&self.places)).collect();
-        let found = self.client.ranges(ranges, Manner::Repeatable).await?;
+        let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
         let (mut entries, mut sessions, mut delays) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         for (need, kvs) in needs.iter().zip(&found.ranges) {
             for kv in kvs {
@@ -134,6 +134,6 @@ impl Backend {
                 }
             }
         }
-        Ok(Gathered { needs, revision: found.revision, entries, sessions, delays })
+        Ok(ReadSet { needs, revision: found.revision, entries, sessions, delays })
     }
 }

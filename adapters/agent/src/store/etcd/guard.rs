@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_net::etcd::calls::{end_of, put, txn};
 use tidings_net::etcd::messages::{DELETED, KeyValue, WatchCreate, WatchResponse};
-use tidings_net::etcd::{EtcdError, Manner};
+use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::sleep;
 
 use super::Backend;
@@ -13,9 +13,9 @@ use super::records::{read_session, write_mark};
 use crate::log::{Level, Log};
 
 /// An agent that is not heard of for so many seconds is dead, and so are the sessions that name `serfHealth`.
-const LIFE: i64 = 15;
+const NODE_TTL: i64 = 15;
 /// So often it is heard of.
-const SIGN_INTERVAL: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// Before anything is tried again that has failed.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Time between attempts to clear up what could not be cleared up.
@@ -27,7 +27,7 @@ pub(super) async fn run(backend: Backend) {
         async {
             let mut trouble = Trouble::new("keys and sessions cannot be kept");
             loop {
-                trouble.log(&backend.log, backend.live().await);
+                trouble.log(&backend.log, backend.keep_node_alive().await);
                 sleep(PAUSE).await;
             }
         },
@@ -72,12 +72,12 @@ impl Trouble {
 impl Backend {
     /// Keeps the record of this agent as long as its lease can be kept. If it was started again soon enough, the record
     /// is that of its life before.
-    async fn live(&self) -> Result<(), EtcdError> {
-        let lease = self.client.grant(LIFE).await?;
+    async fn keep_node_alive(&self) -> Result<(), EtcdError> {
+        let lease = self.client.grant(NODE_TTL).await?;
         let sign = txn(Vec::new(), vec![put(self.places.node(&self.node), write_mark(), lease)]);
-        self.client.txn(&sign, Manner::Repeatable).await?;
+        self.client.txn(&sign, RetryPolicy::Repeatable).await?;
         while self.client.keep_alive(lease).await? {
-            sleep(SIGN_INTERVAL).await;
+            sleep(HEARTBEAT_INTERVAL).await;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use crate::store::nodes::Nodes;
 
 /// For one reader.
 #[derive(Default)]
-pub(super) struct Known {
+pub(super) struct SessionCache {
     state: Mutex<State>,
     more: Notify,
 }
@@ -28,7 +28,7 @@ struct State {
     left_over: BTreeSet<SessionId>,
 }
 
-impl Known {
+impl SessionCache {
     fn with<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
@@ -130,7 +130,7 @@ mod tests {
             create_index: 1,
             modify_index: 1,
         };
-        let known = Known::default();
+        let known = SessionCache::default();
         known.replace(&[session(1, "a"), session(2, "b")], ["a".to_owned(), "b".to_owned()].into());
         known.begin(session(3, "c"));
         assert_eq!(known.fresh().await, ["a", "b", "c"].map(str::to_owned).into());

@@ -29,16 +29,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidings_core::store::{Operation, Outcome, Session, SessionId};
-use tidings_net::etcd::{Client, EtcdError, News};
+use tidings_net::etcd::{Client, ConnectionEvent, EtcdError};
 pub use tidings_net::etcd::{EtcdConfig, EtcdSettings};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use self::known::Known;
-use self::records::Places;
-use self::turns::Turns;
-use super::{Reading, Since, StoreError, What};
-use crate::dice::Dice;
+use self::known::SessionCache;
+use self::records::KeyLayout;
+use self::turns::KeyLocks;
+use super::{ReadResult, ReadTarget, StoreError, WaitOptions};
+use crate::dice::SharedRng;
 use crate::log::Log;
 
 /// How long an agent that ends may take to end its sessions.
@@ -57,24 +57,24 @@ struct Backend {
     log: Log,
     /// The node of this agent.
     node: Arc<str>,
-    places: Places,
-    dice: Arc<Dice>,
-    known: Arc<Known>,
-    turns: Arc<Turns>,
+    places: KeyLayout,
+    dice: Arc<SharedRng>,
+    known: Arc<SessionCache>,
+    turns: Arc<KeyLocks>,
 }
 
 impl Etcd {
     /// Begins to speak to etcd as the agent of this node. Whether it answers turns out later, and is told in the log.
     pub(crate) fn start(config: EtcdConfig, node: String, log: Log) -> Etcd {
-        let places = Places::new(config.prefix());
+        let places = KeyLayout::new(config.prefix());
         // Only pauses depend on it.
-        let dice = Arc::new(Dice::seeded().unwrap_or(Dice::new(1)));
+        let dice = Arc::new(SharedRng::seeded().unwrap_or(SharedRng::new(1)));
         let told = log.clone();
         let client = Client::new(config, move |news| match news {
-            News::Found { version, endpoint } => {
+            ConnectionEvent::Found { version, endpoint } => {
                 told.info("store", format_args!("etcd {version} at {endpoint} keeps the keys"));
             }
-            News::Away(error) => {
+            ConnectionEvent::Away(error) => {
                 told.error("store", format_args!("keys and sessions are out of reach: {error}"));
             }
         });
@@ -98,10 +98,10 @@ impl Etcd {
     /// Nothing can be said.
     pub(crate) async fn read(
         &self,
-        what: What,
-        since: Option<Since>,
+        what: ReadTarget,
+        since: Option<WaitOptions>,
         stale: bool,
-    ) -> Result<Reading, StoreError> {
+    ) -> Result<ReadResult, StoreError> {
         Ok(self.backend.read(&what, since, stale).await?)
     }
 

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use tidings_net::etcd::calls::{below, one};
+use tidings_net::etcd::calls::{one, prefix};
 use tidings_net::etcd::messages::{RangeRequest, WatchCreate, WatchResponse};
-use tidings_net::etcd::{EtcdError, Manner};
+use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Backend;
 use super::records::{read_entry, read_name, read_session};
-use crate::store::{PAGE_BYTES, Reading, Since, What, page_size};
+use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, WaitOptions, page_size};
 
 /// The longest pause before a watch that broke off is taken up again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -27,8 +27,8 @@ enum Wait {
 }
 
 /// What was read, and when.
-struct Seen {
-    reading: Reading,
+struct IndexedRead {
+    reading: ReadResult,
     revision: i64,
     /// The index is that of a record: as long as it stays, nothing has changed.
     is_exact: bool,
@@ -38,18 +38,18 @@ impl Backend {
     /// Reads, after it has waited for an index above that of `since` if it is given.
     pub(super) async fn read(
         &self,
-        what: &What,
-        since: Option<Since>,
+        what: &ReadTarget,
+        since: Option<WaitOptions>,
         stale: bool,
-    ) -> Result<Reading, EtcdError> {
-        let manner = if stale { Manner::Stale } else { Manner::Repeatable };
+    ) -> Result<ReadResult, EtcdError> {
+        let manner = if stale { RetryPolicy::Stale } else { RetryPolicy::Repeatable };
         let range = self.range(what);
-        let Some(Since { index, end }) = since else {
+        let Some(WaitOptions { index, end }) = since else {
             return self.look(what, &range, manner).await.map(|seen| seen.reading);
         };
         let mut from = i64::try_from(index).unwrap_or(i64::MAX - 1) + 1;
         // Of a single record its index tells what of a range only a watch does.
-        if matches!(what, What::Key(_) | What::Session(_)) {
+        if matches!(what, ReadTarget::Key(_) | ReadTarget::Session(_)) {
             let seen = self.look(what, &range, manner).await?;
             if seen.is_exact {
                 if seen.reading.index > index {
@@ -76,42 +76,49 @@ impl Backend {
         }
     }
 
-    fn range(&self, what: &What) -> RangeRequest {
+    fn range(&self, what: &ReadTarget) -> RangeRequest {
         match what {
-            What::Key(key) => one(self.places.key(key)),
-            What::Below(prefix) => below(self.places.key(prefix)),
-            What::Names(prefix) => RangeRequest { keys_only: true, ..below(self.places.key(prefix)) },
-            What::Page { prefix, from } => {
-                RangeRequest { key: self.places.key(prefix.max(from)), ..below(self.places.key(prefix)) }
+            ReadTarget::Key(key) => one(self.places.key(key)),
+            ReadTarget::Prefix(prefix) => prefix(self.places.key(prefix)),
+            ReadTarget::Names(prefix) => RangeRequest { keys_only: true, ..prefix(self.places.key(prefix)) },
+            ReadTarget::Page { prefix, from } => {
+                RangeRequest { key: self.places.key(prefix.max(from)), ..prefix(self.places.key(prefix)) }
             }
-            What::Session(id) => one(self.places.session(*id)),
-            What::Sessions => below(self.places.sessions()),
+            ReadTarget::Session(id) => one(self.places.session(*id)),
+            ReadTarget::Sessions => prefix(self.places.sessions()),
         }
     }
 
-    async fn look(&self, what: &What, range: &RangeRequest, manner: Manner) -> Result<Seen, EtcdError> {
-        if matches!(what, What::Page { .. }) {
+    async fn look(
+        &self,
+        what: &ReadTarget,
+        range: &RangeRequest,
+        manner: RetryPolicy,
+    ) -> Result<IndexedRead, EtcdError> {
+        if matches!(what, ReadTarget::Page { .. }) {
             return self.read_page(range.clone(), manner).await;
         }
         let found = self.client.ranges(vec![range.clone()], manner).await?;
         let (mut entries, mut sessions) = (Vec::new(), Vec::new());
         for kv in found.ranges.iter().flatten() {
             match what {
-                What::Names(_) => entries.push(read_name(&self.places, kv)),
-                What::Key(_) | What::Below(_) | What::Page { .. } => {
+                ReadTarget::Names(_) => entries.push(read_name(&self.places, kv)),
+                ReadTarget::Key(_) | ReadTarget::Prefix(_) | ReadTarget::Page { .. } => {
                     entries.push(read_entry(&self.places, kv)?)
                 }
-                What::Session(_) | What::Sessions => sessions.push(read_session(&self.places, kv)?.session),
+                ReadTarget::Session(_) | ReadTarget::Sessions => {
+                    sessions.push(read_session(&self.places, kv)?.session)
+                }
             }
         }
         let own = match what {
-            What::Key(_) => entries.first().map(|entry| entry.modify_index),
-            What::Session(_) => sessions.first().map(|session| session.modify_index),
+            ReadTarget::Key(_) => entries.first().map(|entry| entry.modify_index),
+            ReadTarget::Session(_) => sessions.first().map(|session| session.modify_index),
             _ => None,
         };
         let index = own.unwrap_or(found.revision.unsigned_abs());
-        Ok(Seen {
-            reading: Reading { index, entries, sessions },
+        Ok(IndexedRead {
+            reading: ReadResult { index, entries, sessions },
             revision: found.revision,
             is_exact: own.is_some(),
         })
@@ -119,7 +126,7 @@ impl Backend {
 
     /// Reads the first page of a range, at one revision. etcd walks the whole range for each request, whatever its limit: so
     /// keys are listed in few, growing steps, and values are read by short ranges.
-    async fn read_page(&self, mut rest: RangeRequest, manner: Manner) -> Result<Seen, EtcdError> {
+    async fn read_page(&self, mut rest: RangeRequest, manner: RetryPolicy) -> Result<IndexedRead, EtcdError> {
         let (mut entries, mut size, mut limit) = (Vec::new(), 0, VALUES_AT_ONCE as i64);
         'page: loop {
             let keys = RangeRequest { keys_only: true, limit, ..rest.clone() };
@@ -145,8 +152,8 @@ impl Backend {
             }
             limit *= 4;
         }
-        let reading = Reading { index: rest.revision.unsigned_abs(), entries, sessions: Vec::new() };
-        Ok(Seen { reading, revision: rest.revision, is_exact: false })
+        let reading = ReadResult { index: rest.revision.unsigned_abs(), entries, sessions: Vec::new() };
+        Ok(IndexedRead { reading, revision: rest.revision, is_exact: false })
     }
 
     /// Waits until something in the range has changed at this revision or later.
@@ -177,7 +184,7 @@ impl Backend {
                     Err(_) => return Ok(Wait::Over),
                 }
             }
-            sleep(self.dice.up_to(PAUSE)).await;
+            sleep(self.dice.jitter(PAUSE)).await;
         }
         Ok(Wait::Over)
     }
@@ -185,7 +192,7 @@ impl Backend {
     /// The newest revision. What a watch says of it may be that of a member that lags, and a proxy makes it up.
     pub(super) async fn revision(&self) -> Result<i64, EtcdError> {
         let own = RangeRequest { keys_only: true, ..one(self.places.node(&self.node)) };
-        Ok(self.client.ranges(vec![own], Manner::Repeatable).await?.revision)
+        Ok(self.client.ranges(vec![own], RetryPolicy::Repeatable).await?.revision)
     }
 }
 

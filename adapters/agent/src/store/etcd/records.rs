@@ -28,13 +28,13 @@ const ID_LEN: usize = 36;
 
 /// Where the records of each kind are.
 #[derive(Clone, Debug)]
-pub(super) struct Places {
+pub(super) struct KeyLayout {
     root: Bytes,
 }
 
-impl Places {
-    pub(super) fn new(prefix: &str) -> Places {
-        Places { root: format!("{prefix}{LAYOUT}").into() }
+impl KeyLayout {
+    pub(super) fn new(prefix: &str) -> KeyLayout {
+        KeyLayout { root: format!("{prefix}{LAYOUT}").into() }
     }
 
     fn at(&self, parts: &[&[u8]]) -> Bytes {
@@ -148,14 +148,14 @@ struct HoldRecord {
 
 /// What becomes of a key when its holder is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Hold {
+pub(super) struct HeldKey {
     pub(super) lock_delay: Duration,
     pub(super) behavior: Behavior,
 }
 
 /// A session, and what only etcd's keeper needs to know.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Kept {
+pub(super) struct StoredSession {
     pub(super) session: Session,
     pub(super) node_revision: i64,
     /// 0: none.
@@ -199,7 +199,7 @@ pub(super) fn write_entry(entry: &Entry) -> Bytes {
     written(&KeyRecord { flags, lock_index, session, value, create_index })
 }
 
-pub(super) fn read_entry(places: &Places, kv: &KeyValue) -> Result<Entry, EtcdError> {
+pub(super) fn read_entry(places: &KeyLayout, kv: &KeyValue) -> Result<Entry, EtcdError> {
     let KeyRecord { flags, lock_index, session, value, create_index } = read(kv)?;
     let key = places.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
     let session = match (<[u8; 16]>::try_from(&session[..]), session.len()) {
@@ -223,7 +223,7 @@ pub(super) fn read_entry(places: &Places, kv: &KeyValue) -> Result<Entry, EtcdEr
 }
 
 /// An entry that was read without its value: only the key is set.
-pub(super) fn read_name(places: &Places, kv: &KeyValue) -> Entry {
+pub(super) fn read_name(places: &KeyLayout, kv: &KeyValue) -> Entry {
     let key = places.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
     Entry {
         key,
@@ -251,7 +251,7 @@ pub(super) fn write_session(session: &Session, node_revision: i64) -> Bytes {
     })
 }
 
-pub(super) fn read_session(places: &Places, kv: &KeyValue) -> Result<Kept, EtcdError> {
+pub(super) fn read_session(places: &KeyLayout, kv: &KeyValue) -> Result<StoredSession, EtcdError> {
     let record: SessionRecord = read(kv)?;
     let no_id =
         || EtcdError::Record(format!("{:?} in etcd names no session", String::from_utf8_lossy(&kv.key)));
@@ -269,7 +269,7 @@ pub(super) fn read_session(places: &Places, kv: &KeyValue) -> Result<Kept, EtcdE
         create_index: kv.create_revision.unsigned_abs(),
         modify_index: kv.mod_revision.unsigned_abs(),
     };
-    Ok(Kept { session, node_revision: record.node_revision, lease: kv.lease })
+    Ok(StoredSession { session, node_revision: record.node_revision, lease: kv.lease })
 }
 
 pub(super) fn write_hold(session: &Session) -> Bytes {
@@ -282,9 +282,9 @@ pub(super) fn write_mark() -> Bytes {
     written(&())
 }
 
-pub(super) fn read_hold(kv: &KeyValue) -> Result<Hold, EtcdError> {
+pub(super) fn read_hold(kv: &KeyValue) -> Result<HeldKey, EtcdError> {
     let HoldRecord { lock_delay_ns, deletes } = read(kv)?;
-    Ok(Hold { lock_delay: Duration::from_nanos(lock_delay_ns), behavior: behavior(deletes) })
+    Ok(HeldKey { lock_delay: Duration::from_nanos(lock_delay_ns), behavior: behavior(deletes) })
 }
 
 #[cfg(test)]
@@ -299,7 +299,7 @@ mod tests {
 
     quickcheck! {
         fn what_is_written_is_read(key: Vec<u8>, value: Vec<u8>, flags: u64, held: Option<u64>) -> bool {
-            let places = Places::new("a/b");
+            let places = KeyLayout::new("a/b");
             let id = SessionId::from_bytes([7; 16]);
             let session = held.map(|_| id);
             let (key, value) = (Bytes::from(key), Bytes::from(value));
@@ -312,7 +312,7 @@ mod tests {
         }
 
         fn bytes_that_are_no_record_are_refused_or_read(bytes: Vec<u8>) -> bool {
-            let places = Places::new("a");
+            let places = KeyLayout::new("a");
             let kv = kv(places.session(SessionId::from_bytes([1; 16])), bytes.into());
             let _ = (read_entry(&places, &kv), read_session(&places, &kv), read_hold(&kv), places.hold_at(&kv.key));
             true
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn a_session_is_read_as_it_was_written() {
-        let places = Places::new("a");
+        let places = KeyLayout::new("a");
         let session = Session {
             id: SessionId::from_bytes([9; 16]),
             name: "n".into(),
@@ -337,14 +337,14 @@ mod tests {
             modify_index: 4,
         };
         let read = read_session(&places, &kv(places.session(session.id), write_session(&session, 8)));
-        assert_eq!(read.unwrap(), Kept { session: session.clone(), node_revision: 8, lease: 5 });
+        assert_eq!(read.unwrap(), StoredSession { session: session.clone(), node_revision: 8, lease: 5 });
         let hold = read_hold(&kv(Bytes::new(), write_hold(&session))).unwrap();
-        assert_eq!(hold, Hold { lock_delay: LOCK_DELAY_MAX, behavior: Behavior::Delete });
+        assert_eq!(hold, HeldKey { lock_delay: LOCK_DELAY_MAX, behavior: Behavior::Delete });
     }
 
     #[test]
     fn records_of_a_later_version_are_refused_by_name() {
-        let places = Places::new("a");
+        let places = KeyLayout::new("a");
         let error = read_entry(&places, &kv(places.key(b"x"), Bytes::from_static(&[2, 0])));
         assert_eq!(
             error.unwrap_err().to_string(),

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use tidings_core::store::{Session, SessionId};
-use tidings_net::etcd::calls::{below, delete, made_at, one, put, txn, unchanged};
-use tidings_net::etcd::{EtcdError, Manner};
+use tidings_net::etcd::calls::{created_at, delete, one, prefix, put, txn, unchanged};
+use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Backend;
 use super::clear::seconds;
-use super::records::{Kept, read_session, write_session};
+use super::records::{StoredSession, read_session, write_session};
 
 /// The check that says whether a node lives.
 const NODE_CHECK: &str = "serfHealth";
@@ -32,17 +32,17 @@ impl Backend {
             let mut node_revision = 0;
             if session.all_checks().any(|check| check == NODE_CHECK) {
                 let node = self.places.node(&session.node);
-                let found = self.client.ranges(vec![one(node.clone())], Manner::Repeatable).await?;
+                let found = self.client.ranges(vec![one(node.clone())], RetryPolicy::Repeatable).await?;
                 node_revision = found.ranges[0].first().map_or(0, |kv| kv.create_revision);
                 // A node whose agent does not speak to etcd has no record to end with. This one has, in a moment.
                 if node_revision == 0 && session.node == *self.node {
                     sleep(PAUSE).await;
                     continue;
                 }
-                conditions.push(made_at(node, node_revision));
+                conditions.push(created_at(node, node_revision));
             }
             let record = put(place.clone(), write_session(session, node_revision), lease);
-            if self.client.txn(&txn(conditions, vec![record]), Manner::Repeatable).await?.succeeded {
+            if self.client.txn(&txn(conditions, vec![record]), RetryPolicy::Repeatable).await?.succeeded {
                 return Ok(());
             }
             // It is there already if only the answer was lost.
@@ -63,11 +63,11 @@ impl Backend {
     /// Ends a session, and frees or deletes its keys.
     pub(super) async fn end(&self, id: SessionId) -> Result<(), EtcdError> {
         match self.session(id).await? {
-            Some(Kept { lease: 0, .. }) => {
+            Some(StoredSession { lease: 0, .. }) => {
                 let end = txn(Vec::new(), vec![delete(self.places.session(id))]);
-                self.client.txn(&end, Manner::Repeatable).await?;
+                self.client.txn(&end, RetryPolicy::Repeatable).await?;
             }
-            Some(Kept { lease, .. }) => self.client.revoke(lease).await?,
+            Some(StoredSession { lease, .. }) => self.client.revoke(lease).await?,
             None => {}
         }
         self.clear_up(id).await
@@ -75,7 +75,7 @@ impl Backend {
 
     /// Ends all sessions of a node that has left.
     pub(super) async fn end_all_of(&self, node: &str) -> Result<(), EtcdError> {
-        let found = self.client.ranges(vec![below(self.places.sessions())], Manner::Repeatable).await?;
+        let found = self.client.ranges(vec![prefix(self.places.sessions())], RetryPolicy::Repeatable).await?;
         let mut done = Ok(());
         for kv in found.ranges.iter().flatten() {
             // Whoever cannot read a record does not know whose it is.
@@ -88,8 +88,8 @@ impl Backend {
         done
     }
 
-    async fn session(&self, id: SessionId) -> Result<Option<Kept>, EtcdError> {
-        let found = self.client.ranges(vec![one(self.places.session(id))], Manner::Repeatable).await?;
+    async fn session(&self, id: SessionId) -> Result<Option<StoredSession>, EtcdError> {
+        let found = self.client.ranges(vec![one(self.places.session(id))], RetryPolicy::Repeatable).await?;
         found.ranges[0].first().map(|kv| read_session(&self.places, kv)).transpose()
     }
 }

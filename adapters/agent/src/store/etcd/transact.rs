@@ -10,11 +10,11 @@ use tidings_net::etcd::calls::{
     TXN_MAX, delete, delete_below, nothing_newer, one, put, there, txn, unchanged,
 };
 use tidings_net::etcd::messages::{RangeRequest, Request, TxnRequest};
-use tidings_net::etcd::{EtcdError, Manner};
+use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Backend;
-use super::gather::{Gathered, Need};
+use super::gather::{Need, ReadSet};
 use super::records::{write_entry, write_hold};
 
 /// How long it is tried to be faster than others who change the same.
@@ -43,7 +43,7 @@ impl Backend {
                 let (outcome, commit) = store.transact(Time::ZERO, operations);
                 let Some(commit) = commit else { return Ok(outcome) };
                 let change = self.change(operations, &found, &store, &commit);
-                let answer = self.client.txn(&change, Manner::Once).await?;
+                let answer = self.client.txn(&change, RetryPolicy::Once).await?;
                 if answer.succeeded {
                     return Ok(outcome.map(|results| settled(results, &commit, answer.revision())));
                 }
@@ -60,13 +60,13 @@ impl Backend {
             if turn.is_none() {
                 turn = self.turns.next(operations, true, deadline).await;
             }
-            sleep(self.dice.up_to(pause)).await;
+            sleep(self.dice.jitter(pause)).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
     /// Holders whose sessions are no more.
-    async fn gone(&self, found: &Gathered, operations: &[Operation]) -> Result<Vec<SessionId>, EtcdError> {
+    async fn gone(&self, found: &ReadSet, operations: &[Operation]) -> Result<Vec<SessionId>, EtcdError> {
         if !operations.iter().any(|it| it.writes() || matches!(it, Operation::CheckSession { .. })) {
             return Ok(Vec::new());
         }
@@ -77,7 +77,7 @@ impl Backend {
         }
         // A session that is there now was there then.
         let asked = |id: &SessionId| RangeRequest { keys_only: true, ..one(self.places.session(*id)) };
-        let answers = self.client.ranges(unsure.iter().map(asked).collect(), Manner::Repeatable).await?;
+        let answers = self.client.ranges(unsure.iter().map(asked).collect(), RetryPolicy::Repeatable).await?;
         let answers = unsure.into_iter().zip(answers.ranges);
         Ok(answers.filter(|(_, kvs)| kvs.is_empty()).map(|(id, _)| id).collect())
     }
@@ -86,7 +86,7 @@ impl Backend {
     fn change(
         &self,
         operations: &[Operation],
-        found: &Gathered,
+        found: &ReadSet,
         store: &Store,
         commit: &Commit,
     ) -> TxnRequest {
@@ -126,7 +126,7 @@ impl Backend {
     fn writes(
         &self,
         operations: &[Operation],
-        found: &Gathered,
+        found: &ReadSet,
         store: &Store,
         commit: &Commit,
     ) -> Vec<Request> {

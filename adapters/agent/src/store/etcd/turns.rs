@@ -8,15 +8,15 @@ use tokio::time::{Instant, timeout_at};
 /// Keys that may be fought for side by side.
 const QUEUES: usize = 64;
 
-pub(super) struct Turns([Mutex<()>; QUEUES]);
+pub(super) struct KeyLocks([Mutex<()>; QUEUES]);
 
-impl Default for Turns {
+impl Default for KeyLocks {
     fn default() -> Self {
-        Turns(std::array::from_fn(|_| Mutex::default()))
+        KeyLocks(std::array::from_fn(|_| Mutex::default()))
     }
 }
 
-impl Turns {
+impl KeyLocks {
     /// Waits if somebody has a turn already, or if the first attempt has failed. `None`: there is no need, or no time.
     pub(super) async fn next(
         &self,

@@ -22,11 +22,11 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::pending::{Pending, Ticket};
-use self::waiting::Waiting;
+use self::pending::{CommitWait, NextWrite};
+use self::waiting::Watchers;
 use super::disk::{Disk, LogError, Opened};
 use super::nodes::Nodes;
-use super::{INDEX_MAX, PAGE_BYTES, Reading, Since, StoreError, What, page_size};
+use super::{INDEX_MAX, PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::log::{Level, Log};
 
 /// Time between attempts to end sessions while the disk refuses writes.
@@ -51,14 +51,14 @@ struct Shared {
 }
 
 struct State {
-    ahead: Store,
+    working: Store,
     /// What is on disk; `None`: nothing ever is.
-    kept: Option<Store>,
+    durable: Option<Store>,
     /// Indexes that no change has got, below others.
     skipped: RangeInclusive<u64>,
     /// What is on its way there.
-    pending: Pending,
-    waiting: Waiting,
+    pending: NextWrite,
+    waiting: Watchers,
     nodes: Nodes,
 }
 
@@ -106,16 +106,20 @@ impl Local {
     }
 
     fn start(origin: Instant, ahead: Store, kept: Option<Store>) -> Local {
-        let (nodes, pending, waiting) = (Nodes::of(&ahead), Pending::default(), Waiting::default());
+        let (nodes, pending, waiting) = (Nodes::of(&ahead), NextWrite::default(), Watchers::default());
         // Nobody waits for an index above 0.
-        let state = State { ahead, kept, skipped: 0..=0, pending, waiting, nodes };
+        let state = State { working: ahead, durable: kept, skipped: 0..=0, pending, waiting, nodes };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
         let timer = tokio::spawn(end_in_time(Arc::clone(&shared)));
         Local { shared, timer, writer: Mutex::new(None) }
     }
 
-    pub(super) async fn read(&self, what: What, since: Option<Since>) -> Result<Reading, StoreError> {
+    pub(super) async fn read(
+        &self,
+        what: ReadTarget,
+        since: Option<WaitOptions>,
+    ) -> Result<ReadResult, StoreError> {
         let Some(since) = since else { return Ok(self.shared.lock().read(&what)) };
         loop {
             let (listener, changed) = {
@@ -124,7 +128,7 @@ impl Local {
                 if is_over || state.index(&what) > since.index {
                     return Ok(state.read(&what));
                 }
-                let bell = state.waiting.bell(&what);
+                let bell = state.waiting.watch(&what);
                 // It hears from now on, not from when it is asked first.
                 (Listener { shared: &self.shared, what: &what }, bell.notified_owned())
             };
@@ -136,7 +140,7 @@ impl Local {
     pub(super) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
         let (outcome, ticket) = {
             let mut state = self.shared.lock();
-            let (outcome, commit) = state.ahead.transact(self.shared.now(), &operations);
+            let (outcome, commit) = state.working.transact(self.shared.now(), &operations);
             (outcome, self.shared.settle(&mut state, commit))
         };
         ticket.kept().await?;
@@ -147,12 +151,12 @@ impl Local {
     pub(super) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
         let (last, ticket) = {
             let mut state = self.shared.lock();
-            let last = state.ahead.index();
+            let last = state.working.index();
             if index <= last {
                 return Ok(last);
             }
             let commit = Commit { index, changes: Vec::new() };
-            state.ahead.apply(self.shared.now(), commit.clone());
+            state.working.apply(self.shared.now(), commit.clone());
             (last, self.shared.settle(&mut state, Some(commit)))
         };
         ticket.kept().await?;
@@ -164,7 +168,7 @@ impl Local {
         let ticket = {
             let mut state = self.shared.lock();
             let commit =
-                state.ahead.begin_session(self.shared.now(), session).map_err(StoreError::Refused)?;
+                state.working.create_session(self.shared.now(), session).map_err(StoreError::Refused)?;
             self.shared.settle(&mut state, Some(commit))
         };
         self.shared.sooner.notify_one();
@@ -174,8 +178,8 @@ impl Local {
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         let now = self.shared.now();
         let state = &mut *self.shared.lock();
-        let renewed = state.ahead.renew_session(now, id).cloned();
-        if let (Some(_), Some(kept)) = (&renewed, &mut state.kept) {
+        let renewed = state.working.renew_session(now, id).cloned();
+        if let (Some(_), Some(kept)) = (&renewed, &mut state.durable) {
             kept.renew_session(now, id);
         }
         Ok(renewed)
@@ -184,7 +188,7 @@ impl Local {
     pub(super) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
         let ticket = {
             let mut state = self.shared.lock();
-            let commit = state.ahead.end_session(self.shared.now(), id);
+            let commit = state.working.destroy_session(self.shared.now(), id);
             self.shared.settle(&mut state, commit)
         };
         ticket.kept().await
@@ -227,7 +231,7 @@ impl Drop for Local {
 /// Somebody who waits, and may give up at any moment.
 struct Listener<'a> {
     shared: &'a Shared,
-    what: &'a What,
+    what: &'a ReadTarget,
 }
 
 impl Drop for Listener<'_> {
@@ -246,13 +250,13 @@ impl Shared {
     }
 
     /// Has what a request changed written. Also who changed nothing must wait for what it has seen.
-    fn settle(&self, state: &mut State, commit: Option<Commit>) -> Ticket {
-        let Some(kept) = &state.kept else {
+    fn settle(&self, state: &mut State, commit: Option<Commit>) -> CommitWait {
+        let Some(kept) = &state.durable else {
             commit.iter().for_each(|commit| state.show(commit));
-            return Ticket::default();
+            return CommitWait::default();
         };
-        if commit.is_none() && kept.index() == state.ahead.index() {
-            return Ticket::default();
+        if commit.is_none() && kept.index() == state.working.index() {
+            return CommitWait::default();
         }
         self.work.notify_one();
         state.pending.add(commit)
@@ -268,11 +272,11 @@ async fn end_in_time(shared: Arc<Shared>) {
         }
         let next = {
             let mut state = shared.lock();
-            while let Some(commit) = state.ahead.expire(shared.now()) {
+            while let Some(commit) = state.working.expire(shared.now()) {
                 // Nobody waits for it.
                 drop(shared.settle(&mut state, Some(commit)));
             }
-            state.ahead.next_end().map(|end| shared.origin + end.since(Time::ZERO))
+            state.working.next_expiry().map(|end| shared.origin + end.since(Time::ZERO))
         };
         let end = async {
             match next {
@@ -290,7 +294,7 @@ async fn end_in_time(shared: Arc<Shared>) {
 impl State {
     /// What readers may see.
     fn shown(&self) -> &Store {
-        self.kept.as_ref().unwrap_or(&self.ahead)
+        self.durable.as_ref().unwrap_or(&self.working)
     }
 
     /// Takes note of what readers see from now on.
@@ -305,23 +309,26 @@ impl State {
         index > self.shown().index() || self.skipped.contains(&index)
     }
 
-    fn index(&self, what: &What) -> u64 {
+    fn index(&self, what: &ReadTarget) -> u64 {
         match what {
-            What::Key(key) => self.shown().index_of(key),
-            What::Below(prefix) | What::Names(prefix) | What::Page { prefix, .. } => {
-                self.shown().index_below(prefix)
+            ReadTarget::Key(key) => self.shown().index_of(key),
+            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
+                self.shown().prefix_index(prefix)
             }
-            What::Session(_) | What::Sessions => self.shown().sessions_index(),
+            ReadTarget::Session(_) | ReadTarget::Sessions => self.shown().sessions_index(),
         }
     }
 
-    fn read(&self, what: &What) -> Reading {
+    fn read(&self, what: &ReadTarget) -> ReadResult {
         let (store, mut entries, mut sessions) = (self.shown(), Vec::new(), Vec::new());
         match what {
-            What::Key(key) => entries.extend(store.get(key).cloned()),
-            What::Below(prefix) | What::Names(prefix) => entries.extend(store.below(prefix).cloned()),
-            What::Page { prefix, from } => {
-                let (mut rest, mut size) = (store.below(prefix).skip_while(|entry| entry.key < *from), 0);
+            ReadTarget::Key(key) => entries.extend(store.get(key).cloned()),
+            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) => {
+                entries.extend(store.with_prefix(prefix).cloned())
+            }
+            ReadTarget::Page { prefix, from } => {
+                let (mut rest, mut size) =
+                    (store.with_prefix(prefix).skip_while(|entry| entry.key < *from), 0);
                 while size < PAGE_BYTES
                     && let Some(entry) = rest.next()
                 {
@@ -329,9 +336,9 @@ impl State {
                     entries.push(entry.clone());
                 }
             }
-            What::Session(id) => sessions.extend(store.session(*id).cloned()),
-            What::Sessions => sessions.extend(store.sessions().cloned()),
+            ReadTarget::Session(id) => sessions.extend(store.session(*id).cloned()),
+            ReadTarget::Sessions => sessions.extend(store.sessions().cloned()),
         }
-        Reading { index: self.index(what), entries, sessions }
+        ReadResult { index: self.index(what), entries, sessions }
     }
 }

@@ -5,19 +5,19 @@ use tokio::sync::oneshot;
 
 use crate::store::StoreError;
 
-type Kept = Result<(), StoreError>;
+type CommitResult = Result<(), StoreError>;
 
 /// Commits that go to the disk together.
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) bytes: Vec<u8>,
     pub(super) commits: Vec<Commit>,
-    waiting: Vec<oneshot::Sender<Kept>>,
+    waiting: Vec<oneshot::Sender<CommitResult>>,
 }
 
 impl Batch {
     /// Tells all who wait what came of it.
-    pub(super) fn tell(self, kept: &Kept) {
+    pub(super) fn notify_all(self, kept: &CommitResult) {
         for waiting in self.waiting {
             // Whoever has given up need not know.
             let _ = waiting.send(kept.clone());
@@ -27,7 +27,7 @@ impl Batch {
 
 /// What the next write takes.
 #[derive(Default)]
-pub(super) struct Pending {
+pub(super) struct NextWrite {
     next: Batch,
     /// The last write failed.
     failing: bool,
@@ -35,20 +35,20 @@ pub(super) struct Pending {
     closed: bool,
 }
 
-impl Pending {
+impl NextWrite {
     /// Adds a commit, or only somebody who waits for those before.
-    pub(super) fn add(&mut self, commit: Option<Commit>) -> Ticket {
+    pub(super) fn add(&mut self, commit: Option<Commit>) -> CommitWait {
         let (sender, receiver) = oneshot::channel();
         if self.closed {
             // Without its sender it tells so.
-            return Ticket(Some(receiver));
+            return CommitWait(Some(receiver));
         }
         if let Some(commit) = commit {
             log::append(&mut self.next.bytes, &commit);
             self.next.commits.push(commit);
         }
         self.next.waiting.push(sender);
-        Ticket(Some(receiver))
+        CommitWait(Some(receiver))
     }
 
     pub(super) fn take(&mut self) -> Batch {
@@ -77,14 +77,14 @@ impl Pending {
 
 /// For who waits until something is on disk; nothing if there is nothing to wait for.
 #[derive(Default)]
-pub(super) struct Ticket(Option<oneshot::Receiver<Kept>>);
+pub(super) struct CommitWait(Option<oneshot::Receiver<CommitResult>>);
 
-impl Ticket {
+impl CommitWait {
     /// Waits.
     ///
     /// # Errors
     /// It could not be written, or the store has ended.
-    pub(super) async fn kept(self) -> Kept {
+    pub(super) async fn kept(self) -> CommitResult {
         match self.0 {
             Some(receiver) => receiver.await.unwrap_or(Err(StoreError::NoLeader)),
             None => Ok(()),

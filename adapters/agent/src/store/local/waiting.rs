@@ -8,42 +8,44 @@ use bytes::Bytes;
 use tidings_core::store::{Change, Commit, SessionId};
 use tokio::sync::Notify;
 
-use crate::store::What;
+use crate::store::ReadTarget;
 
 /// A bell for each thing that somebody waits for: a write finds those that it is to ring without looking at others.
 #[derive(Default)]
-pub(super) struct Waiting {
+pub(super) struct Watchers {
     keys: HashMap<Bytes, Arc<Notify>>,
     prefixes: BTreeMap<Bytes, Arc<Notify>>,
     session: HashMap<SessionId, Arc<Notify>>,
     sessions: Arc<Notify>,
 }
 
-impl Waiting {
+impl Watchers {
     /// What rings once this has changed.
-    pub(super) fn bell(&mut self, what: &What) -> Arc<Notify> {
+    pub(super) fn watch(&mut self, what: &ReadTarget) -> Arc<Notify> {
         let bell = match what {
-            What::Key(key) => self.keys.entry(key.clone()).or_default(),
-            What::Below(prefix) | What::Names(prefix) | What::Page { prefix, .. } => {
+            ReadTarget::Key(key) => self.keys.entry(key.clone()).or_default(),
+            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
                 self.prefixes.entry(prefix.clone()).or_default()
             }
-            What::Session(id) => self.session.entry(*id).or_default(),
-            What::Sessions => &self.sessions,
+            ReadTarget::Session(id) => self.session.entry(*id).or_default(),
+            ReadTarget::Sessions => &self.sessions,
         };
         Arc::clone(bell)
     }
 
     /// Puts the bell of this away if nobody listens to it any more.
-    pub(super) fn leave(&mut self, what: &What) {
+    pub(super) fn leave(&mut self, what: &ReadTarget) {
         let deserted = |bell: &Arc<Notify>| Arc::strong_count(bell) == 1;
         match what {
-            What::Key(key) if self.keys.get(key).is_some_and(deserted) => drop(self.keys.remove(key)),
-            What::Below(prefix) | What::Names(prefix) | What::Page { prefix, .. }
+            ReadTarget::Key(key) if self.keys.get(key).is_some_and(deserted) => drop(self.keys.remove(key)),
+            ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. }
                 if self.prefixes.get(prefix).is_some_and(deserted) =>
             {
                 self.prefixes.remove(prefix);
             }
-            What::Session(id) if self.session.get(id).is_some_and(deserted) => drop(self.session.remove(id)),
+            ReadTarget::Session(id) if self.session.get(id).is_some_and(deserted) => {
+                drop(self.session.remove(id))
+            }
             _ => {}
         }
     }
@@ -98,8 +100,8 @@ mod tests {
         /// A write rings for all that it begins with, and for nothing else.
         fn a_key_wakes_its_prefixes(prefixes: Vec<Vec<bool>>, key: Vec<bool>) -> bool {
             let bytes = |bits: &Vec<bool>| Bytes::from_iter(bits.iter().map(|bit| u8::from(*bit)));
-            let mut waiting = Waiting::default();
-            let bells: Vec<_> = prefixes.iter().map(|it| waiting.bell(&What::Below(bytes(it)))).collect();
+            let mut waiting = Watchers::default();
+            let bells: Vec<_> = prefixes.iter().map(|it| waiting.watch(&ReadTarget::Prefix(bytes(it)))).collect();
             let mut heard: Vec<_> = bells.iter().map(|bell| Box::pin(bell.notified())).collect();
             waiting.wake_key(&bytes(&key));
             let mut context = Context::from_waker(Waker::noop());

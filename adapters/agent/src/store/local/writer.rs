@@ -9,12 +9,12 @@ use super::pending::Batch;
 use crate::errors::FileError;
 use crate::log::Log;
 use crate::store::StoreError;
-use crate::store::disk::{Disk, Fresh, Lost};
+use crate::store::disk::{Compaction, Disk, WriteError};
 
 /// Bytes that may be copied to a fresh log while writers wait.
 const COPY_MAX: u64 = 1 << 20;
 
-type Rewriting = JoinHandle<Result<Fresh, FileError>>;
+type Rewriting = JoinHandle<Result<Compaction, FileError>>;
 
 /// Writes until the store is closed.
 pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
@@ -35,13 +35,13 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
                     disk = back;
                     is_full |= !written;
                     is_outdated =
-                        is_full && shared.lock().kept.as_ref().is_some_and(|kept| disk.is_outdated(kept));
+                        is_full && shared.lock().durable.as_ref().is_some_and(|kept| disk.is_outdated(kept));
                 }
                 None => return,
             },
             done = done => {
                 let Ok(done) = done else { return };
-                match take_over(disk, done).await {
+                match switch_log(disk, done).await {
                     Some((back, next)) => {
                         disk = back;
                         is_full &= !matches!(next, Ok(None));
@@ -58,11 +58,11 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
             return;
         }
         if rewriting.is_none() && (is_outdated || disk.has_grown()) {
-            let fresh = disk.begin_anew();
+            let fresh = disk.begin_compaction();
             // Nobody else changes what is kept: it is just what the log holds.
-            let kept = shared.lock().kept.clone();
+            let kept = shared.lock().durable.clone();
             let now = shared.now();
-            rewriting = kept.map(|kept| spawn_blocking(move || fresh.fill(kept.whole(now))));
+            rewriting = kept.map(|kept| spawn_blocking(move || fresh.fill(kept.to_commit(now))));
         }
     }
 }
@@ -86,7 +86,7 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
     let is_written = written.is_ok();
     match written {
         Ok(()) => keep(shared, batch, log),
-        Err(lost) => take_back(shared, batch, lost, log),
+        Err(lost) => roll_back(shared, batch, lost, log),
     }
     Some((disk, is_written))
 }
@@ -102,25 +102,25 @@ fn keep(shared: &Shared, mut batch: Batch, log: &Log) {
     let state = &mut *state;
     for commit in commits {
         state.show(&commit);
-        if let Some(kept) = &mut state.kept {
+        if let Some(kept) = &mut state.durable {
             kept.apply(now, commit);
         }
     }
-    batch.tell(&Ok(()));
+    batch.notify_all(&Ok(()));
 }
 
 /// Undoes what is not on disk, and what was built on it since.
-fn take_back(shared: &Shared, batch: Batch, lost: Lost, log: &Log) {
+fn roll_back(shared: &Shared, batch: Batch, lost: WriteError, log: &Log) {
     let mut state = shared.lock();
     let later = state.pending.take();
     let state = &mut *state;
-    if let Some(kept) = &state.kept {
+    if let Some(kept) = &state.durable {
         let commits: Vec<_> = batch.commits.iter().chain(&later.commits).cloned().collect();
-        state.ahead.take_back(kept, &commits);
+        state.working.roll_back(kept, &commits);
     }
     let (reason, error) = match lost {
-        Lost::Refused(reason) => (reason.clone(), StoreError::Disk(reason)),
-        Lost::Unknown(reason) => (reason.clone(), StoreError::Unknown(reason)),
+        WriteError::Refused(reason) => (reason.clone(), StoreError::Disk(reason)),
+        WriteError::Unknown(reason) => (reason.clone(), StoreError::Unknown(reason)),
     };
     if state.pending.note(true) {
         log.error(
@@ -128,16 +128,16 @@ fn take_back(shared: &Shared, batch: Batch, lost: Lost, log: &Log) {
             format_args!("Keys and sessions cannot be written, requests that change them fail: {reason}"),
         );
     }
-    batch.tell(&Err(error.clone()));
-    later.tell(&Err(error));
+    batch.notify_all(&Err(error.clone()));
+    later.notify_all(&Err(error));
     // Sessions whose time was over are there again.
     shared.sooner.notify_one();
 }
 
 /// Goes on in a fresh log that has everything; one that lacks much is first sent after it.
-async fn take_over(
+async fn switch_log(
     mut disk: Disk,
-    done: Result<Fresh, FileError>,
+    done: Result<Compaction, FileError>,
 ) -> Option<(Disk, Result<Option<Rewriting>, FileError>)> {
     let fresh = match done {
         Ok(fresh) => fresh,
@@ -148,7 +148,7 @@ async fn take_over(
         return Some((disk, Ok(Some(spawn_blocking(move || fresh.follow(len))))));
     }
     let task = spawn_blocking(move || {
-        let adopted = fresh.follow(len).and_then(|fresh| disk.adopt(fresh));
+        let adopted = fresh.follow(len).and_then(|fresh| disk.switch_to(fresh));
         (disk, adopted.map(|()| None))
     });
     task.await.ok()

@@ -104,7 +104,7 @@ async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
 /// The ports of a service's instances that can be used.
 async fn ports(discovery: &Discovery, service: &str) -> Vec<u16> {
     let view = discovery.list(service).await.unwrap();
-    let mut ports: Vec<u16> = view.online().iter().map(|instance| instance.port).collect();
+    let mut ports: Vec<u16> = view.available().iter().map(|instance| instance.port).collect();
     ports.sort_unstable();
     ports
 }
@@ -133,7 +133,7 @@ async fn an_agent_has_what_its_other_clients_expect() {
         assert_eq!(found[key], expected, "{found}");
     }
     let view = discovery.list("web").await.unwrap();
-    let instance = &view.online()[0];
+    let instance = &view.available()[0];
     assert_eq!((instance.addr(), instance.node.as_deref()), ("127.0.0.1:80".to_owned(), Some("alpha")));
     assert_eq!(discovery.local().await.unwrap()[0].addr(), "127.0.0.1:80");
     web.leave().await.unwrap();
@@ -143,7 +143,7 @@ async fn an_agent_has_what_its_other_clients_expect() {
     let tags = json!([r#"{"zone":"north"}"#]);
     alpha.put("/v1/agent/service/register", &json!({ "ID": "old", "Name": "web", "Tags": tags })).await;
     let view = discovery.list("web").await.unwrap();
-    assert_eq!(view.online()[0].attributes["zone"], "north");
+    assert_eq!(view.available()[0].attributes["zone"], "north");
 }
 
 #[tokio::test]
@@ -162,7 +162,7 @@ async fn services_share_an_id_side_by_side() {
         // Two that come in the same moment may take the ID from each other, until one has noticed.
         until(&instance.service, async || {
             let view = other.list(&instance.service).await.unwrap();
-            view.online().first().is_some_and(|it| it.id == "host-1")
+            view.available().first().is_some_and(|it| it.id == "host-1")
         })
         .await;
     }
@@ -204,14 +204,14 @@ async fn the_next_agent_is_asked_if_one_is_gone() {
     let web = both.register(Registration::new("web", 80).ttl(Duration::from_secs(3))).unwrap();
     web.accepted().await.unwrap();
     let mut watch = both.watch("web");
-    watch.present(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, PATIENCE).await.unwrap();
     alpha.suffer(Trouble::Kill);
     let only = Discovery::open(&format!("tidings://{beta_addr}")).unwrap();
     until("it is registered at the next one", async || ports(&only, "web").await == [80]).await;
     until("it is seen there", async || {
         let view = watch.view();
         let _ = timeout(Duration::from_millis(100), watch.next()).await;
-        view.online().iter().any(|instance| instance.node.as_deref() == Some("beta"))
+        view.available().iter().any(|instance| instance.node.as_deref() == Some("beta"))
     })
     .await;
 }

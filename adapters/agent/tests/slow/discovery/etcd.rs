@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tidings_client::discovery::{Discovery, Error, Event, Link, Registration, Watch};
+use tidings_client::discovery::{Discovery, Error, Event, Registration, RegistrationStatus, Watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::discovery::suite::{self, Place, Trouble};
@@ -149,7 +149,7 @@ async fn passwords_and_certificates_let_in_who_has_them() {
     );
     // Its token is over by now.
     let late = closed.discovery().register(Registration::new("late", 1).host("a")).unwrap();
-    idle.present(1, PATIENCE).await.unwrap();
+    idle.wait_for_instances(1, PATIENCE).await.unwrap();
     late.leave().await.unwrap();
     let certificates = closed.at("", "").split_once('?').unwrap().1.to_owned();
     for (url, expected) in [
@@ -226,8 +226,8 @@ async fn programs_of_go_discover_and_reception_are_found() {
         told(&mut watch, |event| matches!(event, Event::Current)).await;
         etcd.ctl(&["put", &key.replace("web", "web/no"), "x"]);
         etcd.ctl(&["put", key, value]);
-        let view = watch.present(1, PATIENCE).await.unwrap();
-        let found = &view.online()[0];
+        let view = watch.wait_for_instances(1, PATIENCE).await.unwrap();
+        let found = &view.available()[0];
         assert_eq!((found.addr(), &*found.attributes["zone"]), ("10.0.0.1:80".to_owned(), "a"));
         assert_eq!(discovery.services().await.unwrap(), ["web"]);
         // Programs of theirs find ours the same way.
@@ -274,7 +274,7 @@ async fn a_record_comes_back_and_nobody_withdraws_that_of_another() {
     let new_one = new.register(web(4).ttl(LONG)).unwrap();
     new_one.accepted().await.unwrap();
     old.leave().await.unwrap();
-    assert_eq!(new.list("web").await.unwrap().online()[0].port, 4);
+    assert_eq!(new.list("web").await.unwrap().available()[0].port, 4);
 }
 
 #[tokio::test]
@@ -340,7 +340,7 @@ async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
         let web = |id: &str| Registration::new(&name, 1).host("a").id(id).ttl(Duration::from_secs(15));
         let first = discovery.register(web("first")).unwrap();
         let mut watch = discovery.watch(&*name);
-        watch.present(1, PATIENCE).await.unwrap();
+        watch.wait_for_instances(1, PATIENCE).await.unwrap();
         let leadership = discovery.election(&name).ttl(Duration::from_secs(20)).lead().await.unwrap();
         if is_killed {
             members[leads].kill();
@@ -349,11 +349,11 @@ async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
         }
         let second = discovery.register(web("second")).unwrap();
         second.accepted().await.unwrap();
-        let view = watch.present(2, PATIENCE).await.unwrap();
+        let view = watch.wait_for_instances(2, PATIENCE).await.unwrap();
         assert_eq!(view.offline(), []);
-        let sure = leadership.sure_until();
-        until("the lead is confirmed", || leadership.sure_until() > sure).await;
-        until("the registration is", || matches!(*first.link().borrow(), Link::Up)).await;
+        let sure = leadership.valid_until();
+        until("the lead is confirmed", || leadership.valid_until() > sure).await;
+        until("the registration is", || matches!(*first.link().borrow(), RegistrationStatus::Up)).await;
         if !is_killed {
             members[leads].signal("CONT");
         }
@@ -369,15 +369,15 @@ async fn a_member_without_a_quorum_confirms_nothing() {
     let discovery = open(&members[0], "");
     let web = discovery.register(Registration::new("web", 1).host("a").ttl(LONG / 60)).unwrap();
     let mut watch = discovery.watch("web");
-    watch.present(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, PATIENCE).await.unwrap();
     let leadership = discovery.election("job").ttl(Duration::from_secs(10)).lead().await.unwrap();
     for other in &members[1..] {
         other.signal("STOP");
     }
     let stopped = std::time::Instant::now();
-    let mut sure = leadership.sure_until();
+    let mut sure = leadership.valid_until();
     while timeout(Duration::from_millis(20), leadership.lost()).await.is_err() {
-        sure = leadership.sure_until();
+        sure = leadership.valid_until();
         assert!(stopped.elapsed() < PATIENCE, "it believes to lead");
     }
     assert!(sure < stopped + Duration::from_secs(10), "another one might lead by now");
@@ -385,12 +385,12 @@ async fn a_member_without_a_quorum_confirms_nothing() {
         panic!()
     };
     assert!(error.to_string().contains(&members[0].client), "{error}");
-    assert_eq!(watch.view().online().len(), 1);
-    until("the registration is in doubt", || !matches!(*web.link().borrow(), Link::Up)).await;
+    assert_eq!(watch.view().available().len(), 1);
+    until("the registration is in doubt", || !matches!(*web.link().borrow(), RegistrationStatus::Up)).await;
     for other in &members[1..] {
         other.signal("CONT");
     }
     told(&mut watch, |event| matches!(event, Event::Current)).await;
-    until("it is confirmed", || matches!(*web.link().borrow(), Link::Up)).await;
-    watch.present(1, PATIENCE).await.unwrap();
+    until("it is confirmed", || matches!(*web.link().borrow(), RegistrationStatus::Up)).await;
+    watch.wait_for_instances(1, PATIENCE).await.unwrap();
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings_client::discovery::store::member::Member;
-use tidings_client::discovery::{Discovery, Error, Link, Registration};
+use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
 use tidings_core::Config;
 use tidings_tokio::{Handle, Options, spawn};
 
@@ -46,20 +46,20 @@ async fn members_see_what_others_have_registered() {
     let service =
         |name| Registration::new(name, 80).id("host-1").attribute("a b", "ü").ttl(Duration::from_secs(3));
     let (web, db) = (one.register(service("web")).unwrap(), one.register(service("db")).unwrap());
-    let view = watch.present(1, PATIENCE).await.unwrap();
-    let found = &view.online()[0];
+    let view = watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    let found = &view.available()[0];
     assert_eq!(
         (found.addr(), found.node.as_deref(), &*found.id),
         ("127.0.0.1:80".into(), Some("alpha"), "host-1")
     );
     assert_eq!(found.attributes["a b"], "ü");
-    other.watch("db").present(1, PATIENCE).await.unwrap();
+    other.watch("db").wait_for_instances(1, PATIENCE).await.unwrap();
     assert_eq!(one.local().await.unwrap().len(), 2);
     web.leave().await.unwrap();
-    while !watch.view().online().is_empty() {
+    while !watch.view().available().is_empty() {
         tokio::time::timeout(PATIENCE, watch.next()).await.unwrap();
     }
-    assert_eq!(other.list("db").await.unwrap().online().len(), 1);
+    assert_eq!(other.list("db").await.unwrap().available().len(), 1);
     db.leave().await.unwrap();
 }
 
@@ -71,7 +71,7 @@ async fn a_member_asks_for_health_and_says_what_it_cannot_do() {
     let web = discovery.register(web).unwrap();
     web.accepted().await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
-    let is_up = |link: &Link| matches!(link, Link::Up);
+    let is_up = |link: &RegistrationStatus| matches!(link, RegistrationStatus::Up);
     tokio::time::timeout(PATIENCE, web.link().wait_for(is_up)).await.expect("it is asked").unwrap();
     let error = discovery.election("e").lead().await.unwrap_err();
     assert!(matches!(error, Error::Unsupported(_)), "{error}");

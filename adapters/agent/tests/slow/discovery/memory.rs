@@ -12,7 +12,7 @@ impl Place for Memory {
 
     fn suffer(&mut self, trouble: Trouble) -> bool {
         match trouble {
-            Trouble::Stop => self.silence(),
+            Trouble::Stop => self.hang(),
             Trouble::Kill => self.cut(),
             Trouble::GoOn | Trouble::Start => self.heal(),
             Trouble::StartEmpty => {

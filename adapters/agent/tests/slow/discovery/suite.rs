@@ -6,7 +6,9 @@ mod troubles;
 
 use std::time::Duration;
 
-use tidings_client::discovery::{Discovery, Error, Event, Link, Query, Registered, Registration, Watch};
+use tidings_client::discovery::{
+    Discovery, Error, Event, Query, Registration, RegistrationStatus, ServiceHandle, Watch,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The longest anything is awaited.
@@ -123,14 +125,14 @@ pub(crate) async fn a_service_stays_without_further_calls(place: &impl Place) {
     assert_eq!(next(&mut watch).await, "current");
     sleep(ttl * 3).await;
     let asked = place.discovery();
-    assert_eq!(patiently(async || asked.list("kept").await).await.online().len(), 1);
+    assert_eq!(patiently(async || asked.list("kept").await).await.available().len(), 1);
     assert!(timeout(Duration::from_millis(1), watch.next()).await.is_err(), "nothing has happened");
-    assert!(matches!(*kept.link().borrow(), Link::Up));
+    assert!(matches!(*kept.link().borrow(), RegistrationStatus::Up));
 }
 
 pub(crate) async fn what_a_service_says_arrives(place: &impl Place) {
     let (one, other) = (place.discovery(), place.discovery());
-    assert_eq!(patiently(async || one.list("said").await).await.online(), [], "none is no error");
+    assert_eq!(patiently(async || one.list("said").await).await.available(), [], "none is no error");
     let said = service("said", LONG)
         .attribute("size", "größer als 30 °")
         .attribute("a", "\"{}\"")
@@ -141,7 +143,7 @@ pub(crate) async fn what_a_service_says_arrives(place: &impl Place) {
     said.accepted().await.unwrap();
     random.accepted().await.unwrap();
     let view = patiently(async || other.list("said").await).await;
-    assert_eq!(view.online().len(), 2);
+    assert_eq!(view.available().len(), 2);
     let found = view.get("said").unwrap();
     assert_eq!((found.addr(), &*found.tags), ("h:80".to_owned(), &["blau".to_owned(), "b=c".to_owned()][..]));
     assert_eq!(found.attributes, said.instance().attributes);
@@ -154,7 +156,7 @@ pub(crate) async fn what_a_service_says_arrives(place: &impl Place) {
         other.list(Query::from("said").tag("blau").attribute("size", "größer als 30 °")).await
     })
     .await;
-    assert_eq!(blue.online().len(), 1);
+    assert_eq!(blue.available().len(), 1);
     let error = other.list("a/b").await.unwrap_err();
     assert!(matches!(error, Error::Invalid(_)), "{error}");
     said.leave().await.unwrap();
@@ -168,7 +170,7 @@ pub(crate) async fn a_change_is_one_event_and_leaving_is_another(place: &impl Pl
     assert_eq!(next(&mut watch).await, "+changing");
     changing.replace(service("changing", LONG).attribute("version", "2")).unwrap();
     assert_eq!(next(&mut watch).await, "+changing");
-    assert_eq!(watch.view().select(&[("version", "2")]).online().len(), 1);
+    assert_eq!(watch.view().select(&[("version", "2")]).available().len(), 1);
     changing.leave().await.unwrap();
     assert_eq!(next(&mut watch).await, "-changing");
     assert_eq!(watch.view().offline().len(), 1);
@@ -180,7 +182,7 @@ pub(crate) async fn whoever_no_longer_fits_is_gone(place: &impl Place) {
     let mut all = place.discovery().watch("filtered");
     let mut some = place.discovery().watch(Query::from("filtered").tag("blue").attribute("zone", "a"));
     for watch in [&mut all, &mut some] {
-        watch.present(1, PATIENCE).await.unwrap();
+        watch.wait_for_instances(1, PATIENCE).await.unwrap();
         while next(watch).await != "current" {}
     }
     filtered.replace(service("filtered", LONG).tag("blue").attribute("zone", "b")).unwrap();
@@ -203,8 +205,8 @@ pub(crate) async fn the_oldest_comes_first(place: &impl Place) {
     // Those that come at the same time are all there, too.
     aged.extend(["x", "y"].map(one));
     let mut watch = place.discovery().watch("aged");
-    let view = watch.present(5, PATIENCE).await.unwrap();
-    let ids: Vec<&str> = view.online().iter().map(|instance| &*instance.id).collect();
+    let view = watch.wait_for_instances(5, PATIENCE).await.unwrap();
+    let ids: Vec<&str> = view.available().iter().map(|instance| &*instance.id).collect();
     assert_eq!(ids[..3], ["z", "m", "a"], "{ids:?}");
     assert_eq!(view.oldest().unwrap().id, "z");
     aged.remove(0).leave().await.unwrap();
@@ -216,7 +218,7 @@ async fn calls_are_shared_by_weight(place: &impl Place) {
     let _large = discovery.register(service("weighted", LONG).id("large").weights(3, 0)).unwrap();
     let _small = discovery.register(service("weighted", LONG).id("small")).unwrap();
     let mut watch = place.discovery().watch("weighted");
-    let weights = watch.present(2, PATIENCE).await.unwrap().get("large").unwrap().weights;
+    let weights = watch.wait_for_instances(2, PATIENCE).await.unwrap().get("large").unwrap().weights;
     assert_eq!((weights.passing, weights.warning), (3, 0));
     let picker = watch.picker();
     assert_eq!((0..40).filter(|_| picker.pick().unwrap().0.id == "large").count(), 30);
@@ -224,21 +226,20 @@ async fn calls_are_shared_by_weight(place: &impl Place) {
 
 pub(crate) async fn whoever_waits_is_told(place: &impl Place) {
     let discovery = place.discovery();
-    let error = discovery.watch("awaited").present(1, Duration::from_secs(1)).await.unwrap_err();
+    let error = discovery.watch("awaited").wait_for_instances(1, Duration::from_secs(1)).await.unwrap_err();
     assert_eq!(error.to_string(), "wait timeout exceeded: no instance of \"awaited\" within 1 s");
     let before = patiently(async || discovery.list("awaited").await).await;
-    let (after, awaited) = tokio::join!(timeout(PATIENCE, discovery.newer(&before)), async {
+    let (after, awaited) = tokio::join!(timeout(PATIENCE, discovery.wait_for_change(&before)), async {
         sleep(Duration::from_secs(1)).await;
         place.discovery().register(service("awaited", LONG)).unwrap()
     });
-    assert_eq!(after.unwrap().unwrap().online()[0].id, "awaited");
+    assert_eq!(after.unwrap().unwrap().available()[0].id, "awaited");
     awaited.leave().await.unwrap();
 }
 
 /// Waits until a registration knows that another one has its ID.
-async fn replaced(registered: &Registered) {
-    let is_replaced =
-        |link: &Link| matches!(link, Link::Doubtful(error) | Link::Gone(error) if **error == Error::Replaced);
+async fn replaced(registered: &ServiceHandle) {
+    let is_replaced = |link: &RegistrationStatus| matches!(link, RegistrationStatus::Doubtful(error) | RegistrationStatus::Gone(error) if **error == Error::Replaced);
     timeout(PATIENCE, registered.link().wait_for(is_replaced)).await.expect("it is told").unwrap();
 }
 
@@ -285,12 +286,12 @@ pub(crate) async fn a_thousand_come_and_go_past_a_reader_that_never_reads(place:
     let (mut reader, mut deaf) = (place.discovery().watch("many"), place.discovery().watch("many"));
     let one = |n| discovery.register(service("many", LONG).id(format!("m{n}"))).unwrap();
     let many: Vec<_> = (0..1000).map(one).collect();
-    let view = reader.present(1000, PATIENCE).await.unwrap();
-    assert_eq!(view.online().len(), 1000);
-    until("who does not read sees them, too", async || deaf.view().online().len() == 1000).await;
+    let view = reader.wait_for_instances(1000, PATIENCE).await.unwrap();
+    assert_eq!(view.available().len(), 1000);
+    until("who does not read sees them, too", async || deaf.view().available().len() == 1000).await;
     drop(many);
-    until("all are gone", async || reader.view().online().is_empty()).await;
-    until("for all", async || deaf.view().online().is_empty()).await;
+    until("all are gone", async || reader.view().available().is_empty()).await;
+    until("for all", async || deaf.view().available().is_empty()).await;
     // Only what is so now is worth telling.
     assert_eq!(next(&mut deaf).await, "current");
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tidings_client::discovery::{Discovery, Error, Link, Registration};
+use tidings_client::discovery::{Discovery, Error, Registration, RegistrationStatus};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
@@ -91,7 +91,7 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
     let (server, ours) = (&place.0, place.discovery());
     let theirs = curator(classes.path(), server, "register", "web");
     let mut watch = ours.watch("web");
-    let view = watch.present(1, PATIENCE).await.unwrap();
+    let view = watch.wait_for_instances(1, PATIENCE).await.unwrap();
     let java = view.get("java").unwrap();
     assert_eq!((java.addr().as_str(), java.attributes["größe"].as_str()), ("java.example:8080", "30"));
 
@@ -106,7 +106,7 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
     }
     theirs.signal("TERM");
     until("Curator's program is gone", || {
-        watch.view().get("java").is_none_or(|_| watch.view().online().len() == 1)
+        watch.view().get("java").is_none_or(|_| watch.view().available().len() == 1)
     })
     .await;
 
@@ -170,14 +170,14 @@ async fn exhibitor_knows_the_servers() {
     say(&format!("200 OK\n{{\"servers\":[\"{ip}\"],\"port\":{port}}}"));
     let web = discovery.register(Registration::new("web", 80).host("h").ttl(LONG)).unwrap();
     web.accepted().await.unwrap();
-    assert_eq!(open(&server, "/apps").list("web").await.unwrap().online().len(), 1);
+    assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 1);
 
     // It is gone, too, when its last list is needed.
     say("500 Internal Server Error\n");
     server.kill();
     server.restart(true);
     let mut watch = discovery.watch("web");
-    watch.present(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, PATIENCE).await.unwrap();
 }
 
 #[tokio::test]
@@ -221,7 +221,7 @@ async fn a_refusal_says_what_to_do() {
         ("me:0ther@", "the user in the URL has no permission for /apps/web/"),
     ] {
         let other = open(user);
-        assert_eq!(other.list("web").await.unwrap().online().len(), 1, "all may read");
+        assert_eq!(other.list("web").await.unwrap().available().len(), 1, "all may read");
         let refused = other.register(web("other")).unwrap();
         let error = refused.accepted().await.unwrap_err().to_string();
         assert!(error.contains("refuses") && error.contains(expected) && !error.contains("0ther"), "{error}");
@@ -247,7 +247,7 @@ async fn limits_are_named() {
     let large = discovery.election("boss").ttl(LONG).proposal(vec![b'x'; 2_000_000]);
     let error = timeout(PATIENCE, large.lead()).await.unwrap().unwrap_err();
     assert!(matches!(&error, Error::Invalid(words) if words.contains("jute.maxbuffer")), "{error}");
-    assert!(matches!(*web.link().borrow(), Link::Up));
+    assert!(matches!(*web.link().borrow(), RegistrationStatus::Up));
 
     let _other = TcpStream::connect(&server.addr).await.unwrap();
     // The server counts it a moment later, and then closes the next one.

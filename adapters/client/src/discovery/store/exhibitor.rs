@@ -27,11 +27,11 @@ pub(super) struct Exhibitor(Arc<Inner>);
 struct Inner {
     clients: Vec<Client>,
     path: String,
-    known: Mutex<Known>,
+    known: Mutex<ServerList>,
 }
 
 #[derive(Default)]
-struct Known {
+struct ServerList {
     /// The last good list.
     servers: Vec<String>,
     /// When it was last asked for.
@@ -115,7 +115,7 @@ impl Exhibitor {
         Ok(servers)
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, ServerList> {
         self.0.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -16,7 +16,7 @@ use tidings_net::http::Client;
 use tidings_tokio::Handle;
 use tokio::time::{Instant, timeout_at};
 
-use super::agent::place::{Place, own_id};
+use super::agent::place::{InstanceKey, own_id};
 use super::{Boxed, Lease, Store, Version};
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
@@ -114,7 +114,7 @@ impl Member {
     }
 
     /// Whether the check of a registration is there.
-    fn has_check(&self, place: &Place) -> bool {
+    fn has_check(&self, place: &InstanceKey) -> bool {
         let owner: Arc<str> = self.node.config().name.as_str().into();
         let key = Key { owner: owner.clone(), node: owner, kind: Kind::Check, id: place.check().into() };
         self.node.registry().get(&key).is_some()
@@ -123,10 +123,10 @@ impl Member {
     async fn register(&self, instance: &Instance, ttl: Duration) -> Result<Lease, Error> {
         let _turn = self.putting.lock().await;
         // One that had to move stays there, or it would be seen twice.
-        let moved = Place::of(instance, true);
+        let moved = InstanceKey::of(instance, true);
         let is_taken = self.holder(&instance.id).is_some_and(|holder| holder != instance.service);
         let has_moved = self.holder(&moved.id).is_some();
-        let place = if is_taken || has_moved { moved } else { Place::of(instance, false) };
+        let place = if is_taken || has_moved { moved } else { InstanceKey::of(instance, false) };
         let text = |text: &String| Arc::from(text.as_str());
         let service = Service {
             name: text(&instance.service),
@@ -217,9 +217,9 @@ fn instance(found: &catalog::Instance<'_>) -> Instance {
 }
 
 /// Where the program says that it is well, and where it stands.
-fn parts(lease: &Lease) -> Result<(&str, Place), Error> {
+fn parts(lease: &Lease) -> Result<(&str, InstanceKey), Error> {
     let (url, place) = lease.as_str().split_once(' ').ok_or(Error::Gone)?;
-    Ok((url, Place::parse(place)?))
+    Ok((url, InstanceKey::parse(place)?))
 }
 
 impl Store for Member {

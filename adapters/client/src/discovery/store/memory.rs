@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Ballots, Boxed, Leader, Lease, Store, Version};
+use super::{Boxed, Elections, Leader, Lease, Store, Version};
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
 
@@ -52,7 +52,7 @@ struct State {
     records: BTreeMap<(String, String), Record>,
     /// Seats of all elections, by their tokens.
     seats: BTreeMap<u64, Seat>,
-    link: Link,
+    link: LinkState,
     delay: Duration,
 }
 
@@ -73,7 +73,7 @@ struct Seat {
 }
 
 #[derive(Clone, Debug, Default)]
-enum Link {
+enum LinkState {
     #[default]
     Up,
     /// Requests fail.
@@ -99,17 +99,23 @@ impl Memory {
 
     /// Nobody reaches it: requests fail, those under way too, until [`heal`](Self::heal).
     pub fn cut(&self) {
-        self.set(|state| state.link = Link::Cut);
+        self.set(|state| state.link = LinkState::Cut);
     }
 
     /// It does not answer any more, and nobody is told, until [`heal`](Self::heal).
+    pub fn hang(&self) {
+        self.set(|state| state.link = LinkState::Silent);
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `hang`")]
     pub fn silence(&self) {
-        self.set(|state| state.link = Link::Silent);
+        self.hang()
     }
 
     /// It refuses everything with these words, until [`heal`](Self::heal).
     pub fn refuse(&self, words: &str) {
-        self.set(|state| state.link = Link::Closed(words.to_owned()));
+        self.set(|state| state.link = LinkState::Closed(words.to_owned()));
     }
 
     /// Answers come this much later from now on.
@@ -119,7 +125,7 @@ impl Memory {
 
     /// It answers again.
     pub fn heal(&self) {
-        self.set(|state| state.link = Link::Up);
+        self.set(|state| state.link = LinkState::Up);
     }
 
     /// All leases and seats end, as if their time were over.
@@ -174,10 +180,10 @@ impl Memory {
         loop {
             let link = self.lock().link.clone();
             match link {
-                Link::Up => return Ok(()),
-                Link::Cut => return Err(Error::unreachable("memory://", "the connection was cut")),
-                Link::Closed(words) => return Err(Error::refused("memory://", words)),
-                Link::Silent => drop(changed.changed().await),
+                LinkState::Up => return Ok(()),
+                LinkState::Cut => return Err(Error::unreachable("memory://", "the connection was cut")),
+                LinkState::Closed(words) => return Err(Error::refused("memory://", words)),
+                LinkState::Silent => drop(changed.changed().await),
             }
         }
     }
@@ -293,12 +299,12 @@ impl Store for Memory {
         }))
     }
 
-    fn ballots(&self) -> Option<&dyn Ballots> {
+    fn ballots(&self) -> Option<&dyn Elections> {
         Some(self)
     }
 }
 
-impl Ballots for Memory {
+impl Elections for Memory {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(self.ask(move |state| {
             state.version += 1;

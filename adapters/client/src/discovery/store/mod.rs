@@ -75,7 +75,7 @@ pub trait Store: Send + Sync + 'static {
     fn services(&self) -> Boxed<'_, Vec<String>>;
 
     /// What elections are held with. `None`: this store has none.
-    fn ballots(&self) -> Option<&dyn Ballots> {
+    fn ballots(&self) -> Option<&dyn Elections> {
         None
     }
 
@@ -119,7 +119,7 @@ pub struct Leader {
 }
 
 /// Keeps the seats of elections: candidates in a row, of which the first one leads.
-pub trait Ballots: Send + Sync {
+pub trait Elections: Send + Sync {
     /// Takes a seat behind all others. The store frees it `ttl` after the last [`hold`](Self::hold), and never earlier.
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease>;
 
@@ -149,6 +149,9 @@ pub trait Ballots: Send + Sync {
         after: Option<Version>,
     ) -> Boxed<'a, (Option<Leader>, Version)>;
 }
+
+#[doc(hidden)]
+pub use self::Elections as Ballots;
 
 /// In place of a store that there is not: it says why.
 pub(super) struct Missing(pub(super) Error);

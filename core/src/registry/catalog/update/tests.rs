@@ -124,7 +124,7 @@ fn an_instance_is_found_by_name_with_the_worst_of_its_checks() {
     world.check("a", "a", "disk", "", Health::Critical);
     let changes = world.update();
     assert_eq!((changes.services, world.found("web")[0].2), (names(&["db", "web"]), Health::Critical));
-    assert_eq!(world.catalog.checks_faring(Health::Critical).count(), 2);
+    assert_eq!(world.catalog.checks_with_status(Health::Critical).count(), 2);
 }
 
 #[test]
@@ -295,7 +295,8 @@ fn picture(catalog: &Catalog) -> Vec<String> {
         lines.push(format!("{name} {tags:?} {:?}", found.collect::<Vec<_>>()));
     }
     for health in [Health::Passing, Health::Warning, Health::Critical] {
-        let checks = catalog.checks_faring(health).map(|(node, it)| format!("{} {}", node.name(), it.id()));
+        let checks =
+            catalog.checks_with_status(health).map(|(node, it)| format!("{} {}", node.name(), it.id()));
         lines.push(format!("{health} {:?}", checks.collect::<Vec<_>>()));
     }
     for low in 0..=u8::MAX {

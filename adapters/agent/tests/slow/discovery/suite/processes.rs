@@ -15,7 +15,7 @@ pub(crate) async fn one_that_is_killed_is_forgotten(place: &impl Place) {
     assert_eq!(next(&mut watch).await, "-killed");
     let asked = place.discovery();
     until("it is listed no more", async || {
-        patiently(async || asked.list("killed").await).await.online().is_empty()
+        patiently(async || asked.list("killed").await).await.available().is_empty()
     })
     .await;
 }

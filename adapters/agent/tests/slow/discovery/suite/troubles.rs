@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tidings_client::discovery::{Discovery, Error, Link, Registered, Watch};
+use tidings_client::discovery::{Discovery, Error, RegistrationStatus, ServiceHandle, Watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{PATIENCE, Place, SHORT, Trouble, next, service, until};
@@ -34,9 +34,9 @@ impl Listener {
 }
 
 /// Waits until a service is there again, for its program and for all others.
-async fn is_back(place: &impl Place, registered: &Registered, listener: &mut Listener) {
+async fn is_back(place: &impl Place, registered: &ServiceHandle, listener: &mut Listener) {
     let id = &registered.instance().id;
-    let up = registered.link().wait_for(|link| matches!(link, Link::Up)).await.map(drop);
+    let up = registered.link().wait_for(|link| matches!(link, RegistrationStatus::Up)).await.map(drop);
     up.unwrap();
     let asked = place.discovery();
     let is_listed = async || asked.list(&**id).await.is_ok_and(|view| view.get(id).is_some());
@@ -84,10 +84,10 @@ pub(crate) async fn all(place: impl Place) {
         timeout(PATIENCE, leadership.lost()).await.expect("a leader without a store stops by itself");
     }
     sleep_until(long_after).await;
-    assert!(matches!(*early.link().borrow(), Link::Gone(_)), "{early:?}");
-    assert!(!matches!(*late.link().borrow(), Link::Up), "{late:?}");
+    assert!(matches!(*early.link().borrow(), RegistrationStatus::Gone(_)), "{early:?}");
+    assert!(!matches!(*late.link().borrow(), RegistrationStatus::Up), "{late:?}");
     let view = listener.watch.view();
-    assert!(view.online().len() == 1 && view.stale_since().is_some(), "{view:?}");
+    assert!(view.available().len() == 1 && view.stale_since().is_some(), "{view:?}");
     let (place, _) = suffer(place, Trouble::Start).await;
     is_back(&place, &early, &mut listener).await;
     is_back(&place, &late, &mut late_listener).await;
@@ -98,6 +98,6 @@ pub(crate) async fn all(place: impl Place) {
     is_back(&place, &late, &mut late_listener).await;
     drop((early, late));
     let asked = place.discovery();
-    let is_gone = async |name| asked.list(name).await.is_ok_and(|view| view.online().is_empty());
+    let is_gone = async |name| asked.list(name).await.is_ok_and(|view| view.available().is_empty());
     until("both are gone", async || is_gone("early").await && is_gone("late").await).await;
 }

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::super::{Ballots, Boxed, Leader, Lease, Version};
+use super::super::{Boxed, Elections, Leader, Lease, Version};
 use super::records::written;
 use super::{Agent, locked, plain, semaphore};
 use crate::discovery::error::Error;
@@ -87,7 +87,7 @@ impl Entry {
 }
 
 #[derive(Deserialize)]
-struct Made {
+struct CreatedSession {
     #[serde(rename = "ID")]
     id: String,
 }
@@ -196,7 +196,7 @@ impl Agent {
             "Behavior": if self.lock.holders == 1 { "release" } else { "delete" },
         });
         let path = self.there("/v1/session/create".to_owned());
-        let Made { id } = self.hosts.json(self.put(&path, session.to_string()).await?)?;
+        let CreatedSession { id } = self.hosts.json(self.put(&path, session.to_string()).await?)?;
         Ok(Seat { session: id, proposal: proposal.to_vec(), key }.lease())
     }
 
@@ -278,7 +278,7 @@ impl Agent {
     }
 }
 
-impl Ballots for Agent {
+impl Elections for Agent {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(self.take_seat(election, proposal, ttl))
     }

@@ -43,7 +43,7 @@ const NO_LEADER: &[u8] = b"No cluster leader";
 const SOON: Duration = Duration::from_millis(400);
 
 /// One or more agents, and what is shown to them.
-pub(super) struct Hosts {
+pub(super) struct AgentPool {
     scheme: String,
     clients: Vec<Client>,
     /// The one to ask.
@@ -63,9 +63,9 @@ pub(super) struct Answer {
     datacenter: Option<String>,
 }
 
-impl Hosts {
+impl AgentPool {
     /// Reads hosts, token and TLS from a URL.
-    pub(super) fn take(address: &mut Address) -> Result<Hosts, Error> {
+    pub(super) fn take(address: &mut Address) -> Result<AgentPool, Error> {
         let scheme = address.scheme.clone();
         let wrong = |what: &str| Error::Invalid(format!("{scheme}:// {what}"));
         if !address.user.is_empty() || !address.password.is_empty() {
@@ -93,7 +93,7 @@ impl Hosts {
             })
         };
         let clients = address.hosts.iter().map(client).collect::<Result<_, Error>>()?;
-        Ok(Hosts { scheme, clients, turn: AtomicUsize::new(0), token })
+        Ok(AgentPool { scheme, clients, turn: AtomicUsize::new(0), token })
     }
 
     /// `host:port` of the one that is asked now.
@@ -163,7 +163,7 @@ impl Hosts {
         patience: Duration,
     ) -> Result<Answer, String> {
         let is_short = patience <= PATIENCE;
-        let mut awaited = Awaited { hosts: self, at, since: is_short.then(Instant::now) };
+        let mut awaited = FailoverGuard { hosts: self, at, since: is_short.then(Instant::now) };
         let datacenter = path.split(['?', '&']).find_map(|part| part.strip_prefix("dc="));
         let datacenter = datacenter.map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
         let reply = self.clients[at].ask(method, path, body, patience).await;
@@ -273,13 +273,13 @@ async fn any<T>(asked: &mut Vec<Pin<Box<impl Future<Output = T>>>>) -> T {
 }
 
 /// Turns to the next agent when an answer is not awaited to its end.
-struct Awaited<'a> {
-    hosts: &'a Hosts,
+struct FailoverGuard<'a> {
+    hosts: &'a AgentPool,
     at: usize,
     since: Option<Instant>,
 }
 
-impl Drop for Awaited<'_> {
+impl Drop for FailoverGuard<'_> {
     fn drop(&mut self) {
         if self.since.is_some_and(|since| since.elapsed() >= SOON) {
             self.hosts.turn_from(self.at);

@@ -17,10 +17,10 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 pub(crate) use self::ballots::Lock;
-use self::hosts::{Answer, Hosts};
-use self::place::Place;
+use self::hosts::{AgentPool, Answer};
+use self::place::InstanceKey;
 use self::records::{Check, Entry, Node, Service};
-use super::{Ballots, Boxed, Lease, Store, Version};
+use super::{Boxed, Elections, Lease, Store, Version};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::discovery::host;
@@ -39,7 +39,7 @@ const PASSING: [&str; 4] =
 /// Instances are registered at the agent itself. One without a host has that of the agent's node; if the agent is on
 /// another machine, it has the address of this one.
 pub(crate) struct Agent {
-    hosts: Arc<Hosts>,
+    hosts: Arc<AgentPool>,
     /// Where services are looked up, and elections held; `None`: where the agent is.
     datacenter: Option<String>,
     /// What stands before the keys of elections.
@@ -61,7 +61,7 @@ impl Agent {
     /// # Errors
     /// [`Error::Invalid`] with what is wrong with it.
     pub(crate) fn open(mut address: Address) -> Result<Agent, Error> {
-        let hosts = Hosts::take(&mut address)?;
+        let hosts = AgentPool::take(&mut address)?;
         let datacenter = address.take("dc");
         address.done(&["token", "dc", "tls", "ca"])?;
         let prefix = address.path;
@@ -73,7 +73,7 @@ impl Agent {
         Ok(Agent::of(Arc::new(hosts), datacenter, prefix))
     }
 
-    fn of(hosts: Arc<Hosts>, datacenter: Option<String>, prefix: String) -> Agent {
+    fn of(hosts: Arc<AgentPool>, datacenter: Option<String>, prefix: String) -> Agent {
         Agent {
             hosts,
             datacenter,
@@ -132,12 +132,12 @@ impl Agent {
         let _lane = self.lane(&instance.id).await;
         let holder = self.holder(&instance.id).await?;
         let is_taken = holder.as_ref().is_some_and(|holder| *holder != instance.service);
-        let moved = Place::of(instance, true);
+        let moved = InstanceKey::of(instance, true);
         let place = if is_taken || locked(&self.moved).contains(&moved.id) {
             locked(&self.moved).insert(moved.id.clone());
             moved
         } else {
-            Place::of(instance, false)
+            InstanceKey::of(instance, false)
         };
         let body = records::registration(instance, &host, &place, ttl);
         let path = "/v1/agent/service/register?replace-existing-checks=true";
@@ -157,7 +157,7 @@ impl Agent {
         }
     }
 
-    async fn renew(&self, place: &Place) -> Result<(), Error> {
+    async fn renew(&self, place: &InstanceKey) -> Result<(), Error> {
         if self.report(place).await? {
             return Ok(());
         }
@@ -167,7 +167,7 @@ impl Agent {
     }
 
     /// Says that an instance is well. `false`: the agent does not have its check, which no other registration has.
-    async fn report(&self, place: &Place) -> Result<bool, Error> {
+    async fn report(&self, place: &InstanceKey) -> Result<bool, Error> {
         let path = format!("/v1/agent/check/update/{}", plain(&place.check()));
         let answer = self.put(&path, json!({ "Status": "passing" }).to_string()).await?;
         if answer.status == StatusCode::NOT_FOUND {
@@ -186,7 +186,7 @@ impl Agent {
         self.hosts.success(answer).map(|_| true)
     }
 
-    async fn withdraw(&self, place: &Place) -> Result<(), Error> {
+    async fn withdraw(&self, place: &InstanceKey) -> Result<(), Error> {
         locked(&self.moved).remove(&place.id);
         if !self.report(place).await? {
             return Ok(());
@@ -223,7 +223,7 @@ impl Store for Agent {
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let place = Place::parse(lease.as_str())?;
+            let place = InstanceKey::parse(lease.as_str())?;
             let _lane = self.lane(&place.id).await;
             self.renew(&place).await
         })
@@ -231,7 +231,7 @@ impl Store for Agent {
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let place = Place::parse(lease.as_str())?;
+            let place = InstanceKey::parse(lease.as_str())?;
             let _lane = self.lane(&place.id).await;
             self.withdraw(&place).await
         })
@@ -255,7 +255,7 @@ impl Store for Agent {
         })
     }
 
-    fn ballots(&self) -> Option<&dyn Ballots> {
+    fn ballots(&self) -> Option<&dyn Elections> {
         Some(self)
     }
 

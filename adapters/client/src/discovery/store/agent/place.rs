@@ -9,7 +9,7 @@ use crate::discovery::instance::Instance;
 /// no name or ID of ours can look like. Each registration has a check of its own: whoever registers with the same ID later
 /// replaces it, and by that the earlier one learns of it, and what it must not remove.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct InstanceKey {
     pub(crate) service: String,
     /// The ID at the agent.
     pub(crate) id: String,
@@ -19,14 +19,14 @@ pub(crate) struct Place {
     registration: u32,
 }
 
-impl Place {
+impl InstanceKey {
     /// `is_taken`: another service has the instance's ID at the agent.
-    pub(crate) fn of(instance: &Instance, is_taken: bool) -> Place {
+    pub(crate) fn of(instance: &Instance, is_taken: bool) -> InstanceKey {
         let Instance { service, id, .. } = instance;
         let id = if is_taken { format!("{service}/{id}") } else { id.clone() };
         // Half of the number will do, and people see it.
         let registration = instance.registration as u32;
-        Place { service: service.clone(), id, is_asked: instance.health_url.is_some(), registration }
+        InstanceKey { service: service.clone(), id, is_asked: instance.health_url.is_some(), registration }
     }
 
     pub(crate) fn lease(&self) -> String {
@@ -35,12 +35,17 @@ impl Place {
     }
 
     /// From the text of a lease.
-    pub(crate) fn parse(lease: &str) -> Result<Place, Error> {
+    pub(crate) fn parse(lease: &str) -> Result<InstanceKey, Error> {
         let [kind, registration, service, id] = lease.splitn(4, '/').collect::<Vec<_>>()[..] else {
             return Err(Error::Gone);
         };
         let registration = u32::from_str_radix(registration, 16).map_err(|_| Error::Gone)?;
-        Ok(Place { service: service.to_owned(), id: id.to_owned(), is_asked: kind == "http", registration })
+        Ok(InstanceKey {
+            service: service.to_owned(),
+            id: id.to_owned(),
+            is_asked: kind == "http",
+            registration,
+        })
     }
 
     pub(crate) fn check(&self) -> String {
@@ -64,12 +69,12 @@ mod tests {
     quickcheck! {
         fn a_lease_says_where_its_instance_stands(service: String, id: String, registration: u64, is_taken: bool) -> bool {
             let (service, id) = (service.replace('/', "-"), format!("{}.", id.replace('/', "-")));
-            let place = Place::of(&Instance { registration, ..Instance::new(&*service, &*id, "", 0) }, is_taken);
-            Place::parse(&place.lease()).unwrap() == place && own_id(&service, place.id) == id
+            let place = InstanceKey::of(&Instance { registration, ..Instance::new(&*service, &*id, "", 0) }, is_taken);
+            InstanceKey::parse(&place.lease()).unwrap() == place && own_id(&service, place.id) == id
         }
 
         fn no_lease_does_harm(text: String) -> bool {
-            let _ = Place::parse(&text);
+            let _ = InstanceKey::parse(&text);
             true
         }
     }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::discovery::error::Error;
 use crate::discovery::instance::{Health, Instance, Weights};
 
-use super::place::{Place, own_id};
+use super::place::{InstanceKey, own_id};
 
 /// An instance whose check fails is removed after this time, the least that Consul takes.
 const CRITICAL_MAX: &str = "1m";
@@ -46,7 +46,7 @@ pub(super) fn check(instance: &Instance) -> Result<(), Error> {
 }
 
 /// What registers an instance.
-pub(super) fn registration(instance: &Instance, host: &str, place: &Place, ttl: Duration) -> Value {
+pub(super) fn registration(instance: &Instance, host: &str, place: &InstanceKey, ttl: Duration) -> Value {
     let mut check = json!({
         "CheckID": place.check(),
         "Status": "passing",

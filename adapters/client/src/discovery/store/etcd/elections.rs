@@ -3,22 +3,22 @@
 use std::time::Duration;
 
 use tidings_net::etcd::Client;
-use tidings_net::etcd::calls::{below, one};
+use tidings_net::etcd::calls::{one, prefix};
 use tidings_net::etcd::messages::{ASCENDING, BY_CREATION, RangeRequest};
 use tokio::runtime::Handle;
 
 use super::{Etcd, parts};
 use crate::discovery::error::Error;
-use crate::discovery::store::{Ballots, Boxed, Leader, Lease, Version};
+use crate::discovery::store::{Boxed, Elections, Leader, Lease, Version};
 
 /// The lease of a seat that nobody knows of yet. It ends with this: else a seat whose answer was lost would be in the way
 /// of all that come after it.
-struct Unclaimed<'a> {
+struct LeaseGuard<'a> {
     client: &'a Client,
     lease: Option<i64>,
 }
 
-impl Drop for Unclaimed<'_> {
+impl Drop for LeaseGuard<'_> {
     fn drop(&mut self) {
         if let (Some(lease), Ok(runtime)) = (self.lease, Handle::try_current()) {
             let client = self.client.clone();
@@ -27,11 +27,11 @@ impl Drop for Unclaimed<'_> {
     }
 }
 
-impl Ballots for Etcd {
+impl Elections for Etcd {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(async move {
             let lease = self.grant(0, ttl).await?;
-            let mut unclaimed = Unclaimed { client: &self.client, lease: Some(lease) };
+            let mut unclaimed = LeaseGuard { client: &self.client, lease: Some(lease) };
             let key = self.layout.seat(election, lease);
             let seat = self.write(key, proposal.to_vec().into(), lease).await?;
             unclaimed.lease = None;
@@ -44,7 +44,7 @@ impl Ballots for Etcd {
             let (id, key) = parts(seat)?;
             let own = one(key.to_owned().into());
             let election = key.rsplit_once('/').map_or("", |(above, _)| above);
-            let all = RangeRequest { keys_only: true, ..below(format!("{election}/").into()) };
+            let all = RangeRequest { keys_only: true, ..prefix(format!("{election}/").into()) };
             loop {
                 let (seats, version) = self.look(all.clone()).await?;
                 let found = seats.iter().find(|kv| kv.key == own.key && kv.lease == id);

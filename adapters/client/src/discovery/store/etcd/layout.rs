@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tidings_net::etcd::calls::below;
+use tidings_net::etcd::calls::prefix;
 use tidings_net::etcd::messages::{KeyValue, RangeRequest};
 
 use crate::discovery::error::Error;
@@ -57,12 +57,12 @@ impl Layout {
 
     /// All instances of a service.
     pub(super) fn service(&self, name: &str) -> RangeRequest {
-        below(format!("{}{name}/", self.services()).into())
+        prefix(format!("{}{name}/", self.services()).into())
     }
 
     /// All seats of an election.
     pub(super) fn election(&self, name: &str) -> RangeRequest {
-        below(format!("{}{name}/", self.elections()).into())
+        prefix(format!("{}{name}/", self.elections()).into())
     }
 
     pub(super) fn seat(&self, election: &str, lease: i64) -> String {

@@ -17,13 +17,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidings_net::etcd::calls::{below, one, put, txn};
+use tidings_net::etcd::calls::{one, prefix, put, txn};
 use tidings_net::etcd::messages::{KeyValue, RangeRequest, WatchCreate, WatchResponse};
-use tidings_net::etcd::{Client, EtcdConfig, EtcdError, EtcdSettings, Manner};
+use tidings_net::etcd::{Client, EtcdConfig, EtcdError, EtcdSettings, RetryPolicy};
 use tokio::time::{sleep, timeout};
 
 use self::layout::Layout;
-use super::{Ballots, Boxed, Lease, Store, Version};
+use super::{Boxed, Elections, Lease, Store, Version};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
@@ -105,7 +105,7 @@ impl Etcd {
     }
 
     async fn look(&self, range: RangeRequest) -> Result<(Vec<KeyValue>, Version), Error> {
-        let found = self.client.ranges(vec![range], Manner::Repeatable).await;
+        let found = self.client.ranges(vec![range], RetryPolicy::Repeatable).await;
         let mut found = found.map_err(|error| self.error(error))?;
         Ok((found.ranges.remove(0), Version(found.revision.unsigned_abs())))
     }
@@ -147,7 +147,7 @@ impl Etcd {
     async fn write(&self, key: String, value: Bytes, lease: i64) -> Result<Lease, Error> {
         let text = format!("{lease:x} {key}");
         let written = txn(Vec::new(), vec![put(key.into(), value, lease)]);
-        let written = self.client.txn(&written, Manner::Repeatable).await;
+        let written = self.client.txn(&written, RetryPolicy::Repeatable).await;
         written.map(|_| Lease::new(text)).map_err(|error| self.error(error))
     }
 
@@ -225,7 +225,7 @@ impl Store for Etcd {
 
     fn services(&self) -> Boxed<'_, Vec<String>> {
         Box::pin(async {
-            let all = RangeRequest { keys_only: true, ..below(self.layout.services().into()) };
+            let all = RangeRequest { keys_only: true, ..prefix(self.layout.services().into()) };
             let (found, _) = self.look(all).await?;
             let names = found.iter().filter_map(|kv| self.layout.names(&kv.key));
             let names: BTreeSet<String> = names.map(|(service, _)| service.to_owned()).collect();
@@ -233,7 +233,7 @@ impl Store for Etcd {
         })
     }
 
-    fn ballots(&self) -> Option<&dyn Ballots> {
+    fn ballots(&self) -> Option<&dyn Elections> {
         Some(self)
     }
 

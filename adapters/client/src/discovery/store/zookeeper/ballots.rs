@@ -6,11 +6,11 @@ use tokio::time::{Instant, timeout_at};
 use zookeeper_client::{CreateMode, Error as Reason};
 
 use super::layout::{seat, seat_number};
-use super::rubbish::{Node, Unwanted};
+use super::rubbish::{DeleteOnDrop, Node};
 use super::servers::Servers;
 use super::{ATTEMPTS, WAIT, ZooKeeper};
 use crate::discovery::error::Error;
-use crate::discovery::store::{Ballots, Boxed, Leader, Lease, Version};
+use crate::discovery::store::{Boxed, Elections, Leader, Lease, Version};
 
 impl ZooKeeper {
     async fn sit(&self, election: &str, proposal: &[u8], ttl: Duration) -> Result<Lease, Error> {
@@ -28,7 +28,7 @@ impl ZooKeeper {
         let path = format!("{parent}/{}", seat());
         let node =
             Node { session: link.id(), instance: String::new(), path: path.clone(), is_numbered: true };
-        let unwanted = Unwanted::new(&session, node);
+        let unwanted = DeleteOnDrop::new(&session, node);
         for _ in 0..ATTEMPTS {
             match self.create(&link, &path, proposal, CreateMode::EphemeralSequential, &[]).await {
                 Ok(path) => {
@@ -103,7 +103,7 @@ impl ZooKeeper {
     }
 }
 
-impl Ballots for ZooKeeper {
+impl Elections for ZooKeeper {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(self.sit(election, proposal, ttl))
     }

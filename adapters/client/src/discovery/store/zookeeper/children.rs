@@ -10,7 +10,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use zookeeper_client::{Error as Reason, OneshotWatcher};
 
 use super::layout::Layout;
-use super::session::Link;
+use super::session::ServerConnection;
 use crate::discovery::instance::Instance;
 use crate::discovery::store::Version;
 
@@ -19,7 +19,7 @@ type Change = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
 /// The children of a service's node, and a watch for all of it.
 pub(super) struct Children {
-    link: Arc<Link>,
+    link: Arc<ServerConnection>,
     layout: Layout,
     service: String,
     path: String,
@@ -33,7 +33,7 @@ pub(super) struct Children {
 }
 
 impl Children {
-    pub(super) fn new(link: Arc<Link>, layout: Layout, service: &str, path: String) -> Children {
+    pub(super) fn new(link: Arc<ServerConnection>, layout: Layout, service: &str, path: String) -> Children {
         Children {
             link,
             layout,
@@ -47,7 +47,7 @@ impl Children {
     }
 
     /// Whether this is still told of changes.
-    pub(super) fn is_on(&self, link: &Arc<Link>) -> bool {
+    pub(super) fn is_on(&self, link: &Arc<ServerConnection>) -> bool {
         Arc::ptr_eq(&self.link, link)
     }
 
@@ -88,7 +88,7 @@ impl Children {
         Ok(())
     }
 
-    async fn list(&mut self, link: &Link) -> Result<Vec<String>, Reason> {
+    async fn list(&mut self, link: &ServerConnection) -> Result<Vec<String>, Reason> {
         loop {
             match link.client.get_and_watch_children(&self.path).await {
                 Ok((mut names, stat, watcher)) => {
@@ -135,7 +135,7 @@ impl Children {
 
 /// Reads a service once.
 pub(super) async fn read(
-    link: &Link,
+    link: &ServerConnection,
     layout: Layout,
     service: &str,
     path: &str,

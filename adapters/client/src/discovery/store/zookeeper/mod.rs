@@ -19,11 +19,11 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Error as Reason, MultiWrit
 
 use self::children::Children;
 use self::layout::Layout;
-use self::rubbish::{Node, Unwanted};
+use self::rubbish::{DeleteOnDrop, Node};
 use self::servers::Servers;
 pub(super) use self::servers::with_port;
-use self::session::{Link, Session};
-use super::{Ballots, Boxed, Lease, Store, Version};
+use self::session::{ServerConnection, Session};
+use super::{Boxed, Elections, Lease, Store, Version};
 use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
@@ -83,7 +83,7 @@ impl ZooKeeper {
     }
 
     /// A connection to read with: of those there are, the one that is lost least easily.
-    async fn reader(&self) -> Result<Arc<Link>, Error> {
+    async fn reader(&self) -> Result<Arc<ServerConnection>, Error> {
         let any = {
             let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
             sessions.values().next_back().cloned()
@@ -92,7 +92,7 @@ impl ZooKeeper {
     }
 
     /// The lease of a node, for a registration; 0: for a seat.
-    fn lease(ttl: Duration, link: &Link, registration: u64, path: &str) -> Lease {
+    fn lease(ttl: Duration, link: &ServerConnection, registration: u64, path: &str) -> Lease {
         Lease::new(format!("{} {} {registration} {path}", ttl.as_nanos(), link.id()))
     }
 
@@ -110,7 +110,7 @@ impl ZooKeeper {
     }
 
     /// The connection of a lease and the path of its node, unless the session has ended.
-    async fn held<'a>(&self, lease: &'a Lease) -> Result<(Arc<Link>, &'a str), Error> {
+    async fn held<'a>(&self, lease: &'a Lease) -> Result<(Arc<ServerConnection>, &'a str), Error> {
         let (session, id, path) = self.leased(lease).ok_or(Error::Gone)?;
         let link = session.link().await?;
         if link.id() == id { Ok((link, path)) } else { Err(Error::Gone) }
@@ -158,7 +158,7 @@ impl ZooKeeper {
     async fn delete(&self, lease: &Lease) -> Result<(), Error> {
         let Some((session, id, path)) = self.leased(lease) else { return Ok(()) };
         let node = Node { session: id, instance: self.key(path), path: path.to_owned(), is_numbered: false };
-        let unwanted = Unwanted::new(&session, node);
+        let unwanted = DeleteOnDrop::new(&session, node);
         let link = session.link().await?;
         unwanted.delete(&link).await.map_err(|reason| self.servers.error(path, reason))
     }
@@ -166,7 +166,7 @@ impl ZooKeeper {
     /// Creates a node in the place of others: its path.
     async fn create(
         &self,
-        link: &Link,
+        link: &ServerConnection,
         path: &str,
         data: &[u8],
         mode: CreateMode,
@@ -186,7 +186,7 @@ impl ZooKeeper {
     }
 
     /// Creates the node of a service or an election, which goes by itself once it is empty.
-    async fn make(&self, link: &Link, parent: &str) -> Result<(), Error> {
+    async fn make(&self, link: &ServerConnection, parent: &str) -> Result<(), Error> {
         let made = link.client.mkdir(parent, &CreateMode::Container.with_acls(Acls::new(&self.acls))).await;
         made.map_err(|reason| self.servers.error(parent, reason))
     }
@@ -200,7 +200,7 @@ impl ZooKeeper {
         let failed = |reason| self.servers.error(&key, reason);
         // An earlier attempt may have succeeded without an answer.
         let attempt = session.rubbish().take(link.id(), &key);
-        let attempt = attempt.map(|node| Unwanted::new(&session, node));
+        let attempt = attempt.map(|node| DeleteOnDrop::new(&session, node));
         if let Some(attempt) = &attempt
             && let Some(path) = attempt.find(&link).await.map_err(failed)?
         {
@@ -232,7 +232,7 @@ impl ZooKeeper {
         }
         session.set_node(&key, &path, instance.registration);
         let node = Node { session: link.id(), instance: key.clone(), path: path.clone(), is_numbered };
-        let unwanted = Unwanted::new(&session, node);
+        let unwanted = DeleteOnDrop::new(&session, node);
         for _ in 0..ATTEMPTS {
             match self.create(&link, &path, &data, mode, &earlier).await {
                 Ok(path) => {
@@ -350,7 +350,7 @@ impl Store for ZooKeeper {
         })
     }
 
-    fn ballots(&self) -> Option<&dyn Ballots> {
+    fn ballots(&self) -> Option<&dyn Elections> {
         Some(self)
     }
 

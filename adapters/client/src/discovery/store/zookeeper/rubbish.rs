@@ -12,14 +12,14 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use zookeeper_client::Error as Reason;
 
-use super::session::{Link, Session};
+use super::session::{ServerConnection, Session};
 
 /// Before nodes are deleted, since whoever got no answer tries again, and may want them after all.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// What is to be deleted on a session.
 #[derive(Default)]
-pub(super) struct Rubbish {
+pub(super) struct PendingDeletes {
     nodes: Vec<Node>,
     /// Deletes them.
     task: Option<AbortHandle>,
@@ -36,7 +36,7 @@ pub(super) struct Node {
     pub(super) is_numbered: bool,
 }
 
-impl Rubbish {
+impl PendingDeletes {
     /// The node of an instance that is wanted again.
     pub(super) fn take(&mut self, session: i64, instance: &str) -> Option<Node> {
         let is_it = |node: &Node| node.session == session && node.instance == instance;
@@ -46,7 +46,7 @@ impl Rubbish {
 
 impl Node {
     /// Its whole path, if it may be there.
-    async fn find(&self, link: &Link) -> Result<Option<String>, Reason> {
+    async fn find(&self, link: &ServerConnection) -> Result<Option<String>, Reason> {
         if !self.is_numbered {
             return Ok(Some(self.path.clone()));
         }
@@ -58,7 +58,7 @@ impl Node {
         Ok(names.iter().find(|name| name.starts_with(start)).map(|name| format!("{parent}/{name}")))
     }
 
-    async fn delete(&self, link: &Link) -> Result<(), Reason> {
+    async fn delete(&self, link: &ServerConnection) -> Result<(), Reason> {
         match self.find(link).await? {
             Some(path) => link.delete(&path).await,
             None => Ok(()),
@@ -67,14 +67,14 @@ impl Node {
 }
 
 /// A node that becomes rubbish when this is dropped, as happens when an answer is awaited no longer.
-pub(super) struct Unwanted {
+pub(super) struct DeleteOnDrop {
     session: Arc<Session>,
     node: Option<Node>,
 }
 
-impl Unwanted {
-    pub(super) fn new(session: &Arc<Session>, node: Node) -> Unwanted {
-        Unwanted { session: session.clone(), node: Some(node) }
+impl DeleteOnDrop {
+    pub(super) fn new(session: &Arc<Session>, node: Node) -> DeleteOnDrop {
+        DeleteOnDrop { session: session.clone(), node: Some(node) }
     }
 
     /// It is wanted, or not there.
@@ -83,7 +83,7 @@ impl Unwanted {
     }
 
     /// Its whole path, if it may be there.
-    pub(super) async fn find(&self, link: &Link) -> Result<Option<String>, Reason> {
+    pub(super) async fn find(&self, link: &ServerConnection) -> Result<Option<String>, Reason> {
         match &self.node {
             Some(node) => node.find(link).await,
             None => Ok(None),
@@ -91,7 +91,7 @@ impl Unwanted {
     }
 
     /// Deletes it now.
-    pub(super) async fn delete(self, link: &Link) -> Result<(), Reason> {
+    pub(super) async fn delete(self, link: &ServerConnection) -> Result<(), Reason> {
         if let Some(node) = self.node.as_ref().filter(|node| node.session == link.id()) {
             node.delete(link).await?;
             self.session.forget_node(&node.instance, &node.path);
@@ -101,7 +101,7 @@ impl Unwanted {
     }
 }
 
-impl Drop for Unwanted {
+impl Drop for DeleteOnDrop {
     fn drop(&mut self) {
         let (Some(node), Ok(runtime)) = (self.node.take(), Handle::try_current()) else { return };
         self.session.forget_node(&node.instance, &node.path);

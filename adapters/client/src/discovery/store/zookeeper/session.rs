@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use zookeeper_client::{Client, Error as Reason, SessionInfo};
 
 use super::layout::Layout;
-use super::rubbish::Rubbish;
+use super::rubbish::PendingDeletes;
 use super::servers::Servers;
 use crate::discovery::error::Error;
 
@@ -29,11 +29,11 @@ pub(super) struct Session {
     servers: Arc<Servers>,
     /// What the servers are asked to keep it for without a sign of life.
     timeout: Duration,
-    link: tokio::sync::Mutex<Option<Arc<Link>>>,
+    link: tokio::sync::Mutex<Option<Arc<ServerConnection>>>,
     /// The node of each instance that was put there on this session, and its newest registration.
     nodes: Mutex<HashMap<String, (String, u64)>>,
     earlier: Mutex<Earlier>,
-    rubbish: Mutex<Rubbish>,
+    rubbish: Mutex<PendingDeletes>,
 }
 
 /// The nodes of a service are listed again for a new instance once the list is so old.
@@ -45,7 +45,7 @@ type Earlier = HashMap<String, (Instant, Arc<OnceCell<Nodes>>)>;
 type Nodes = Mutex<HashMap<String, Vec<String>>>;
 
 /// Why there is no connection.
-enum Lost {
+enum ConnectError {
     /// The session has expired.
     Session,
     Other(Error),
@@ -64,7 +64,7 @@ impl Session {
     }
 
     /// The connection there is, or a new one.
-    pub(super) async fn link(&self) -> Result<Arc<Link>, Error> {
+    pub(super) async fn link(&self) -> Result<Arc<ServerConnection>, Error> {
         let mut link = self.link.lock().await;
         let known = match &*link {
             Some(link) if link.is_up() => {
@@ -76,13 +76,15 @@ impl Session {
         };
         let was_known = known.is_some();
         let mut made = self.connect(known).await;
-        if was_known && matches!(made, Err(Lost::Session)) {
+        if was_known && matches!(made, Err(ConnectError::Session)) {
             made = self.connect(None).await;
         }
         let new = match made {
             Ok(new) => Arc::new(new),
-            Err(Lost::Session) => return Err(self.servers.unreachable("it ends new sessions at once")),
-            Err(Lost::Other(error)) => return Err(error),
+            Err(ConnectError::Session) => {
+                return Err(self.servers.unreachable("it ends new sessions at once"));
+            }
+            Err(ConnectError::Other(error)) => return Err(error),
         };
         if link.as_ref().is_none_or(|old| old.id() != new.id()) {
             self.nodes().clear();
@@ -92,8 +94,8 @@ impl Session {
         Ok(new)
     }
 
-    async fn connect(&self, known: Option<SessionInfo>) -> Result<Link, Lost> {
-        let servers = self.servers.list().await.map_err(Lost::Other)?;
+    async fn connect(&self, known: Option<SessionInfo>) -> Result<ServerConnection, ConnectError> {
+        let servers = self.servers.list().await.map_err(ConnectError::Other)?;
         let mut connector = Client::connector()
             .with_session_timeout(self.timeout)
             .with_connection_timeout((self.timeout * 2 / 5).min(SILENCE))
@@ -112,16 +114,16 @@ impl Session {
         });
         let client = match connected.await {
             Ok(client) => client,
-            Err(Reason::SessionExpired) => return Err(Lost::Session),
+            Err(Reason::SessionExpired) => return Err(ConnectError::Session),
             Err(Reason::NoHosts | Reason::Timeout) => {
-                return Err(Lost::Other(self.servers.silent(&servers).await));
+                return Err(ConnectError::Other(self.servers.silent(&servers).await));
             }
-            Err(reason) => return Err(Lost::Other(self.servers.error("/", reason))),
+            Err(reason) => return Err(ConnectError::Other(self.servers.error("/", reason))),
         };
         // This server may be behind the one that was spoken to before. What is asked next waits for this.
         drop(client.sync("/"));
         let task = spawner.task().take();
-        Ok(Link { client, task, is_open: Mutex::new(true) })
+        Ok(ServerConnection { client, task, is_open: Mutex::new(true) })
     }
 
     fn nodes(&self) -> MutexGuard<'_, HashMap<String, (String, u64)>> {
@@ -146,7 +148,7 @@ impl Session {
     /// since a program may have thousands to put.
     pub(super) async fn take_earlier(
         &self,
-        link: &Link,
+        link: &ServerConnection,
         layout: Layout,
         parent: &str,
         id: &str,
@@ -182,20 +184,20 @@ impl Session {
         }
     }
 
-    pub(super) fn rubbish(&self) -> MutexGuard<'_, Rubbish> {
+    pub(super) fn rubbish(&self) -> MutexGuard<'_, PendingDeletes> {
         self.rubbish.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A connection of a session.
-pub(super) struct Link {
+pub(super) struct ServerConnection {
     pub(super) client: Client,
     task: Option<AbortHandle>,
     /// The client panics if it is asked for a watch once its task has ended.
     is_open: Mutex<bool>,
 }
 
-impl Link {
+impl ServerConnection {
     /// The session's number.
     pub(super) fn id(&self) -> i64 {
         self.client.session_id().0
