@@ -16,7 +16,7 @@ use crate::event::QueryId;
 use crate::lamport::LamportTime;
 use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::{RequestCommand, RequestError, RequestId};
-use crate::swim::member::Status;
+use crate::swim::table::member::Status;
 
 /// Ties a [`Reply`] to its [`Command`]; chosen by the caller, never looked at by the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

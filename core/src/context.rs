@@ -14,12 +14,12 @@ use crate::event::Event;
 use crate::input::StreamId;
 use crate::lamport::{LamportClock, LamportTime};
 use crate::metrics::Metrics;
-use crate::notes::TroubleLog;
 use crate::output::{Output, StreamAction};
 use crate::rng::Rng;
 use crate::time::Time;
 use crate::timers::Timers;
 use crate::trace::{Cause, Decision, Trace};
+use crate::trouble_log::TroubleLog;
 
 /// Refusals waiting to be drained at most; more are counted only, so that a flood between two
 /// drains costs no memory.

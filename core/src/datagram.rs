@@ -4,10 +4,10 @@ use core::net::SocketAddr;
 
 use crate::error::{Malformed, Refusal};
 use crate::node::Node;
-use crate::swim::claims::{Accusation, AliveClaim};
-use crate::swim::gossip::Class;
-use crate::swim::merge::allowed;
+use crate::swim::claims::merge::allowed;
 use crate::swim::owned;
+use crate::swim::spreading::gossip::Class;
+use crate::swim::table::claim::{Accusation, AliveClaim};
 use crate::trace::Cause;
 use crate::wire::digest;
 use crate::wire::message::{Alive, Dead, Flag, Message, Suspect, malformed};

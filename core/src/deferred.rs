@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::command::{CommandError, Reply, Token};
 use crate::context::{Context, reply};
 use crate::swim::Swim;
-use crate::swim::gossip::Class;
+use crate::swim::spreading::gossip::Class;
 use crate::time::Time;
 
 /// Commands whose answer waits.

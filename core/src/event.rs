@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 use crate::command::JoinFailure;
 use crate::error::Refused;
 use crate::lamport::LamportTime;
-use crate::swim::member::Member;
+use crate::swim::table::member::Member;
 use crate::time::Time;
 
 /// Something the application may want to know.

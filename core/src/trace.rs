@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use crate::lamport::LamportTime;
 use crate::registry::record::{Key, Stamp};
-use crate::swim::member::{Incarnation, State, Status};
+use crate::swim::table::member::{Incarnation, State, Status};
 
 /// A decision with its cause.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use core::cmp::Ordering;
 use core::iter::FusedIterator;
 
 use crate::hash::{self, name_hash};
-use crate::swim::census::VersionCounts;
-use crate::swim::member::{Member, Status};
-use crate::swim::rings::on_rings;
+use crate::swim::spreading::rings::on_rings;
+use crate::swim::table::member::{Member, Status};
+use crate::swim::table::version_counts::VersionCounts;
 use crate::trie::{self, Pool, Trie};
 
 /// The members as a node knew them at one moment. Cheap to clone; a clone never changes.
@@ -260,7 +260,7 @@ mod tests {
 
     use super::View;
     use crate::lamport::LamportTime;
-    use crate::swim::member::{Identity, Member, State, Status, Versions};
+    use crate::swim::table::member::{Identity, Member, State, Status, Versions};
     use crate::trie::Record as _;
 
     fn identity(name: &str) -> Identity {

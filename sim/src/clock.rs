@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 
 /// A clock that never goes back but may be ahead, run at its own rate, or stand still.
 ///
@@ -183,7 +183,7 @@ mod tests {
     use quickcheck_macros::quickcheck;
 
     use super::*;
-    use crate::draw::Purpose;
+    use crate::rng::Purpose;
 
     fn at(nanos: u64) -> Time {
         Time::from_nanos(nanos)

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tidings_core::{Event, MemberEventKind, Output, Time};
 
 use crate::cluster::Cluster;
-use crate::draw::{Purpose, SeededRng};
 use crate::faults::{FaultKind, Pick, RestartMode};
 use crate::host::Machine;
 use crate::net::{HostId, Latency};
+use crate::rng::{Purpose, SeededRng};
 
 /// A failure that is not known to all after this time counts with it.
 const WAIT_MAX: Duration = Duration::from_secs(120);

@@ -197,7 +197,6 @@ mod defaults;
 mod detection;
 mod digest;
 mod disk;
-mod draw;
 mod evidence;
 pub mod explain;
 mod failure;
@@ -216,6 +215,7 @@ pub mod registry;
 mod replies;
 pub mod report;
 mod rider;
+mod rng;
 pub mod run;
 mod schedule;
 pub mod script;
@@ -243,10 +243,6 @@ pub use crate::clock::Clock;
 pub use crate::cluster::Cluster;
 pub use crate::digest::Digest;
 pub use crate::disk::Disk;
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::draw::Draw;
-pub use crate::draw::{Purpose, SeededRng};
 pub use crate::failure::each_seed;
 #[doc(hidden)]
 pub use crate::faults::Lie;
@@ -267,6 +263,10 @@ pub use crate::registry::{Registration, RegistrySettings, RegistryTask};
 pub use crate::replies::Answers;
 pub use crate::report::{Recorder, Report};
 pub use crate::rider::{Rider, RiderInput, RiderOutput, RiderStream};
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::rng::Draw;
+pub use crate::rng::{Purpose, SeededRng};
 pub use crate::script::Script;
 pub use crate::watch::{Observation, Violation};
 pub use crate::workload::{Task, Work};

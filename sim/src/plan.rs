@@ -5,11 +5,11 @@ use std::time::Duration;
 use tidings_core::{Config, View};
 
 use crate::cluster::Cluster;
-use crate::draw::{Purpose, SeededRng};
 use crate::host::Machine;
 use crate::net::{HostId, Latency, address};
 use crate::registry::RegistrySettings;
 use crate::rider::Rider;
+use crate::rng::{Purpose, SeededRng};
 use crate::world::{Start, World};
 
 /// Above so many hosts, events are not kept unless asked for.

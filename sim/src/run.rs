@@ -9,7 +9,7 @@ use tidings_core::{Config, State, Time};
 
 #[cfg(feature = "testing")]
 use crate::check::Checks;
-use crate::check::quiet::{self, LOOK, SETTLE};
+use crate::check::quiescence::{self, LOOK, SETTLE};
 use crate::cluster::Cluster;
 use crate::digest::Digest;
 use crate::evidence::Log;
@@ -376,7 +376,7 @@ impl Healed {
         }
         // A TTL may have ended a moment ago, and not everybody been told.
         self.agree(cluster, SETTLE)?;
-        quiet::last(cluster, &living, self.lies)
+        quiescence::last(cluster, &living, self.lies)
     }
 }
 
@@ -386,7 +386,7 @@ const fn look_again(waited: Duration) -> Duration {
 }
 
 fn has_nobody(cluster: &Cluster, host: HostId) -> bool {
-    cluster.host(host).node().is_some_and(|node| quiet::is_alone(&node.stats()))
+    cluster.host(host).node().is_some_and(|node| quiescence::is_alone(&node.stats()))
 }
 
 #[cfg(test)]

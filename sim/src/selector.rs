@@ -2,10 +2,10 @@
 
 use tidings_core::{Command, Time};
 
-use crate::draw::SeededRng;
 use crate::faults::Pick;
 use crate::host::Host;
 use crate::net::{HostId, Net};
+use crate::rng::SeededRng;
 
 /// All hosts at one moment, to pick some of.
 pub(crate) struct Selector<'a, R> {

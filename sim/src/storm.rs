@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::cluster::Cluster;
-use crate::draw::{Purpose, SeededRng};
 use crate::rider::Rider;
+use crate::rng::{Purpose, SeededRng};
 use crate::world::World;
 
 /// The stream that says when each host joins, apart from those of planned work.

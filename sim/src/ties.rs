@@ -1,7 +1,7 @@
 //! In which order events of the same time come, where that is left to chance.
 
-use crate::draw::SeededRng;
 use crate::hash::FastMap;
+use crate::rng::SeededRng;
 
 /// What makes an event happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -43,7 +43,7 @@ impl Ties {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::Purpose;
+    use crate::rng::Purpose;
 
     #[test]
     fn places_follow_from_the_cause_alone() {

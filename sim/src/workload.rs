@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{Command, QueryParams};
 
 use crate::defaults::is_default;
-use crate::draw::{Purpose, SeededRng};
 use crate::faults::Pick;
 use crate::net::HostId;
 use crate::registry::RegistryTask;
+use crate::rng::{Purpose, SeededRng};
 use crate::selector::Selector;
 use crate::streams;
 

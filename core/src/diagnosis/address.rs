@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv4Addr};
 
 use super::case::{Analysis, Report};
-use super::reach::is_deaf;
+use super::reachability::is_deaf;
 use super::{HostNetwork, ProblemKind, StreamTrial};
 
 /// The address that Debian and Ubuntu give the host's own name in `/etc/hosts`.

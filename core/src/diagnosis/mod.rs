@@ -16,18 +16,18 @@ mod address;
 mod blame;
 mod case;
 mod finding;
-mod fit;
-mod reach;
+mod member_report;
+mod mismatch;
+mod overload;
+mod reachability;
 mod refusals;
-mod state;
-mod testimony;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::swim::member::Status;
+use crate::swim::table::member::Status;
 use crate::time::Time;
 
 use self::case::Analysis;
@@ -36,15 +36,15 @@ pub use self::finding::Trouble;
 pub use self::finding::{Finding, ProblemKind};
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use self::testimony::Full;
+pub use self::member_report::Full;
 #[doc(hidden)]
-pub use self::testimony::Misfit;
+pub use self::member_report::Misfit;
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use self::testimony::Testimony;
+pub use self::member_report::Testimony;
 #[doc(hidden)]
-pub use self::testimony::mark;
-pub use self::testimony::{
+pub use self::member_report::mark;
+pub use self::member_report::{
     FullResource, HostNetwork, MemberReport, Mismatch, Peer, Refused, StreamTrial, short_hash,
 };
 
@@ -123,9 +123,9 @@ pub fn diagnose(evidence: &Evidence) -> Diagnosis {
     let mut case = Analysis::new(evidence);
     address::judge(&mut case);
     refusals::judge(&mut case);
-    fit::judge(&mut case);
-    reach::judge(&mut case);
-    state::judge(&mut case);
+    mismatch::judge(&mut case);
+    reachability::judge(&mut case);
+    overload::judge(&mut case);
     case.close(FINDINGS_MAX)
 }
 

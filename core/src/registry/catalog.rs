@@ -27,7 +27,7 @@ use super::check::Health;
 use super::node::NodeInfo;
 use super::record::{Entry, Record};
 use super::service::{Service, Text};
-use crate::swim::member::{Member, Status};
+use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
 use crate::view::View;
 

@@ -17,12 +17,12 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::time::Time;
 
-mod about_me;
-mod awake;
 mod checks;
+mod downtime;
 mod external;
 mod health;
 mod register;
+mod self_writes;
 mod validate;
 
 pub use self::checks::OwnCheck;

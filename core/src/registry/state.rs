@@ -10,14 +10,14 @@ use super::encoding::RECORD_MAX;
 use super::fetches::{Fetches, TO_FETCH_MAX};
 use super::held_back::{HELD_BACK_MAX, HeldBack};
 use super::interner::Interner;
+use super::journal::{self, Journal, Waiter};
 use super::limits::fits;
 use super::own::{LocalRecords, OwnCheck};
 use super::record::{Body, Kind, Record, Update};
 use super::remote_write::RemoteWrites;
 use super::reserved;
 use super::service::Text;
-use super::session::SyncSession;
-use super::store::{self, Journal, Waiter};
+use super::sync_session::SyncSession;
 use super::table::{Limits, Table};
 use super::view::RegistryView;
 use crate::command::{CommandError, Reply, Token};
@@ -87,7 +87,7 @@ impl Registry {
             remote: RemoteWrites::default(),
         };
         let Registry { table, own, texts, clock, .. } = &mut registry;
-        own.restore(cx, table, store::read(log, seed, texts));
+        own.restore(cx, table, journal::read(log, seed, texts));
         // A claim made from now on has to be later than those of earlier runs.
         let claims = table.of_owner(&own.me).filter(|record| record.key().node != own.me);
         for info in claims.filter_map(Record::node) {

@@ -9,16 +9,16 @@ use bytes::BytesMut;
 
 use super::frames::Frame;
 use super::service::Text;
-use super::session::SyncSession;
 use super::state::Registry;
+use super::sync_session::SyncSession;
 use super::table::{SHARED_KEY, WHOLE_KEY};
 use crate::context::Context;
 use crate::event::Event;
 use crate::input::StreamId;
 use crate::output::StreamAction;
 use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
 use crate::swim::packets::fresh_nonce;
-use crate::swim::streams::Purpose;
 use crate::timers::{Key, Tick};
 use crate::trie::Record as _;
 use crate::wire::frame;

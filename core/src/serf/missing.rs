@@ -10,10 +10,10 @@ use crate::context::Context;
 use crate::event::MemberEventKind;
 use crate::lamport::LamportTime;
 use crate::serf::Serf;
-use crate::serf::intent::IntentKind;
+use crate::serf::members::intent::IntentKind;
 use crate::swim::Swim;
-use crate::swim::member::{Identity, Member, State, Status, Versions};
-use crate::swim::merge::allowed;
+use crate::swim::claims::merge::allowed;
+use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 
 impl Serf {
     /// Adds the members that only the snapshot knows to the view, as failed.

@@ -3,17 +3,6 @@
 //! The layer is fed by the node with what SWIM noticed and with the Serf messages that arrived; it
 //! speaks through SWIM's broadcast queue.
 
-pub mod coalesce;
-pub mod coordinate;
-pub mod dedup;
-pub mod filter;
-pub mod intent;
-pub mod keys;
-pub mod restore;
-pub mod snapshot;
-pub mod told;
-pub mod vivaldi;
-
 #[doc(hidden)]
 #[deprecated(note = "use `tidings_core::{LamportClock, LamportTime}`")]
 pub mod clock {
@@ -22,36 +11,27 @@ pub mod clock {
 #[doc(hidden)]
 #[deprecated(note = "use `tidings_core::swim::tags`")]
 pub mod tags {
-    pub use crate::swim::tags::{Iter, Tags};
+    pub use crate::swim::table::tags::{Iter, Tags};
 }
 
-mod absent;
-mod awaited;
-mod direct;
-mod event;
-mod evidence;
-mod heard;
-mod holdings;
-mod internal;
-mod kin;
-mod large;
-mod leave;
-mod member;
+pub(crate) mod coordinates;
+pub(crate) mod events;
+pub(crate) mod members;
 mod missing;
-mod order;
-mod overstay;
-mod peers;
-mod queries;
-mod query;
-mod re2;
-mod reap;
-mod record;
-mod removal;
-mod respond;
-mod sync;
-mod telling;
-mod transfer;
-mod votes;
+mod push_pull;
+pub(crate) mod queries;
+pub(crate) mod restart;
+mod usage;
+pub use crate::serf::coordinates::coordinate;
+pub use crate::serf::coordinates::vivaldi;
+pub use crate::serf::events::coalesce;
+pub use crate::serf::events::dedup;
+pub use crate::serf::events::delivered as told;
+pub use crate::serf::members::intent;
+pub use crate::serf::queries::filter;
+pub use crate::serf::queries::keys;
+pub use crate::serf::restart::restore;
+pub use crate::serf::restart::snapshot;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -67,19 +47,19 @@ use crate::context::{Context, give_back};
 use crate::event::QueryId;
 use crate::input::PersistId;
 use crate::lamport::{LamportClock, LamportTime};
-use crate::serf::absent::NonMembers;
-use crate::serf::coalesce::MemberCoalescer;
-use crate::serf::dedup::{EventBuffer, QueryBuffer};
-use crate::serf::large::LargeMessages;
+use crate::serf::events::coalesce::MemberCoalescer;
+use crate::serf::events::dedup::{EventBuffer, QueryBuffer};
+use crate::serf::events::delivery::EventDelivery;
+use crate::serf::members::non_members::NonMembers;
+use crate::serf::queries::large_messages::LargeMessages;
 #[cfg(feature = "testing")]
-pub(crate) use crate::serf::large::{OFFER, Offer, WANT};
-use crate::serf::queries::{KeyAnswer, OpenQuery, PendingQuery};
-use crate::serf::restore::Restored;
-use crate::serf::snapshot::Snapshot;
-use crate::serf::telling::EventDelivery;
+pub(crate) use crate::serf::queries::large_messages::{OFFER, Offer, WANT};
+use crate::serf::queries::open_queries::{KeyAnswer, OpenQuery, PendingQuery};
+use crate::serf::restart::restore::Restored;
+use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
-use crate::swim::gossip::{Class, Waiter};
-use crate::swim::members::Members;
+use crate::swim::spreading::gossip::{Class, Waiter};
+use crate::swim::table::members::Members;
 use crate::time::Time;
 use crate::timers::{Key, Tick};
 use crate::wire::message::MessageType;
@@ -163,7 +143,7 @@ enum Wait {
     /// The leave goes on.
     Leave,
     /// The members are asked who has an event.
-    Heard(Box<heard::ReceiptTally>),
+    Heard(Box<queries::event_receipts::ReceiptTally>),
 }
 
 impl Serf {

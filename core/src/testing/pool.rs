@@ -12,9 +12,9 @@ use crate::input::Input;
 use crate::node::Node;
 use crate::output::Output;
 use crate::registry::record::Record;
-use crate::sent_states::StateCache;
-use crate::swim::members::Lent;
+use crate::state_cache::StateCache;
 use crate::swim::packets::Scratch;
+use crate::swim::table::members::Lent;
 use crate::time::Time;
 use crate::trie::Pool;
 

@@ -9,10 +9,10 @@ use crate::config::Config;
 use crate::error::ConfigError;
 use crate::lamport::LamportTime;
 use crate::node::Node;
-use crate::serf::restore::Restored;
-use crate::swim::member::{Identity, Member, State, Status, Versions};
-use crate::swim::members::Members;
-use crate::swim::meta::encode_meta;
+use crate::serf::restart::restore::Restored;
+use crate::swim::table::member::{Identity, Member, State, Status, Versions};
+use crate::swim::table::members::Members;
+use crate::swim::table::meta::encode_meta;
 use crate::time::Time;
 use crate::view::View;
 

@@ -79,7 +79,7 @@ mod packets;
 mod peaks;
 mod place;
 mod probes;
-pub(crate) mod quiet;
+pub(crate) mod quiescence;
 mod recent;
 mod registry;
 mod rings;

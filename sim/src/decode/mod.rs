@@ -1,7 +1,7 @@
 //! Packets as the nodes read them that get them, for whoever watches a run.
 
+mod describe;
 mod said;
-mod words;
 
 use std::fmt;
 
@@ -13,8 +13,8 @@ use tidings_core::wire::packet::Opener;
 use tidings_core::wire::serf_message::SerfType;
 use tidings_core::{Config, Incarnation, Refusal};
 
+pub(crate) use self::describe::{frame_in_full, in_full};
 pub(crate) use self::said::{AgedUpdate, RingContent};
-pub(crate) use self::words::{frame_in_full, in_full};
 
 /// Reads datagrams, reusing its memory from one to the next.
 #[derive(Clone, Debug, Default)]

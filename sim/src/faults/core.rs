@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{FaultKind, LinkPick, Pick, RestartMode};
-use crate::draw::{Purpose, SeededRng};
 use crate::net::{HostId, Net};
+use crate::rng::{Purpose, SeededRng};
 
 /// The stream that the core is drawn from: no fault has this number.
 const STREAM: u64 = u64::MAX;

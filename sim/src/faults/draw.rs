@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{CrashPoint, FaultKind, LinkPick, Pick, RestartMode, Shape};
-use crate::draw::SeededRng;
+use crate::rng::SeededRng;
 
 /// Faults of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -12,11 +12,11 @@ use tidings_core::wire::packet::Closer;
 use tidings_core::wire::serf_message::{Join, Leave, UserEvent};
 use tidings_core::{LamportTime, Member, State, StreamId};
 
-use super::act::{Effect, Injector};
-use super::lie::ForgedMessage;
-use crate::draw::SeededRng;
+use super::forged::ForgedMessage;
+use super::inject::{Effect, Injector};
 use crate::net::stream::Part;
 use crate::net::{HostId, Parcel, Transport};
+use crate::rng::SeededRng;
 
 /// Part of a fault's stream: what the liars say.
 const LIES: u64 = 1 << 33;

@@ -3,35 +3,35 @@
 //! Each fault draws from a stream of its own, so that taking one away changes nothing about what
 //! the others do by themselves.
 
-mod act;
 mod core;
+mod crash_point;
 mod draw;
+mod forged;
 mod hostile;
-mod lie;
-mod moment;
+mod inject;
 mod pick;
 mod plan;
 mod process;
 mod shape;
 mod sort;
 mod steps;
-mod struck;
+mod targets;
 mod text;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::act::{Effect, Injector};
 pub use self::core::{Core, Fate};
+pub use self::crash_point::CrashPoint;
+#[doc(hidden)]
+pub use self::crash_point::Moment;
 pub use self::draw::Group;
 pub(crate) use self::draw::members as draw_members;
-pub use self::lie::ForgedMessage;
+pub use self::forged::ForgedMessage;
 #[doc(hidden)]
-pub use self::lie::Lie;
-pub use self::moment::CrashPoint;
-#[doc(hidden)]
-pub use self::moment::Moment;
+pub use self::forged::Lie;
+pub(crate) use self::inject::{Effect, Injector};
 pub use self::pick::{LinkPick, Pick};
 pub(crate) use self::plan::Faults;
 pub use self::shape::Shape;
@@ -329,7 +329,7 @@ pub enum FaultKind {
         members: Pick,
         #[serde(with = "crate::span")]
         every: Duration,
-        #[serde(default = "lie::all", skip_serializing_if = "lie::is_all")]
+        #[serde(default = "forged::all", skip_serializing_if = "forged::is_all")]
         lies: Vec<ForgedMessage>,
     },
 }

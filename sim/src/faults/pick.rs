@@ -7,8 +7,8 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::defaults::{is_default, is_yes};
-use crate::draw::SeededRng;
 use crate::net::{HostId, Links, Net};
+use crate::rng::SeededRng;
 
 /// Some of the cluster's hosts.
 ///
@@ -135,7 +135,7 @@ impl LinkPick {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::Purpose;
+    use crate::rng::Purpose;
 
     #[test]
     fn picks_pick() {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tidings_core::{Output, Time};
 
-use super::moment::{CrashPoint, Doomed};
+use super::crash_point::{CrashPoint, Doomed};
 use super::{Fault, FaultKind, RestartMode};
-use crate::draw::{Purpose, SeededRng};
 use crate::net::{ConditionId, HostId, Net};
+use crate::rng::{Purpose, SeededRng};
 use crate::streams;
 
 /// Part of a fault's stream: whom it strikes.

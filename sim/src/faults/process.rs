@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::RestartMode;
-use super::act::{Effect, Injector};
+use super::inject::{Effect, Injector};
 use super::plan::Undo;
 use crate::net::HostId;
 

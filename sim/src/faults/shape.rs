@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Pick;
-use crate::draw::SeededRng;
 use crate::net::{HostId, Links, Net};
+use crate::rng::SeededRng;
 
 /// How a network falls apart.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -100,7 +100,7 @@ fn ring(all: &[HostId]) -> Links {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::Purpose;
+    use crate::rng::Purpose;
 
     /// Pairs that cannot talk, counted one way.
     fn cut(shape: &Shape, n: usize) -> usize {

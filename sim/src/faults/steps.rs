@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use super::act::Injector;
+use super::inject::Injector;
 use super::plan::Undo;
 use super::{FaultKind, Pick, Shape};
 use crate::net::condition::Change;

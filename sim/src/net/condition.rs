@@ -7,7 +7,7 @@ use tidings_core::Time;
 use tidings_core::wire::message::MessageType;
 
 use super::{Arrival, Arrivals, Contents, Damage, HEADER_BYTES, HostId, LostTo, Parcel, Transport};
-use crate::draw::{SeededRng, unit};
+use crate::rng::{SeededRng, unit};
 
 /// Names a condition in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -328,8 +328,8 @@ fn delay_all(copies: &mut Arrivals, by: Duration) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::Purpose;
     use crate::net::{Latency, Net};
+    use crate::rng::Purpose;
     use tidings_core::Config;
 
     const MS: Duration = Duration::from_millis(1);

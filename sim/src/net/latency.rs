@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::draw::unit;
+use crate::rng::unit;
 
 /// A distribution of one-way delays.
 ///
@@ -127,7 +127,7 @@ fn polynomial(coefficients: &[f64], x: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::{Purpose, SeededRng};
+    use crate::rng::{Purpose, SeededRng};
 
     const MS: Duration = Duration::from_millis(1);
 

@@ -17,8 +17,8 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tidings_core::{Config, Time};
 
-use crate::draw::{Purpose, SeededRng};
 use crate::hash::FastHasher;
+use crate::rng::{Purpose, SeededRng};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use condition::Condition;

@@ -5,7 +5,7 @@ use super::Scale;
 use super::pool::Pool;
 use super::stats::{self, Estimate};
 use super::table::{Band, Row, Stated, Table};
-use crate::draw::{Purpose, SeededRng};
+use crate::rng::{Purpose, SeededRng};
 
 /// Sites of the published rumour tables.
 const SITES: usize = 1000;

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use tidings_core::{Config, Event, MemberEventKind, Time};
 
 use super::Dissemination;
-use crate::draw::{Purpose, SeededRng};
 use crate::faults::{Fault, FaultKind, Pick};
 use crate::net::{HostId, Latency};
+use crate::rng::{Purpose, SeededRng};
 use crate::{Cluster, Machine, Plan};
 
 /// Agents in every run.

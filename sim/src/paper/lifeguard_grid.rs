@@ -7,7 +7,7 @@ use super::lifeguard_published::TUNINGS;
 use super::pool::Pool;
 use super::record::Record;
 use super::{Dissemination, Scale};
-use crate::draw::{Purpose, SeededRng};
+use crate::rng::{Purpose, SeededRng};
 
 /// A configuration with its runs of both experiments.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use tidings_core::wire::message::Dead;
 use tidings_core::{Cause, Config, Decision, Incarnation, Output, State, Time};
 
 use super::Dissemination;
-use crate::draw::{Purpose, SeededRng};
+use crate::rng::{Purpose, SeededRng};
 use crate::{Cluster, Observation, Plan};
 
 /// The protocol period.

@@ -10,7 +10,7 @@ use super::pool::Pool;
 use super::stats::{self, Estimate};
 use super::swim::{PERIOD, STEPS, Variant, configure, multicast, reports};
 use super::table::{Band, Row, Table};
-use crate::draw::{Purpose, SeededRng};
+use crate::rng::{Purpose, SeededRng};
 use crate::{Cluster, Observation};
 
 const MEMBERS: usize = 17;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use tidings_core::CheckId;
 use tidings_core::registry::check::{CheckSpec, Health, Probe};
 
-use crate::draw::{Purpose, SeededRng};
 use crate::host::{Host, HostInput};
 use crate::net::HostId;
+use crate::rng::{Purpose, SeededRng};
 
 /// A probe that ends takes at most this part of its time-out.
 const QUICK: f64 = 0.5;

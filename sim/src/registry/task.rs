@@ -10,9 +10,9 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::Service;
 
 use super::registration::{Registration, report};
-use crate::draw::SeededRng;
 use crate::faults::{Pick, draw_members};
 use crate::net::HostId;
+use crate::rng::SeededRng;
 use crate::selector::Selector;
 
 /// Services that random work is about.

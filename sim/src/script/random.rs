@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::{Random, Route, Script, Settings, Variant};
-use crate::draw::{Purpose, SeededRng};
 use crate::faults::{Core, Fate, Fault, FaultKind, Group, Pick, Shape, draw_members};
 use crate::net::Latency;
+use crate::rng::{Purpose, SeededRng};
 use crate::workload::{Task, Work};
 
 /// Streams of drawn faults and work are numbered from here, apart from those written by hand.

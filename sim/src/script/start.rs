@@ -5,8 +5,8 @@ use tidings_core::Time;
 use super::{Route, Script, Settings};
 use crate::check::Checks;
 use crate::cluster::Cluster;
-use crate::draw::{Purpose, SeededRng};
 use crate::net::Net;
+use crate::rng::{Purpose, SeededRng};
 
 /// The stream that picks who keeps a registry, apart from those of variants.
 const REGISTRY_STREAM: u64 = u64::MAX;

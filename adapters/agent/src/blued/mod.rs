@@ -18,10 +18,10 @@
 mod address;
 pub(crate) mod announce;
 mod app;
+mod app_file;
 mod apps;
-mod heard;
-mod kept;
 mod names;
+mod remote_apps;
 pub(crate) mod rest;
 mod routers;
 
@@ -44,8 +44,8 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 pub use self::app::App;
+use self::app_file::AppFile;
 use self::apps::Apps;
-use self::kept::AppFile;
 pub(crate) use self::names::{EVENTS, RPC_ADDR};
 pub(crate) use self::routers::RouterJson;
 use self::routers::{Checksum, Routers};

@@ -13,7 +13,7 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 
 use super::address;
-use super::heard::RemoteApps;
+use super::remote_apps::RemoteApps;
 use crate::catalog::LiveCatalog;
 
 /// Checksums remembered; then all are forgotten and computed anew.

@@ -2,14 +2,14 @@
 
 pub(crate) mod decode;
 mod directory;
-mod reach;
+mod dns_warnings;
 pub(crate) mod registration;
 
 pub(crate) use self::decode::Fields;
 #[doc(hidden)]
 pub use self::directory::Directory;
 pub use self::directory::{LiveCatalog, Watch};
-pub(crate) use self::reach::{warning_of, warnings};
+pub(crate) use self::dns_warnings::{warning_of, warnings};
 pub use self::registration::Allowed;
 pub(crate) use self::registration::{
     Registration, RegistrationError, SCRIPTS_OFF, check_meta, lone_check, own_service, pairs,

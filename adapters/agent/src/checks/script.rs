@@ -11,7 +11,7 @@ use tokio::net::unix::pipe;
 use tokio::process::Command;
 
 use super::Outcome;
-use crate::children;
+use crate::child_process;
 use crate::errors::{not_started, reason};
 use crate::output::OutputTail;
 
@@ -68,7 +68,7 @@ async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(E
     let (mut child, _awaited) = {
         let mut command = Command::new(program);
         command.args(args).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-        children::spawn(command.process_group(0).kill_on_drop(true))?
+        child_process::spawn(command.process_group(0).kill_on_drop(true))?
     };
     let _group = Group(child.id().and_then(|id| Some(Pid::from_raw(i32::try_from(id).ok()?))));
     let reader = pipe::Receiver::from_owned_fd(reader.into())?;

@@ -15,8 +15,8 @@ use tidings_tokio::Error;
 use tokio::time::Instant;
 
 use super::ConsulApi;
+use super::catalog_read::ListFilter;
 use super::json;
-use super::reading::ListFilter;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::{self, RegistrationError};
 use crate::catalog::{Watch, warnings};

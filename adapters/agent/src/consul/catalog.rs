@@ -9,9 +9,9 @@ use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
 use super::ConsulApi;
+use super::catalog_read::{ListFilter, read};
 use super::json::{self, CheckEntry};
 use super::near::Near;
-use super::reading::{ListFilter, read};
 use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::SERVICE;

@@ -10,8 +10,8 @@ use tidings_core::Coordinate;
 use tokio::time::Instant;
 
 use super::catalog_write::as_spelt;
-use super::positions::TOLD_MAX;
-use super::{ConsulApi, json, reading};
+use super::external_coordinates::TOLD_MAX;
+use super::{ConsulApi, catalog_read, json};
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::web::EncodedJson;
@@ -122,7 +122,7 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answe
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
     let (index, all) = awaited(api, params).await?;
-    Ok(reading::state(index, Body::Written(EncodedJson::new(all))))
+    Ok(catalog_read::state(index, Body::Written(EncodedJson::new(all))))
 }
 
 pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
@@ -130,7 +130,7 @@ pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, A
     let (index, _) = awaited(api, params).await?;
     match coordinates(api, vec![as_spelt(api, name.as_str().into()).to_string()]).await {
         found if found.is_empty() => Ok(Answer::new(StatusCode::NOT_FOUND, Body::Empty)),
-        found => Ok(reading::state(index, Body::Json(found.into()))),
+        found => Ok(catalog_read::state(index, Body::Json(found.into()))),
     }
 }
 

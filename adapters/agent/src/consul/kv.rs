@@ -11,7 +11,7 @@ use serde::{Serialize, Serializer};
 use tidings_core::store::{Condition, Entry, Failure, Operation, SessionId};
 
 use super::ConsulApi;
-use super::reading;
+use super::catalog_read;
 use super::router::{cleaned, moved, not_allowed};
 use crate::quote::Quoted;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
@@ -145,7 +145,7 @@ pub(super) async fn read_store(
 
 /// What was read, as JSON.
 pub(super) fn with_index(index: u64, list: &impl Serialize) -> Answer {
-    reading::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
+    catalog_read::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
 }
 
 async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Answer> {
@@ -161,7 +161,10 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
     };
     let ReadResult { index, entries, .. } = read_store(api, params, what).await?;
     if entries.is_empty() {
-        return Ok(Answer { status: StatusCode::NOT_FOUND, ..reading::state(index.max(1), Body::Empty) });
+        return Ok(Answer {
+            status: StatusCode::NOT_FOUND,
+            ..catalog_read::state(index.max(1), Body::Empty)
+        });
     }
     if keys {
         let separator = params.get("separator").unwrap_or_default();
@@ -169,7 +172,7 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
     }
     if params.has("raw") && !recurse {
         let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();
-        let answer = reading::state(index.max(1), Body::Other("text/plain", value));
+        let answer = catalog_read::state(index.max(1), Body::Other("text/plain", value));
         // A browser must not run what somebody has stored.
         return Ok(answer
             .with("x-content-type-options", "nosniff")

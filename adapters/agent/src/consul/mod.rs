@@ -16,16 +16,19 @@
 //! | `event_log`, `query_store`, `positions` | what the API keeps itself |
 //! | `template` | prepared queries for many names |
 
-mod absent;
 mod agent;
 mod agent_service;
 mod cache;
 mod catalog;
+mod catalog_read;
 mod catalog_write;
 mod control;
 mod coordinates;
+mod entry_cache;
 mod event_log;
 mod events;
+mod external_coordinates;
+mod forwarded;
 pub(crate) mod fuzz;
 mod host;
 pub(crate) mod json;
@@ -33,13 +36,8 @@ mod kv;
 mod metrics;
 mod near;
 mod overview;
-mod page;
-mod parts;
-mod passed_on;
-mod positions;
 mod query;
 mod query_store;
-mod reading;
 mod router;
 mod routes;
 mod server;
@@ -48,15 +46,17 @@ mod status;
 mod template;
 mod txn;
 mod txn_registry;
+mod ui;
+mod unsupported;
 
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, watch};
 
 use self::cache::Cache;
+use self::entry_cache::EntryCache;
 use self::event_log::EventLog;
-use self::parts::EntryCache;
-use self::positions::ExternalCoordinates;
+use self::external_coordinates::ExternalCoordinates;
 use self::query_store::Queries;
 pub use self::server::{ReloadRequest, Server, Setup};
 use crate::catalog::LiveCatalog;
@@ -65,7 +65,7 @@ use crate::control::Control;
 use crate::dns::Counts;
 use crate::operations::Operator;
 use crate::store::StoreBackend;
-use crate::store::elsewhere::Forwarder;
+use crate::store::forward::Forwarder;
 use crate::web::Answer;
 
 /// What all handlers work with.
@@ -107,7 +107,7 @@ impl ConsulApi {
     /// # Errors
     /// The answer of an agent that keeps none.
     fn keeper(&self) -> Result<&StoreBackend, Answer> {
-        self.keeper.as_deref().ok_or_else(absent::store)
+        self.keeper.as_deref().ok_or_else(unsupported::store)
     }
 
     /// The refusal of a request that is for another data centre than this one; an empty name is this one.

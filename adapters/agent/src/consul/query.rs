@@ -10,10 +10,10 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::ConsulApi;
+use super::catalog_read;
 use super::json;
 use super::near::Near;
 use super::query_store::KEPT_MAX;
-use super::reading;
 use super::router::not_allowed;
 use super::template;
 use crate::catalog::decode::{self, Fields};
@@ -87,7 +87,7 @@ fn missing(id: &str) -> String {
 }
 
 fn with_index(value: Value, index: u64) -> Answer {
-    reading::with_headers((index, answer::written(&value)), "leader")
+    catalog_read::with_headers((index, answer::written(&value)), "leader")
 }
 
 /// What there is now, or once something has changed.

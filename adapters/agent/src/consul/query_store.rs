@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::template::is_template;
-use crate::dice::SharedRng;
 use crate::files;
+use crate::rng::SharedRng;
 
 /// Queries kept at most.
 pub(super) const KEPT_MAX: usize = 4096;

@@ -6,10 +6,10 @@ use tidings_core::registry::catalog::Catalog;
 
 use super::catalog::node_named;
 use super::routes::{self, Endpoint};
-use super::{ConsulApi, absent, control, kv, page, reading, txn};
+use super::{ConsulApi, catalog_read, control, kv, txn, ui, unsupported};
 use crate::catalog::Watch;
 use crate::log::Log;
-use crate::store::elsewhere::ForwardResult;
+use crate::store::forward::ForwardResult;
 use crate::web::access::{Access, is_cross_origin};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, BlockingQuery, Params, Since};
@@ -45,7 +45,7 @@ impl Api for ConsulApi {
             return None;
         }
         // It is the same everywhere, and asks its reader for the token.
-        if self.config.ui && page::has(head.path) {
+        if self.config.ui && ui::has(head.path) {
             return None;
         }
         let commands = head.method != Method::GET && control::has(head.path);
@@ -78,8 +78,8 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     {
         return Answer::bad(UNPRINTABLE);
     }
-    if api.config.ui && page::has(&request.path) {
-        return refuse_method(&request, &Method::GET).unwrap_or_else(|| page::answer(&request.path));
+    if api.config.ui && ui::has(&request.path) {
+        return refuse_method(&request, &Method::GET).unwrap_or_else(|| ui::answer(&request.path));
     }
     let Some((endpoint, argument)) = routes::find(&request.path) else {
         return Answer::new(StatusCode::NOT_FOUND, Body::Empty);
@@ -99,7 +99,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     if endpoint.stored && (api.keeper.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
             ForwardResult::Here => {}
-            ForwardResult::Nobody => return absent::store(),
+            ForwardResult::Nobody => return unsupported::store(),
             ForwardResult::Elsewhere(answer) => return answer,
         }
     }
@@ -116,7 +116,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     let now = || look_up(api, endpoint, &watch, &request);
     match waiting {
         Some(waiting @ BlockingQuery { since: Since::Index(index), .. }) => {
-            reading::wait(api, watch.clone(), index, waiting.end(), now).await
+            catalog_read::wait(api, watch.clone(), index, waiting.end(), now).await
         }
         _ => now().await,
     }
@@ -153,7 +153,7 @@ fn stamp(catalog: &Catalog, part: &Watch) -> u64 {
 
 /// The place of what was asked for; who sends something is not shown a page about it.
 pub(super) fn moved(request: &Request, path: String) -> Answer {
-    let answer = page::moved(&request.params.behind(path));
+    let answer = ui::moved(&request.params.behind(path));
     if matches!(request.method, Method::GET | Method::HEAD) {
         answer
     } else {

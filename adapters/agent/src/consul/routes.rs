@@ -6,8 +6,8 @@ use std::pin::Pin;
 use http::Method;
 
 use super::{
-    ConsulApi, absent, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv,
-    metrics, overview, query, session, status, txn,
+    ConsulApi, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
+    overview, query, session, status, txn, unsupported,
 };
 use crate::catalog::Watch;
 use crate::web::answer::Answer;
@@ -101,17 +101,17 @@ const ROUTES: &[Endpoint] = &[
     route!(PUT "/v1/coordinate/update", coordinates::update),
     route!(ANY "/v1/query", query::queries),
     route!(ANY "/v1/query/*", query::query),
-    route!(GET "/v1/catalog/connect/*", absent::mesh),
-    route!(GET "/v1/health/connect/*", absent::mesh),
-    route!(GET "/v1/health/ingress/*", absent::mesh),
-    route!(ANY "/v1/agent/token/*", absent::acl),
-    route!(ANY "/v1/acl/*", absent::acl),
+    route!(GET "/v1/catalog/connect/*", unsupported::mesh),
+    route!(GET "/v1/health/connect/*", unsupported::mesh),
+    route!(GET "/v1/health/ingress/*", unsupported::mesh),
+    route!(ANY "/v1/agent/token/*", unsupported::acl),
+    route!(ANY "/v1/acl/*", unsupported::acl),
     route!(ANY "/v1/kv", kv::keys),
     route!(ANY "/v1/kv/*", kv::kv).stored(),
     route!(GET "/v1/session/locks", overview::locks).stored(),
     route!(ANY "/v1/session/*", session::session).stored(),
     route!(ANY "/v1/txn", txn::txn).stored(),
-    route!(ANY "/v1/snapshot", absent::snapshot),
+    route!(ANY "/v1/snapshot", unsupported::snapshot),
 ];
 
 fn node(name: &str) -> Watch {

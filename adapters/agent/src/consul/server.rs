@@ -11,10 +11,10 @@ use tokio::task::JoinHandle;
 
 use super::ConsulApi;
 use super::cache::Cache;
+use super::entry_cache::EntryCache;
 use super::event_log::EventLog;
-use super::parts::EntryCache;
-use super::passed_on;
-use super::positions::ExternalCoordinates;
+use super::external_coordinates::ExternalCoordinates;
+use super::forwarded;
 use super::query_store::Queries;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
@@ -23,7 +23,7 @@ use crate::dns::Counts;
 use crate::operations::Operator;
 use crate::socket::Listener;
 use crate::store;
-use crate::store::elsewhere::Forwarder;
+use crate::store::forward::Forwarder;
 use crate::tls::Certificates;
 use crate::web::{Style, serve};
 
@@ -127,7 +127,7 @@ impl Server {
             left,
         });
         tasks.extend(
-            passed_on.map(|requests| tokio::spawn(passed_on::answer_all(Arc::clone(&api), requests))),
+            passed_on.map(|requests| tokio::spawn(forwarded::answer_all(Arc::clone(&api), requests))),
         );
         tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates)));
         Ok(Server { addr, tasks, left: has_left })

@@ -17,7 +17,7 @@ use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::duration;
 use crate::store::ReadTarget;
-use crate::store::ends::{SERF_HEALTH, health};
+use crate::store::session_invalidation::{SERF_HEALTH, health};
 use crate::uuid;
 use crate::web::answer::Answer;
 use crate::web::request::Request;

@@ -10,11 +10,11 @@ use tidings_core::store::{Condition, Operation};
 use super::kv::{EntryJson, NO_UUID, number};
 use super::router::not_allowed;
 use super::txn_registry::{self, Step};
-use super::{ConsulApi, absent};
+use super::{ConsulApi, unsupported};
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
 use crate::quote::Quoted;
 use crate::store::INDEX_MAX;
-use crate::store::elsewhere::ForwardResult;
+use crate::store::forward::ForwardResult;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
@@ -100,7 +100,7 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
             Ok(outcome["Results"].as_array().cloned().unwrap_or_default())
         }
         ForwardResult::Elsewhere(refusal) => Err(refusal),
-        ForwardResult::Here | ForwardResult::Nobody => Err(absent::store()),
+        ForwardResult::Here | ForwardResult::Nobody => Err(unsupported::store()),
     }
 }
 

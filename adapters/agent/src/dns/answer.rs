@@ -8,14 +8,14 @@ use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tidings_core::registry::check::Health;
 
 use super::Set;
-use super::fit::{RECORD_MIN, least};
 use super::name::Name;
 use super::question::{QueryTarget, subject};
 use super::reach::{FOLLOWED_MAX, Reached, Target};
 use super::record::{Data, Rcode, Record, Reply, kind};
+use super::truncate::{RECORD_MIN, least};
 use super::zone::{Domain, Zone};
 use crate::config::DnsConfig;
-use crate::dice::SharedRng;
+use crate::rng::SharedRng;
 
 /// Agents that are named as servers of the zone, besides the one that answers.
 const OTHER_SERVERS: usize = 2;

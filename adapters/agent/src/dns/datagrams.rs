@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
-use super::fit::Transport;
+use super::truncate::Transport;
 
 #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
 use self::addressed as system;

@@ -12,15 +12,15 @@ use tidings_core::{Command, Config, Input, Node, Time, Token};
 use super::answer::{Lookup, Outcome};
 use super::decode::HEAD;
 use super::encode::{Style, query};
-use super::fit::{SizeLimit, Transport, fitted};
 use super::multicast;
 use super::name::Name;
 use super::recursor;
 use super::request::{Parsed, Request, parse};
+use super::truncate::{SizeLimit, Transport, fitted};
 use super::zone::Zone;
 use crate::config::Truncation;
 use crate::config::{DnsConfig, ServiceTtl, Soa};
-use crate::dice::SharedRng;
+use crate::rng::SharedRng;
 
 /// The instances: service, ID, tag, address. The names of many are one, so that answers
 /// do not fit; an address may be a name, ours or another's, and even lead back to itself.

@@ -25,7 +25,6 @@ mod counts;
 mod datagrams;
 mod decode;
 mod encode;
-mod fit;
 pub(crate) mod fuzz;
 pub(crate) mod multicast;
 mod name;
@@ -36,6 +35,7 @@ mod recursor;
 mod request;
 mod respond;
 mod server;
+mod truncate;
 mod zone;
 
 pub use self::counts::Counts;

@@ -10,10 +10,10 @@ use tokio::time::timeout;
 
 use super::decode::{Content, Decoder, HEAD, Received};
 use super::encode::query;
-use super::fit::{SizeLimit, Transport};
 use super::name::Name;
 use super::record::{Edns, IN, Rcode, Record};
 use super::request::{Request, bit};
+use super::truncate::{SizeLimit, Transport};
 
 /// Records taken from one answer; further ones are left out.
 const RECORDS_MAX: usize = 1000;

@@ -8,15 +8,15 @@ use tokio::task::JoinSet;
 use super::answer::{Lookup, Outcome, asks_for_address, soa};
 use super::counts::{self, Counts};
 use super::encode::Style;
-use super::fit::{SizeLimit, Transport, fitted};
 use super::name::Name;
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::recursor::Recursors;
 use super::request::{Parsed, Request, parse};
+use super::truncate::{SizeLimit, Transport, fitted};
 use super::zone::Zone;
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
-use crate::dice::SharedRng;
+use crate::rng::SharedRng;
 
 /// Names of others that are looked up for one answer.
 const FOREIGN_MAX: usize = 8;

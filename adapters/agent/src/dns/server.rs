@@ -16,14 +16,14 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::counts::Counts;
 use super::datagrams::Datagrams;
-use super::fit::Transport;
 use super::recursor::Recursors;
 use super::respond::{Responder, Response};
+use super::truncate::Transport;
 use super::zone::Zone;
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
-use crate::dice::SharedRng;
 use crate::errors::ListenError;
+use crate::rng::SharedRng;
 
 /// Datagrams answered before others get their turn.
 const BATCH: usize = 32;

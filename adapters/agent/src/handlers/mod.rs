@@ -20,12 +20,12 @@ mod filter;
 mod input;
 mod outcome;
 mod plan;
-mod post;
 mod queue;
 mod script;
 mod services;
 mod set;
 mod socket;
+mod webhook;
 
 pub use self::filter::{EventFilter, EventScript, InvalidFilter};
 pub(crate) use self::plan::{HandlerSpec, read};

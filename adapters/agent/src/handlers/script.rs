@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 
 use super::outcome::Outcome;
 use crate::output::OutputTail;
-use crate::{children, duration};
+use crate::{child_process, duration};
 
 /// What runs scripts.
 const SHELL: &str = "/bin/sh";
@@ -92,7 +92,7 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
             command.process_group(0);
         }
         // The command holds our copies of the writing end; they close with it.
-        children::spawn(&mut command)?
+        child_process::spawn(&mut command)?
     };
     let mut reader = pipe::Receiver::from_owned_fd(reader.into())?;
     let stdin = child.stdin.take();

@@ -7,13 +7,13 @@
 
 pub(crate) mod announce;
 pub(crate) mod examine;
-mod feeds;
 pub(crate) mod handlers;
 mod keys;
 mod payload;
 mod process;
 pub(crate) mod remove;
 mod serf;
+mod streams;
 pub(crate) mod traffic;
 
 use std::pin::Pin;
@@ -126,15 +126,15 @@ const OPERATIONS: &[Operation] = &[
     Operation { name: "leave", reads: false, run: Run::Once(|operator, _| Box::pin(leave(operator))) },
     operation!(POST "list-keys", keys::list),
     operation!(GET "members", serf::members),
-    operation!(GET LINES "monitor", feeds::monitor),
-    operation!(POST LINES "query", feeds::query),
+    operation!(GET LINES "monitor", streams::monitor),
+    operation!(POST LINES "query", streams::query),
     operation!(POST "reload", serf::reload),
     operation!(POST "remove", remove::run),
     operation!(POST "remove-handler", handlers::remove),
     operation!(POST "remove-key", keys::remove),
     operation!(POST "respond", serf::respond),
     operation!(GET "stats", serf::stats),
-    operation!(GET LINES "stream", feeds::stream),
+    operation!(GET LINES "stream", streams::stream),
     operation!(POST "tags", serf::tags),
     operation!(GET "traffic", traffic::run),
     operation!(POST "use-key", keys::r#use),

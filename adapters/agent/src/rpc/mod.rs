@@ -1,12 +1,12 @@
 //! The RPC server (`adapters/agent/docs/rpc.md`).
 
+mod apps;
 mod command;
-mod complaints;
 mod connection;
-mod discovery;
 mod feed;
 mod hub;
 mod members;
+mod rate_limited_log;
 mod stats;
 
 use std::io;
@@ -19,10 +19,10 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use self::complaints::RateLimitedLog;
 pub use self::hub::Hub;
 use self::members::MembersCache;
 pub(crate) use self::members::{Filter, to_protocol as member};
+use self::rate_limited_log::RateLimitedLog;
 pub(crate) use self::stats::response as stats;
 use crate::blued::Blued;
 use crate::clients::Clients;

@@ -12,8 +12,8 @@ use tidings_client::socket_path;
 use tidings_core::Restored;
 use tidings_core::registry::log::{self, Defect};
 
+use super::config_services;
 use super::error::{DataError, Interface, StartError};
-use super::from_files;
 use super::snapshot::is_foreign;
 use crate::config::{AgentConfig, ConfigError, Flags, Settings, StoreConfig, resolve};
 use crate::errors::{FileError, reason};
@@ -116,7 +116,7 @@ fn check_definitions(config: &AgentConfig, found: &mut Findings) {
     let restores =
         config.registry.data_dir.as_ref().is_some_and(|dir| dir.join("registrations.log").exists());
     for problem in
-        from_files::problems(&config.core, &config.live.defined, own, |_| restores).take(PROBLEMS_MAX)
+        config_services::problems(&config.core, &config.live.defined, own, |_| restores).take(PROBLEMS_MAX)
     {
         found.add(&problem, None);
     }

@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep_until};
 use super::Agent;
 use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
-use crate::dice::SharedRng;
 use crate::dns::multicast::{Announced, Cluster, PORT};
 use crate::errors::reason;
+use crate::rng::SharedRng;
 
 const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);

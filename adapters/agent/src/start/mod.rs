@@ -2,11 +2,11 @@
 
 mod address;
 mod check;
+mod config_services;
 mod data;
 mod error;
-mod events;
+mod event_dispatch;
 mod forbidden;
-mod from_files;
 mod mdns;
 mod metrics;
 mod persist;
@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 pub use self::error::{DataError, Interface, Refused, ReloadError, ServicesError, StartError};
-use self::events::Dispatcher;
+use self::event_dispatch::Dispatcher;
 use self::registry::{PreparedServices, Registry};
 pub use self::run::run;
 use crate::blued::Rest;

@@ -8,10 +8,10 @@ use tidings_tokio::{CheckRequest, MemberRequest, Options};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+use super::config_services::ConfigServices;
 use super::data::{APPS, DataDir, QUERIES};
 use super::error::{DataError, Interface, ReloadError, ServicesError, StartError};
 use super::forbidden;
-use super::from_files::ConfigServices;
 use super::persist::Writer;
 use super::snapshot::SnapshotFile;
 use crate::blued::{self, Blued, Rest};
@@ -206,10 +206,9 @@ impl PreparedServices {
         }
         let RegistryConfig { http, rest, dns, data_dir, limits, .. } = &config.registry;
         registry.from_files = Some(ConfigServices::new(directory.clone(), data_dir.as_deref()));
-        registry.ends = self
-            .keeper
-            .clone()
-            .map(|keeper| tokio::spawn(store::ends::run(directory.clone(), keeper, control.log().clone())));
+        registry.ends = self.keeper.clone().map(|keeper| {
+            tokio::spawn(store::session_invalidation::run(directory.clone(), keeper, control.log().clone()))
+        });
         let forbidden = forbidden::remove(control, config).await;
         tokio::spawn(checks::run_all(probes, directory.clone(), forbidden));
         // Before anybody can ask: who is answered without them takes them for gone.

@@ -12,7 +12,7 @@ use tidings_tokio::Error;
 
 use super::signals::{AgentSignal, Signals};
 use super::{Agent, ReloadError, StartError, address, check, mdns, retry, telemetry};
-use crate::children;
+use crate::child_process;
 use crate::config::{
     AgentConfig, ConfigError, EncryptionConfig, FlagError, Flags, HttpConfig, RegistryConfig,
     ReloadableConfig, Settings, hint_of, resolve,
@@ -114,7 +114,7 @@ fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
 /// Starts an agent, runs it to its end, and gives the exit status.
 async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartError> {
     if std::process::id() == 1 {
-        tokio::spawn(children::reap_orphans());
+        tokio::spawn(child_process::reap_orphans());
     }
     let console = &outputs.out;
     let settings = flags.read()?;

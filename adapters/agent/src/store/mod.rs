@@ -10,11 +10,11 @@
 
 pub(crate) mod announce;
 pub(crate) mod disk;
-pub(crate) mod elsewhere;
-pub(crate) mod ends;
 pub(crate) mod etcd;
+pub(crate) mod forward;
 pub(crate) mod local;
 mod nodes;
+pub(crate) mod session_invalidation;
 
 use std::sync::Arc;
 

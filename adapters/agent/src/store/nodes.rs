@@ -6,7 +6,7 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 use tidings_core::store::{Change, Commit, Session, SessionId, Store};
 
-use super::ends::SERF_HEALTH;
+use super::session_invalidation::SERF_HEALTH;
 
 /// Follows a store, so that a check that changes costs as much as there are checks that sessions name, not as there are
 /// sessions.

@@ -14,10 +14,10 @@ use super::admission::{Admitted, UnderWay};
 use super::answer::{self, Answer, Body};
 use super::half_close::ClientStream;
 use super::limits::Limits;
-use super::live::{Outgoing, Payload};
 use super::params::{self, Params};
 use super::progress::Progress;
 use super::request::{Api, Head, Peer, Request};
+use super::streaming_body::{Outgoing, Payload};
 use super::written::{compress, indented};
 
 /// How answers are written out.

@@ -8,12 +8,12 @@ mod exchange;
 mod half_close;
 mod heads;
 mod limits;
-mod live;
 pub(crate) mod params;
 mod progress;
 pub(crate) mod request;
 mod rules;
 mod server;
+mod streaming_body;
 mod written;
 
 pub(crate) use self::answer::{Answer, Body};

@@ -11,7 +11,7 @@ use super::{Catalog, CatalogEntry, Claim, Node, lower};
 use crate::lamport::LamportTime;
 use crate::registry::record::{Body, Kind, Record};
 use crate::registry::service::Text;
-use crate::swim::member::{Member, Status};
+use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
 use crate::view::View;
 

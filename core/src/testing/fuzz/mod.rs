@@ -22,7 +22,7 @@ pub use self::store::store_log;
 use crate::config::Config;
 use crate::node::Node;
 use crate::registry::log::{self, Entry};
-use crate::serf::restore::Restored;
+use crate::serf::restart::restore::Restored;
 use crate::time::Time;
 use crate::wire::Keyring;
 use crate::wire::frame::{Frame, FrameDecoder, Side, StreamMessage, StreamRefusal};

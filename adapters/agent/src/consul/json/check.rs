@@ -10,7 +10,7 @@ use tidings_core::registry::service::Text;
 use super::node::{NodeEntry, node};
 use super::parts::{Texts, value};
 use super::service::{ServiceEntry, service};
-use crate::store::ends::SERF_HEALTH;
+use crate::store::session_invalidation::SERF_HEALTH;
 
 /// A check in the catalog.
 #[derive(Serialize)]

@@ -129,7 +129,7 @@ pub(crate) fn service<'a>(shown: &'a CatalogEntry, service: &'a Service) -> Serv
 /// An instance in the catalog: everything in one object.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct CatalogEntry<'a> {
+pub(crate) struct CatalogEntryJson<'a> {
     #[serde(rename = "ID")]
     id: &'a str,
     node: &'a str,
@@ -155,10 +155,10 @@ pub(crate) struct CatalogEntry<'a> {
     modify_index: u64,
 }
 
-pub(crate) fn catalog_service<'a>(instance: &Instance<'a>, dc: &'a str) -> CatalogEntry<'a> {
+pub(crate) fn catalog_service<'a>(instance: &Instance<'a>, dc: &'a str) -> CatalogEntryJson<'a> {
     let Instance { node, shown, service } = *instance;
     let info = node.info();
-    CatalogEntry {
+    CatalogEntryJson {
         id: info.map_or("", |info| &info.id),
         node: node.name(),
         address: NodeAddress(node),

@@ -14,12 +14,12 @@
 //! | `checks` | ends sessions with their checks |
 
 mod checks;
-mod clear;
+mod cleanup;
 mod error;
-mod gather;
-mod guard;
+mod heartbeat;
 mod known;
 mod read;
+mod read_set;
 mod records;
 mod sessions;
 mod transact;
@@ -38,8 +38,8 @@ use self::known::SessionCache;
 use self::records::KeyLayout;
 use self::turns::KeyLocks;
 use super::{ReadResult, ReadTarget, StoreError, WaitOptions};
-use crate::dice::SharedRng;
 use crate::log::Log;
+use crate::rng::SharedRng;
 
 /// How long an agent that ends may take to end its sessions.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -87,7 +87,7 @@ impl Etcd {
             known: Arc::default(),
             turns: Arc::default(),
         };
-        let guard = tokio::spawn(guard::run(backend.clone()));
+        let guard = tokio::spawn(heartbeat::run(backend.clone()));
         Etcd { backend, guard }
     }
 

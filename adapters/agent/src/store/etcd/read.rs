@@ -79,10 +79,10 @@ impl Backend {
     fn range(&self, what: &ReadTarget) -> RangeRequest {
         match what {
             ReadTarget::Key(key) => one(self.places.key(key)),
-            ReadTarget::Prefix(prefix) => prefix(self.places.key(prefix)),
-            ReadTarget::Names(prefix) => RangeRequest { keys_only: true, ..prefix(self.places.key(prefix)) },
-            ReadTarget::Page { prefix, from } => {
-                RangeRequest { key: self.places.key(prefix.max(from)), ..prefix(self.places.key(prefix)) }
+            ReadTarget::Prefix(start) => prefix(self.places.key(start)),
+            ReadTarget::Names(start) => RangeRequest { keys_only: true, ..prefix(self.places.key(start)) },
+            ReadTarget::Page { prefix: start, from } => {
+                RangeRequest { key: self.places.key(start.max(from)), ..prefix(self.places.key(start)) }
             }
             ReadTarget::Session(id) => one(self.places.session(*id)),
             ReadTarget::Sessions => prefix(self.places.sessions()),

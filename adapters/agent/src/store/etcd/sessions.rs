@@ -8,7 +8,7 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Backend;
-use super::clear::seconds;
+use super::cleanup::seconds;
 use super::records::{StoredSession, read_session, write_session};
 
 /// The check that says whether a node lives.

@@ -14,7 +14,7 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Backend;
-use super::gather::{Need, ReadSet};
+use super::read_set::{Need, ReadSet};
 use super::records::{write_entry, write_hold};
 
 /// How long it is tried to be faster than others who change the same.

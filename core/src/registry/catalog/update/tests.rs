@@ -17,7 +17,7 @@ use crate::registry::node::NodeInfo;
 use crate::registry::record::{Body, Key, Kind, Stamp};
 use crate::registry::service::Service;
 use crate::registry::{record::Record, service::Text};
-use crate::swim::member::{Identity, Member, State, Status, Versions};
+use crate::swim::table::member::{Identity, Member, State, Status, Versions};
 use crate::trie::Trie;
 use crate::view::View;
 

@@ -1,7 +1,7 @@
 //! An agent as the library's code for locks knows it.
 
-#[path = "../../../../../adapters/client/src/discovery/store/agent/ballots.rs"]
-mod ballots;
+#[path = "../../../../../adapters/client/src/discovery/store/agent/elections.rs"]
+mod elections;
 mod hosts;
 #[path = "../../../../../adapters/client/src/discovery/store/agent/semaphore.rs"]
 mod semaphore;
@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use http::Method;
 
-pub(crate) use self::ballots::Lock;
+pub(crate) use self::elections::Lock;
 use self::hosts::Hosts;
 pub(crate) use self::hosts::{Answer, Connection, Request};
 use crate::discovery::error::Error;

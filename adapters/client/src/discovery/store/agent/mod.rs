@@ -1,6 +1,6 @@
 //! Agents of Tidings and Consul, by the HTTP API that both have.
 
-mod ballots;
+mod elections;
 mod hosts;
 pub(crate) mod place;
 mod records;
@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-pub(crate) use self::ballots::Lock;
+pub(crate) use self::elections::Lock;
 use self::hosts::{AgentPool, Answer};
 use self::place::InstanceKey;
 use self::records::{Check, Entry, Node, Service};

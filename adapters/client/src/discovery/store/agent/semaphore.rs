@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 use super::Agent;
-use super::ballots::{Condition, Entry, RETRY, Seat};
+use super::elections::{Condition, Entry, RETRY, Seat};
 use crate::discovery::error::Error;
 
 /// What tells such keys from others.

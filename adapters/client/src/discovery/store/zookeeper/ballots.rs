@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use zookeeper_client::{CreateMode, Error as Reason};
 
+use super::cleanup::{DeleteOnDrop, Node};
 use super::layout::{seat, seat_number};
-use super::rubbish::{DeleteOnDrop, Node};
 use super::servers::Servers;
 use super::{ATTEMPTS, WAIT, ZooKeeper};
 use crate::discovery::error::Error;

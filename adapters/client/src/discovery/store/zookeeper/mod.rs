@@ -5,8 +5,8 @@
 
 mod ballots;
 mod children;
+mod cleanup;
 mod layout;
-mod rubbish;
 mod servers;
 mod session;
 
@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout_at};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Error as Reason, MultiWriteResult, Permission};
 
 use self::children::Children;
+use self::cleanup::{DeleteOnDrop, Node};
 use self::layout::Layout;
-use self::rubbish::{DeleteOnDrop, Node};
 use self::servers::Servers;
 pub(super) use self::servers::with_port;
 use self::session::{ServerConnection, Session};

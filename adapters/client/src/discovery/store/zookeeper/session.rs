@@ -16,8 +16,8 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use zookeeper_client::{Client, Error as Reason, SessionInfo};
 
+use super::cleanup::PendingDeletes;
 use super::layout::Layout;
-use super::rubbish::PendingDeletes;
 use super::servers::Servers;
 use crate::discovery::error::Error;
 

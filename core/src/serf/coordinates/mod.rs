@@ -1,0 +1,5 @@
+//! FOLDER
+
+pub mod coordinate;
+pub(crate) mod peers;
+pub mod vivaldi;

@@ -1,0 +1,293 @@
+//! The way of a user event from being heard to being told: held back until it is its turn, folded, and noted on disk
+//! before the application gets it (`core/docs/serf.md#once-and-in-order`).
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::context::Context;
+use crate::event::{Event, UserEvent};
+use crate::input::WriteId;
+use crate::lamport::LamportTime;
+use crate::output::{Output, Persist};
+use crate::serf::Serf;
+use crate::serf::events::coalesce::UserCoalescer;
+use crate::serf::events::delivered::{DeliveredEvents, EventId, fingerprint};
+use crate::serf::events::reorder::{self, ReorderBuffer};
+use crate::swim::Swim;
+use crate::time::Time;
+use crate::timers::{Key, Tick};
+
+/// Bytes of events that wait for the disk at most; beyond that the oldest are told without it.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+/// Events that one window folds at most.
+const FOLDED_MAX: usize = 4096;
+/// Of the time between exchanges of state, the part that lies at least between those for a missing event: half a second
+/// in a small cluster.
+const EXCHANGE_SHARE: u32 = 64;
+/// Whoever joins through several addresses is new at each of them for so long.
+const NEW: Duration = Duration::from_secs(10);
+
+/// Events that are told when their note is on disk.
+#[derive(Clone, Debug)]
+struct UnpersistedEvents {
+    /// Of the write.
+    number: u64,
+    events: Vec<UserEvent>,
+}
+
+/// Whether this node has been in company. Then what others said while it was away is what it has missed; what they
+/// said before is not for it.
+#[derive(Clone, Copy, Debug)]
+enum Participation {
+    None,
+    /// From then on.
+    Since(Time),
+    /// In an earlier run already.
+    Old,
+}
+
+/// Events that are heard, but not yet told.
+#[derive(Clone, Debug)]
+pub(crate) struct EventDelivery {
+    /// `None`: each event is told as it comes.
+    order: Option<ReorderBuffer>,
+    coalescer: Option<UserCoalescer>,
+    /// What the coalescer has taken in since it was last empty.
+    coalesced: Vec<EventId>,
+    waiting: VecDeque<UnpersistedEvents>,
+    waiting_bytes: usize,
+    next_write: u64,
+    place: Participation,
+}
+
+impl EventDelivery {
+    /// `None`: events are told as they come.
+    pub(crate) fn new(config: &Config) -> Option<Box<Self>> {
+        let patience = config.events.order_within;
+        // News that comes in quick succession is told to each member within one interval.
+        let settle = (config.gossip.interval * 3 / 2).min(patience);
+        let order = (!patience.is_zero()).then(|| ReorderBuffer::new(settle, patience, LamportTime(1)));
+        let coalescer = config.events.coalesce.map(UserCoalescer::new);
+        (order.is_some() || coalescer.is_some()).then(|| {
+            Box::new(EventDelivery {
+                order,
+                coalescer,
+                coalesced: Vec::new(),
+                waiting: VecDeque::new(),
+                waiting_bytes: 0,
+                next_write: 0,
+                place: Participation::None,
+            })
+        })
+    }
+
+    /// Who is there has changed. On the rings news is with everybody within some milliseconds, otherwise within one
+    /// and a half intervals.
+    fn settle(&mut self, config: &Config, on_rings: bool) {
+        let interval = config.gossip.interval;
+        if let Some(order) = &mut self.order {
+            order.set_settle(if on_rings { interval / 16 } else { interval * 3 / 2 });
+        }
+    }
+
+    /// Bytes of events that are not told yet, without those that are folded.
+    pub(crate) fn bytes(&self) -> usize {
+        self.waiting_bytes + self.order.as_ref().map_or(0, ReorderBuffer::bytes)
+    }
+
+    /// What [`bytes`](Self::bytes) comes to at most.
+    pub(crate) const BYTES_MAX: usize = reorder::BYTES_MAX + WAITING_BYTES_MAX;
+
+    /// Whether events are told once and in order.
+    pub(crate) const fn is_ordered(&self) -> bool {
+        self.order.is_some()
+    }
+
+    /// Earlier runs have told these.
+    pub(crate) fn go_on_after(&mut self, told: &DeliveredEvents) {
+        if told.from().0 > 0 {
+            self.place = Participation::Old;
+        }
+        self.pass(told.next());
+    }
+
+    /// Events from before this time are over.
+    pub(crate) fn pass(&mut self, from: LamportTime) {
+        if let Some(order) = &mut self.order {
+            order.skip_to(from);
+        }
+    }
+
+    fn due(&self) -> Time {
+        let order = self.order.as_ref().and_then(ReorderBuffer::due);
+        let folded = self.coalescer.as_ref().and_then(UserCoalescer::poll_timeout);
+        order.into_iter().chain(folded).min().unwrap_or(Time::MAX)
+    }
+
+    /// Folds an event, or gives it back to be told.
+    fn fold(&mut self, cx: &Context, event: UserEvent) -> Option<UserEvent> {
+        let singly = cx.config.events.told_singly.iter().any(|name| **name == *event.name);
+        let Some(coalescer) = self.coalescer.as_mut().filter(|_| !singly) else { return Some(event) };
+        if self.order.is_some() && event.coalesce {
+            self.coalesced.push(note_of(&event));
+        }
+        coalescer.handle(cx.now, event)
+    }
+
+    /// The events that are to be told now, and notes of all that are over with them.
+    fn take(&mut self, cx: &Context, all: bool) -> (Vec<UserEvent>, Vec<EventId>) {
+        let (mut events, mut notes) = (Vec::new(), Vec::new());
+        if let Some(coalescer) = &mut self.coalescer {
+            events = if self.coalesced.len() >= FOLDED_MAX {
+                coalescer.flush()
+            } else {
+                coalescer.handle_timeout(cx.now)
+            };
+            if !events.is_empty() {
+                notes = core::mem::take(&mut self.coalesced);
+            }
+        }
+        let ready = self.order.as_mut().map(|order| order.pop(cx.now, all)).unwrap_or_default();
+        for event in ready {
+            let event = self.fold(cx, event);
+            notes.extend(event.as_ref().map(note_of));
+            events.extend(event);
+        }
+        (events, notes)
+    }
+
+    /// The next events whose note is on disk, or that have waited long enough for it: those up to this write, or as
+    /// many as are too many.
+    fn noted(&mut self, number: Option<u64>) -> Option<Vec<UserEvent>> {
+        let first = self.waiting.front()?;
+        let is_over = match number {
+            Some(number) => first.number <= number,
+            None => self.waiting_bytes > WAITING_BYTES_MAX,
+        };
+        if !is_over {
+            return None;
+        }
+        let UnpersistedEvents { events, .. } = self.waiting.pop_front()?;
+        self.waiting_bytes -= events.iter().map(reorder::cost).sum::<usize>();
+        Some(events)
+    }
+}
+
+fn note_of(event: &UserEvent) -> EventId {
+    (event.ltime, fingerprint(&event.name, &event.payload))
+}
+
+impl Serf {
+    /// Members came, went or changed.
+    pub(crate) fn on_membership_change(&mut self, cx: &Context, swim: &Swim) {
+        if let Some(telling) = &mut self.telling {
+            telling.settle(&cx.config, swim.all_on_rings(cx));
+        }
+    }
+
+    /// Whether events are told once and in order.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.telling.as_ref().is_some_and(|telling| telling.is_ordered())
+    }
+
+    /// Whether this node wants all events that others remember, however it has found them: it has been here before.
+    pub(crate) fn has_participated(&self, cx: &Context) -> bool {
+        self.telling.as_ref().is_some_and(|telling| match telling.place {
+            Participation::None => false,
+            Participation::Since(since) => cx.now >= since + NEW,
+            Participation::Old => true,
+        })
+    }
+
+    /// This node is in company. Events from this time on are for it.
+    pub(crate) fn start_participating(&mut self, cx: &mut Context, from: LamportTime) {
+        let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else { return };
+        match telling.place {
+            Participation::None => telling.place = Participation::Since(cx.now),
+            _ if from <= self.events.min() => return,
+            _ => {}
+        }
+        telling.pass(from);
+        self.events.raise_min(from);
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.take_part(cx.now, from);
+            self.snapshot_out(cx);
+        }
+    }
+
+    /// An event is new here: it is told now, or when it is its turn.
+    pub(crate) fn deliver(&mut self, cx: &mut Context, event: UserEvent) {
+        let Some(telling) = &mut self.telling else { return cx.event(Event::User(event)) };
+        if let Some(order) = &mut telling.order {
+            // What is too old to be taken will not come any more.
+            order.skip_to(self.events.oldest(self.clocks.event.now()));
+            order.push(cx.now, event);
+        } else if let Some(event) = telling.fold(cx, event) {
+            cx.event(Event::User(event));
+        }
+        cx.timers.set_tick(Tick::UserEvents, telling.due());
+    }
+
+    /// Nobody else is there: no other event can come before those that are held back.
+    pub(crate) fn flush_events(&mut self, cx: &mut Context) {
+        if self.is_ordered() {
+            self.deliver_events(cx, true);
+        }
+    }
+
+    /// The time has come to tell events, or to ask for one that is missing.
+    pub(crate) fn on_user_events_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
+        if swim.others_alive() {
+            self.start_participating(cx, LamportTime(1));
+        }
+        self.deliver_events(cx, false);
+        let Some(telling) = &mut self.telling else { return };
+        let interval = swim.exchange_interval(cx);
+        let pause = interval.map_or(Duration::MAX, |interval| interval / EXCHANGE_SHARE);
+        if telling.order.as_mut().is_some_and(|order| order.needs_sync(cx.now, pause)) && interval.is_some() {
+            swim.exchange(cx);
+        }
+        cx.timers.set_tick(Tick::UserEvents, telling.due());
+    }
+
+    /// Tells the events whose turn it is. With a snapshot they are noted there before: whoever is killed in between
+    /// does not tell them again.
+    fn deliver_events(&mut self, cx: &mut Context, all: bool) {
+        let Some(telling) = &mut self.telling else { return };
+        let (events, notes) = telling.take(cx, all);
+        cx.timers.set_tick(Tick::UserEvents, telling.due());
+        if events.is_empty() {
+            return;
+        }
+        let oldest = self.events.oldest(self.clocks.event.now());
+        let Some(lines) = self.snapshot.as_mut().and_then(|snapshot| snapshot.told(oldest, &notes)) else {
+            return events.into_iter().for_each(|event| cx.event(Event::User(event)));
+        };
+        // What was to be written before comes first.
+        self.snapshot_out(cx);
+        let Some(telling) = &mut self.telling else { return };
+        let number = telling.next_write;
+        telling.next_write += 1;
+        telling.waiting_bytes += events.iter().map(reorder::cost).sum::<usize>();
+        telling.waiting.push_back(UnpersistedEvents { number, events });
+        let id = WriteId::Events(number).into();
+        cx.outputs.push_back(Output::Persist(Persist::Events { id, lines }));
+        cx.timers.set(Key::Persist(id), cx.now + cx.config.leave.broadcast_timeout);
+        while let Some(events) = telling.noted(None) {
+            events.into_iter().for_each(|event| cx.event(Event::User(event)));
+        }
+    }
+
+    /// The note of some events is on disk, or cannot be written: they are told in either case, since a full disk must
+    /// not hide what happens.
+    pub(crate) fn on_events_noted(&mut self, cx: &mut Context, number: u64) {
+        cx.timers.cancel(&Key::Persist(WriteId::Events(number).into()));
+        let Some(telling) = &mut self.telling else { return };
+        while let Some(events) = telling.noted(Some(number)) {
+            events.into_iter().for_each(|event| cx.event(Event::User(event)));
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! User events: said once by somebody, heard once by everybody (`core/docs/serf.md#user-events`).
+
+use bytes::Bytes;
+
+use crate::command::CommandError;
+use crate::context::Context;
+use crate::event::UserEvent;
+use crate::lamport::LamportTime;
+use crate::serf::events::dedup::DedupResult;
+use crate::serf::{Serf, user_message};
+use crate::swim::Swim;
+use crate::swim::spreading::gossip::Class;
+use crate::wire::limits::LARGE_MAX;
+use crate::wire::serf_message as serf;
+
+impl Serf {
+    /// Sends an event to everyone, itself included; returns its time.
+    pub(crate) fn issue_event(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        name: &str,
+        payload: &Bytes,
+        coalesce: bool,
+    ) -> Result<LamportTime, CommandError> {
+        let mut limit = cx.config.events.size_limit.min(LARGE_MAX);
+        if bug!(cx, DoublesLimits) {
+            limit *= 2;
+        }
+        if name.len() + payload.len() > limit {
+            return Err(CommandError::EventTooLarge(limit));
+        }
+        let message = serf::UserEvent { ltime: self.clocks.event.now(), name, payload, coalesce };
+        let bytes = user_message(|out| message.encode(out));
+        // The type byte of user data is not the event's own.
+        if bytes.len() - 1 > limit {
+            return Err(CommandError::EncodedEventTooLarge(limit));
+        }
+        self.clocks.event.increment();
+        self.on_user_event(cx, &message);
+        if !swim.others_alive() {
+            self.flush_events(cx);
+        }
+        let ltime = message.ltime;
+        self.broadcast(cx, swim, Class::Event, bytes, None);
+        Ok(ltime)
+    }
+
+    /// An event was heard; whether it is news worth passing on.
+    pub(crate) fn on_user_event(&mut self, cx: &mut Context, message: &serf::UserEvent<'_>) -> bool {
+        if !cx.witness(&mut self.clocks.event, message.ltime) {
+            return false;
+        }
+        match self.events.offer(self.clocks.event.now(), message.ltime, message.name, message.payload) {
+            DedupResult::Fresh(body) => {
+                let snapshot = self.snapshot.as_ref();
+                if snapshot.is_some_and(|it| it.was_told(message.ltime, &body.name, &body.payload)) {
+                    // By an earlier run. It is kept for those who have not heard it.
+                    return false;
+                }
+                cx.metrics.events += 1;
+                let event = UserEvent {
+                    ltime: message.ltime,
+                    name: body.name,
+                    payload: body.payload,
+                    coalesce: message.coalesce,
+                };
+                self.snapshot_event(cx, message.ltime);
+                self.deliver(cx, event);
+                true
+            }
+            DedupResult::TooOld => {
+                cx.metrics.too_old += 1;
+                false
+            }
+            _ => false,
+        }
+    }
+}

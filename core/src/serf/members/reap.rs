@@ -1,0 +1,81 @@
+//! What time does to members that are gone: they are tried again, and in the end forgotten
+//! (`core/docs/serf.md#failed-members`).
+
+use alloc::vec::Vec;
+
+use crate::context::Context;
+use crate::event::Event;
+use crate::serf::Serf;
+use crate::swim::Swim;
+use crate::swim::table::member::{Member, Status};
+use crate::timers::Tick;
+
+/// Failed members that are contacted at once when the host has an address again.
+const RECONNECTS_MAX: usize = 3;
+
+impl Serf {
+    /// Forgets members whose time is over, and intents nobody came for.
+    pub(crate) fn on_reap(&mut self, cx: &mut Context, swim: &mut Swim) {
+        cx.timers.set_tick(Tick::Reap, cx.now + cx.config.members.reap_interval);
+        let config = cx.config.clone();
+        self.expire_absent(cx.now, &config);
+        let over: Vec<Member> = swim
+            .members
+            .all_gone()
+            .filter_map(|(name, gone)| {
+                let member = swim.members.get(name)?;
+                let keep = match member.status {
+                    Status::Failed => config.members.reconnect_timeout,
+                    Status::Left => config.members.tombstone_timeout,
+                    _ => return None,
+                };
+                (gone.since + keep < cx.now).then(|| member.clone())
+            })
+            .collect();
+        for member in over {
+            self.erase(cx, swim, &member);
+        }
+    }
+
+    /// The host has an address again. Without one it has declared members failed that live: the latest are tried at once.
+    pub(crate) fn reconnect_now(&self, cx: &mut Context, swim: &mut Swim) {
+        if self.leaving.is_leaving() {
+            return;
+        }
+        let gone = swim
+            .members
+            .all_gone()
+            .filter_map(|(name, gone)| Some((gone.since, swim.members.get(name)?.clone())));
+        let mut failed: Vec<_> = gone.filter(|(_, member)| member.status == Status::Failed).collect();
+        failed.sort_by_key(|(since, _)| *since);
+        for (_, member) in failed.into_iter().rev().take(RECONNECTS_MAX) {
+            swim.dial_reconnect(cx, &member);
+            cx.event(Event::Reconnecting { member });
+        }
+    }
+
+    /// Tries a failed member, the likelier the more of them there are.
+    pub(crate) fn on_reconnect(&mut self, cx: &mut Context, swim: &mut Swim) {
+        cx.timers.set_tick(Tick::Reconnect, cx.now + cx.config.members.reconnect_interval);
+        let failed = swim.members.with_status(Status::Failed);
+        if failed == 0 || self.leaving.is_leaving() || bug!(cx, GivesUpTheLost) {
+            return;
+        }
+        let others = swim.members.serf_len() - failed - swim.members.with_status(Status::Left);
+        if cx.rng.unit() > failed as f64 / others.max(1) as f64 {
+            return;
+        }
+        let rank = cx.rng.index(failed);
+        let chosen = swim
+            .members
+            .all_gone()
+            .filter_map(|(name, _)| swim.members.get(name))
+            .filter(|member| member.status == Status::Failed)
+            .nth(rank)
+            .cloned();
+        if let Some(member) = chosen {
+            swim.dial_reconnect(cx, &member);
+            cx.event(Event::Reconnecting { member });
+        }
+    }
+}

@@ -1,0 +1,445 @@
+//! Removals that end in the same state on all members, and say what has happened
+//! (`core/docs/serf.md#removing`).
+//!
+//! An intent that is gossiped reaches nearly everyone. So after it has had its time, all members are asked how they
+//! know the one that is removed, by the query with which the original votes on names: its agents answer, too. Whoever
+//! knows it otherwise is told again, directly, and asked again, after growing gaps. The member itself is told as well:
+//! if it lives, it contradicts, and then has to be alive everywhere.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::command::{CommandError, QueryParams, RemovalReport, Reply, Token};
+use crate::context::{Context, reply};
+use crate::serf::queries::expected_replies::QUERIES_SINCE;
+use crate::serf::queries::internal::CONFLICT_QUERY;
+use crate::serf::queries::open_queries::QueryPurpose;
+use crate::serf::queries::tallies::known_as;
+use crate::serf::{Serf, Wait, user_message};
+use crate::swim::Swim;
+use crate::swim::spreading::gossip::{Class, Waiter};
+use crate::swim::spreading::retransmit_limit::decades;
+use crate::swim::table::member::{Member, State, Status};
+use crate::swim::table::members::Name;
+use crate::time::Time;
+use crate::timers::Key;
+use crate::trace::Cause;
+use crate::wire::serf_message::Leave;
+
+/// Removals that are seen to at a time, and commands that wait for one of them.
+pub(crate) const REMOVALS_MAX: usize = 1024;
+const WAITING_MAX: usize = 64;
+/// Of these removals so many ask at the same moment, since everyone answers. The others wait for their turn.
+const ASKING_MAX: usize = 4;
+/// Members that are told one by one; more of them are told by gossip.
+const TOLD_MAX: usize = 16;
+/// Bytes of names in a question to some members; with more of them, all are asked.
+const NAMES_BYTES_MAX: usize = 512;
+/// Time from one question to the next: it doubles from the first to the last.
+const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
+/// After so long the application is told how things stand: longer than it takes to find out that a member that was
+/// thought to live is dead.
+const PATIENCE: Duration = Duration::from_secs(40);
+/// And after so long nothing more is done. What is left then, exchanges of states set right.
+const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
+
+/// A member whose removal is seen to. This node's own means that it was pruned, and lives.
+#[derive(Clone, Debug)]
+pub(crate) struct Removal {
+    /// It is to be forgotten, not only to have left.
+    prune: bool,
+    /// Who is told what becomes of it.
+    waiting: Vec<Token>,
+    /// Everybody was told that it leaves. Not so of one that is unknown here.
+    is_told: bool,
+    /// The member has said that it lives.
+    objected: bool,
+    /// When all are asked (again); `None`: they are being asked.
+    next: Option<Time>,
+    /// The first question was asked then.
+    since: Option<Time>,
+    gap: Duration,
+    /// Members that still have to agree, if these are few enough to be asked alone.
+    open: Vec<Name>,
+}
+
+/// What the members say of the one that is removed, while it is counted.
+#[derive(Clone, Debug)]
+pub(crate) struct RemovalTally {
+    name: Name,
+    /// How many are to answer.
+    awaited: usize,
+    /// How each of them knows it.
+    answers: BTreeMap<Name, Status>,
+}
+
+impl RemovalTally {
+    pub(crate) fn count(&mut self, from: &Name, payload: &[u8]) {
+        if let Some(status) = known_as(payload) {
+            self.answers.insert(from.clone(), status);
+        }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.answers.len() >= self.awaited
+    }
+}
+
+/// Whether this is how a member is to be known after its removal.
+const fn is_settled(status: Status, lives: bool, prune: bool) -> bool {
+    match status {
+        Status::Alive => lives,
+        Status::None => !lives,
+        Status::Left => !lives && !prune,
+        Status::Leaving | Status::Failed => false,
+    }
+}
+
+const fn is_there(member: &Member) -> bool {
+    matches!(member.state, State::Alive | State::Suspect)
+}
+
+/// The members that are asked about one, in the order of the view: all that live and understand queries, or those of
+/// them in `open`. The one in question has no say.
+fn asked<'s>(swim: &'s Swim, name: &'s str, open: &'s [Name]) -> impl Iterator<Item = &'s Member> {
+    swim.members.view().iter().filter(move |member| {
+        member.status == Status::Alive
+            && member.identity.versions.delegate_cur >= QUERIES_SINCE
+            && member.name() != name
+            && (open.is_empty() || open.contains(&member.identity.name))
+    })
+}
+
+impl Serf {
+    /// Turns a member into one that left, everywhere; answered as soon as the word has spread.
+    pub(crate) fn force_leave(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        node: &str,
+        prune: bool,
+    ) {
+        let is_known = swim.members.view().get(node).is_some();
+        let waiter = (is_known && swim.others_alive())
+            .then(|| self.wait(cx, Wait::Command { token, late: CommandError::RemovalTimedOut }));
+        self.broadcast_leave(cx, swim, node, prune, waiter);
+        if !is_known {
+            reply(cx, token, Err(CommandError::UnknownMember(node.into())));
+        } else if waiter.is_none() {
+            reply(cx, token, Ok(Reply::Done));
+        }
+        // With too many under way, gossip and exchanges of states must do.
+        let _ = self.start_removal(cx, swim, node, prune, None);
+    }
+
+    /// The application wants a member to be gone, and to know that it is.
+    pub(crate) fn remove(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        node: &str,
+        prune: bool,
+    ) {
+        if self.leaving.is_leaving() {
+            return reply(cx, token, Err(CommandError::LeaveInProgress));
+        }
+        if let Err(error) = self.start_removal(cx, swim, node, prune, Some(token)) {
+            return reply(cx, token, Err(error));
+        }
+        if swim.members.view().get(node).is_some() {
+            self.broadcast_leave(cx, swim, node, prune, None);
+        }
+    }
+
+    /// Tells everyone, this node first, that a member leaves. One that may live is pruned later, once it is gone:
+    /// agents of the original would hide it, and be blocked for seconds.
+    fn broadcast_leave(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        node: &str,
+        prune: bool,
+        waiter: Option<Waiter>,
+    ) {
+        let gone = |member: &Member| matches!(member.status, Status::Failed | Status::Left);
+        let prune_now = prune && swim.members.view().get(node).is_some_and(gone);
+        let leave = Leave { ltime: self.clocks.member.now(), node, prune: prune_now };
+        self.clocks.member.increment();
+        self.on_leave_intent(cx, swim, &leave);
+        if prune && !prune_now && *node != *swim.me {
+            self.record_prune(cx.now, node, leave.ltime);
+        }
+        self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
+    }
+
+    /// Takes a removal up, or joins it to one of the same member that is under way.
+    fn start_removal(
+        &mut self,
+        cx: &mut Context,
+        swim: &Swim,
+        node: &str,
+        prune: bool,
+        token: Option<Token>,
+    ) -> Result<(), CommandError> {
+        let is_known = swim.members.view().get(node).is_some();
+        let removals = &mut self.absent().removals;
+        let is_full = match removals.get(node) {
+            Some(removal) => removal.waiting.len() >= WAITING_MAX,
+            None => removals.len() >= REMOVALS_MAX,
+        };
+        if is_full {
+            return Err(CommandError::TooManyRemovals);
+        }
+        let (pruned, mut waiting) =
+            removals.remove(node).map_or((false, Vec::new()), |before| (before.prune, before.waiting));
+        waiting.extend(token);
+        let is_told = is_known || token.is_none();
+        // The word gets time to spread before anybody is asked.
+        let rounds = if is_told { 2 + 2 * decades(swim.members.serf_len() + 1) } else { 0 };
+        let removal = Removal {
+            prune: prune || pruned,
+            waiting,
+            is_told,
+            objected: *node == *swim.me,
+            next: Some(cx.now + cx.config.gossip.interval.saturating_mul(rounds)),
+            since: None,
+            gap: RETRY_INTERVALS.0,
+            open: Vec::new(),
+        };
+        removals.insert(node.into(), removal);
+        self.plan_removals(cx);
+        Ok(())
+    }
+
+    /// This node was pruned, and lives. Members of its kind have kept it. Agents of the original forget it all the
+    /// same after a while, and for as long as it lives: they are asked, and told in their way.
+    pub(crate) fn reassert_membership(&mut self, cx: &mut Context, swim: &Swim) {
+        let removals = &mut self.absent().removals;
+        if removals.contains_key(&*swim.me) || removals.len() >= REMOVALS_MAX {
+            return;
+        }
+        let leave = &cx.config.leave;
+        let patience = leave.broadcast_timeout + leave.propagate_delay;
+        let removal = Removal {
+            prune: true,
+            waiting: Vec::new(),
+            is_told: true,
+            objected: true,
+            next: Some(cx.now + patience + cx.rng.part_of(patience)),
+            since: None,
+            gap: RETRY_INTERVALS.0,
+            open: Vec::new(),
+        };
+        removals.insert(swim.me.clone(), removal);
+        self.plan_removals(cx);
+    }
+
+    /// A member says that it is one. If it is being removed, that is its objection.
+    pub(crate) fn hear_objection(&mut self, cx: &Context, name: &str) {
+        // A state of somebody else's only repeats what was said before.
+        let Some(absent) = self.absent.as_mut().filter(|_| matches!(cx.cause, Cause::Packet(_))) else {
+            return;
+        };
+        if let Some(removal) = absent.removals.get_mut(name) {
+            removal.objected = true;
+        }
+    }
+
+    /// The turn of some removals has come: all members are asked about them.
+    pub(crate) fn on_removals(&mut self, cx: &mut Context, swim: &mut Swim) {
+        if self.leaving.is_leaving() {
+            return self.drop_removals(cx);
+        }
+        while let Some(name) = self.next_removal().filter(|(at, _)| *at <= cx.now).map(|(_, name)| name) {
+            self.ask_about(cx, swim, &name);
+        }
+        self.plan_removals(cx);
+    }
+
+    /// Who leaves makes nobody else leave.
+    fn drop_removals(&mut self, cx: &mut Context) {
+        let removals = self.absent.as_mut().map(|absent| core::mem::take(&mut absent.removals));
+        for token in removals.into_iter().flatten().flat_map(|(_, removal)| removal.waiting) {
+            reply(cx, token, Err(CommandError::LeaveInProgress));
+        }
+    }
+
+    /// The removal whose turn is next, if one more may ask.
+    fn next_removal(&self) -> Option<(Time, Name)> {
+        let removals = &self.absent.as_ref()?.removals;
+        let asking = removals.values().filter(|removal| removal.next.is_none()).count();
+        let waiting = removals.iter().filter_map(|(name, removal)| Some((removal.next?, name)));
+        waiting.min().filter(|_| asking < ASKING_MAX).map(|(at, name)| (at, name.clone()))
+    }
+
+    fn plan_removals(&mut self, cx: &mut Context) {
+        match self.next_removal() {
+            Some((at, _)) => cx.timers.set(Key::Removals, at.max(cx.now)),
+            None => cx.timers.cancel(&Key::Removals),
+        }
+    }
+
+    /// Asks the members how they know one.
+    fn ask_about(&mut self, cx: &mut Context, swim: &mut Swim, name: &Name) {
+        let Some(removal) = self.absent().removals.get_mut(name) else { return };
+        if *name == swim.me && removal.waiting.is_empty() && swim.all_keep_registry() {
+            // There is no agent of the original, then.
+            self.absent().removals.remove(name);
+            return;
+        }
+        removal.next = None;
+        removal.since.get_or_insert(cx.now);
+        let awaited = asked(swim, name, &removal.open).count();
+        let tally = RemovalTally { name: name.clone(), awaited, answers: BTreeMap::new() };
+        if awaited == 0 {
+            return self.on_removal_told(cx, swim, tally);
+        }
+        let params = QueryParams {
+            name: CONFLICT_QUERY.into(),
+            payload: Bytes::copy_from_slice(name.as_bytes()),
+            nodes: removal.open.iter().map(|name| String::from(&**name)).collect(),
+            ..QueryParams::default()
+        };
+        let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Removal(tally), None) else { return };
+        let Some(removal) = self.absent().removals.get_mut(name) else { return };
+        if error == CommandError::TooManyQueries || !removal.open.is_empty() {
+            removal.open = Vec::new();
+            removal.next = Some(cx.now + removal.gap);
+            return;
+        }
+        // A name too long for a question, or a protocol without any.
+        let removal = self.absent().removals.remove(name);
+        for token in removal.into_iter().flat_map(|removal| removal.waiting) {
+            reply(cx, token, Err(error.clone()));
+        }
+    }
+
+    /// All have said how they know the member, or their time is over.
+    pub(crate) fn on_removal_told(&mut self, cx: &mut Context, swim: &mut Swim, tally: RemovalTally) {
+        if self.leaving.is_leaving() {
+            return self.drop_removals(cx);
+        }
+        let RemovalTally { name, mut answers, .. } = tally;
+        let Some(mut removal) = self.absent().removals.remove(&name) else { return };
+        let own = swim.members.view().get(&name);
+        if name != swim.me {
+            answers.insert(swim.me.clone(), own.map_or(Status::None, Member::status));
+        }
+        if own.is_none() && !removal.is_told && answers.values().all(|status| *status == Status::None) {
+            for token in removal.waiting {
+                reply(cx, token, Err(CommandError::UnknownMember((&*name).into())));
+            }
+            return self.plan_removals(cx);
+        }
+        // It may have objected, and be gone since.
+        removal.objected &= own.is_some_and(is_there);
+        let settled = |status: &Status| is_settled(*status, removal.objected, removal.prune);
+        let others: Vec<&Member> = asked(swim, &name, &removal.open).collect();
+        let silent = others.iter().map(|member| member.identity.name.clone());
+        let silent: Vec<Name> = silent.filter(|member| !answers.contains_key(member)).collect();
+        let differ: Vec<(Name, Status)> =
+            answers.into_iter().filter(|(_, status)| !settled(status)).collect();
+        let is_over = differ.is_empty() && silent.is_empty();
+
+        let since = removal.since.unwrap_or(cx.now);
+        if is_over || cx.now >= since + PATIENCE {
+            let report = report(swim, &name, &removal, (&differ, &silent));
+            for token in removal.waiting.drain(..) {
+                reply(cx, token, Ok(Reply::Removed(Box::new(report.clone()))));
+            }
+        }
+        if !is_over && cx.now < since + GIVE_UP_AFTER {
+            self.resend_removal(cx, swim, &name, &removal, &differ);
+            let open = differ.into_iter().map(|(member, _)| member).chain(silent);
+            removal.open = open.filter(|member| swim.members.view().get(member).is_some()).collect();
+            let bytes: usize = removal.open.iter().map(|member| member.len()).sum();
+            if bytes > NAMES_BYTES_MAX {
+                removal.open = Vec::new();
+            }
+            let next = cx.now + removal.gap;
+            // Who waits is not kept waiting by the last gap.
+            let end = since + PATIENCE;
+            removal.next = Some(if cx.now < end { next.min(end) } else { next });
+            removal.gap = (2 * removal.gap).min(RETRY_INTERVALS.1);
+            removal.is_told = true;
+            self.absent().removals.insert(name, removal);
+        }
+        self.plan_removals(cx);
+    }
+
+    /// Tells those who know a member otherwise than they should.
+    fn resend_removal(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        name: &Name,
+        removal: &Removal,
+        differ: &[(Name, Status)],
+    ) {
+        let addr = |swim: &Swim, name: &str| swim.members.get(name).map(Member::addr);
+        if *name == swim.me {
+            self.announce_join(cx, swim);
+            // Who does not know it after a second question will not learn of it in any other way.
+            let hidden = differ
+                .iter()
+                .filter(|(_, status)| *status == Status::None && removal.gap > RETRY_INTERVALS.0);
+            for to in hidden.filter_map(|(member, _)| addr(swim, member)).collect::<Vec<_>>() {
+                swim.return_to(cx, to);
+            }
+            return;
+        }
+        let there = swim.members.get(name).filter(|member| is_there(member)).map(Member::addr);
+        let mut leave = Leave { ltime: self.clocks.member.now(), node: name, prune: false };
+        self.clocks.member.increment();
+        if let Some(to) = there {
+            // If it lives, it contradicts, and everyone hears that.
+            swim.packets.send_direct(cx, to, &user_message(|out| leave.encode(out)));
+        }
+        if removal.objected {
+            return;
+        }
+        let may_live = |status: &Status| matches!(status, Status::Alive | Status::Leaving);
+        leave.prune = removal.prune && there.is_none() && !differ.iter().any(|(_, status)| may_live(status));
+        self.on_leave_intent(cx, swim, &leave);
+        let bytes = user_message(|out| leave.encode(out));
+        let others =
+            differ.iter().filter(|(member, status)| *status != Status::Leaving && *member != swim.me);
+        let others: Vec<_> = others.filter_map(|(member, _)| addr(swim, member)).collect();
+        if others.len() > TOLD_MAX {
+            return self.broadcast(cx, swim, Class::Intent, bytes, None);
+        }
+        for to in others {
+            swim.packets.send_direct(cx, to, &bytes);
+        }
+    }
+}
+
+fn report(
+    swim: &Swim,
+    name: &str,
+    removal: &Removal,
+    (differ, silent): (&[(Name, Status)], &[Name]),
+) -> RemovalReport {
+    let text = |name: &Name| String::from(&**name);
+    let asked = asked(swim, name, &[]).count();
+    RemovalReport {
+        node: name.into(),
+        status: swim.members.view().get(name).map_or(Status::None, Member::status),
+        objected: removal.objected,
+        asked,
+        agree: asked.saturating_sub(differ.len() + silent.len()),
+        differ: differ
+            .iter()
+            .take(RemovalReport::NAMES_MAX)
+            .map(|(name, status)| (text(name), *status))
+            .collect(),
+        silent: silent.iter().take(RemovalReport::NAMES_MAX).map(text).collect(),
+    }
+}

@@ -1,0 +1,264 @@
+//! Members as the application sees them: SWIM's news and the intents make a status
+//! (`core/docs/serf.md#status`).
+
+use alloc::sync::Arc;
+use core::time::Duration;
+
+use smallvec::smallvec;
+
+use crate::context::Context;
+use crate::event::{Event, MemberEvent, MemberEventKind};
+use crate::lamport::LamportTime;
+use crate::serf::members::intent::{Intent, IntentKind};
+use crate::serf::{Serf, user_message};
+use crate::swim::spreading::gossip::Class;
+use crate::swim::table::member::{Member, State, Status};
+use crate::swim::{Notice, Swim};
+use crate::time::Time;
+use crate::timers::Tick;
+use crate::trace::Decision;
+use crate::wire::serf_message::{Join, Leave};
+
+/// A member that comes back within this time after it failed is flapping: it is counted.
+const FLAP_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Serf {
+    /// SWIM has a new member, or one that was gone has come back.
+    pub(crate) fn on_alive(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        name: &str,
+        gone_since: Option<Time>,
+    ) {
+        let Some(member) = noticed(swim, name) else { return };
+        let (mut status, mut ltime) = (Status::Alive, member.status_ltime);
+        let pruned = self.pruned(name);
+        if let Some(pruned) = pruned {
+            ltime = ltime.max(pruned);
+        } else if member.status == Status::None {
+            match self.absent.as_ref().and_then(|absent| absent.intents.get(name)) {
+                Some(Intent { kind: IntentKind::Join, ltime: at, .. }) => ltime = at,
+                Some(Intent { kind: IntentKind::Leave, ltime: at, .. }) => {
+                    (status, ltime) = (Status::Leaving, at)
+                }
+                None => {}
+            }
+        }
+        if member.status == Status::Failed
+            && gone_since.is_some_and(|since| cx.now.since(since) < FLAP_TIMEOUT)
+        {
+            cx.metrics.members_flapped += 1;
+        }
+        cx.metrics.members_joined += 1;
+        let member = self.set_status(cx, swim, &member, status, ltime);
+        // A pruned one is back, or somebody has not heard that it is gone.
+        if status == Status::Leaving || pruned.is_some() {
+            self.schedule_leave_check(cx, &member);
+        }
+        if gone_since.is_some() && bug!(cx, HidesReturns) {
+            return;
+        }
+        self.emit_member_event(cx, swim, MemberEventKind::Join, member);
+    }
+
+    /// SWIM declared a member dead, or it said good-bye.
+    pub(crate) fn on_gone(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+        let Some(member) = noticed(swim, name) else { return };
+        let pruned = self.pruned(name).is_some();
+        let (status, kind) = match member.status {
+            Status::Leaving => (Status::Left, MemberEventKind::Leave),
+            Status::Alive if pruned => (Status::Left, MemberEventKind::Leave),
+            Status::Alive => (Status::Failed, MemberEventKind::Failed),
+            Status::None | Status::Left | Status::Failed => return,
+        };
+        match kind {
+            MemberEventKind::Leave => cx.metrics.members_left += 1,
+            _ => cx.metrics.members_failed += 1,
+        }
+        let member = self.set_status(cx, swim, &member, status, member.status_ltime);
+        self.emit_member_event(cx, swim, kind, member.clone());
+        self.stop_expecting(cx, swim, name);
+        if pruned {
+            self.erase(cx, swim, &member);
+        }
+    }
+
+    /// A member's tags or address changed.
+    pub(crate) fn on_updated(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+        let Some(member) = swim.members.get(name).filter(|member| member.status != Status::None).cloned()
+        else {
+            return;
+        };
+        cx.metrics.members_updated += 1;
+        self.emit_member_event(cx, swim, MemberEventKind::Update, member);
+    }
+
+    /// Handles the intent that a member leaves; whether it was news, to be passed on.
+    pub(crate) fn on_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) -> bool {
+        if !cx.witness(&mut self.clocks.member, leave.ltime) {
+            return false;
+        }
+        let Some(member) = known(swim, leave.node) else {
+            if leave.prune || self.pruned(leave.node).is_some() {
+                return self.record_prune(cx.now, leave.node, leave.ltime);
+            }
+            return self.buffer_intent(cx, leave.node, IntentKind::Leave, leave.ltime);
+        };
+        if *leave.node == *swim.me && !self.leaving.is_leaving() {
+            // At the very time of its own last word, too, which the original lets pass: whoever has not
+            // heard that word believes the leave, and a prune makes them forget who is there.
+            if leave.ltime >= member.status_ltime {
+                self.announce_join(cx, swim);
+                if leave.prune {
+                    self.reassert_membership(cx, swim);
+                }
+            }
+            return false;
+        }
+        if leave.ltime <= member.status_ltime {
+            return false;
+        }
+        if leave.prune {
+            self.record_prune(cx.now, leave.node, leave.ltime);
+        }
+        match member.status {
+            Status::Alive => {
+                let member = self.set_status(cx, swim, &member, Status::Leaving, leave.ltime);
+                self.schedule_leave_check(cx, &member);
+            }
+            Status::Failed => {
+                cx.metrics.members_left += 1;
+                let member = self.set_status(cx, swim, &member, Status::Left, leave.ltime);
+                self.emit_member_event(cx, swim, MemberEventKind::Leave, member.clone());
+                if leave.prune {
+                    self.erase(cx, swim, &member);
+                }
+            }
+            Status::None | Status::Leaving | Status::Left => {
+                let member = self.set_status(cx, swim, &member, member.status, leave.ltime);
+                // One that may live is forgotten when it is gone: it may be saying good-bye, or object.
+                if leave.prune && member.status == Status::Left {
+                    self.erase(cx, swim, &member);
+                }
+            }
+        }
+        true
+    }
+
+    /// Handles the intent that a member joined; whether it was news, to be passed on.
+    pub(crate) fn on_join_intent(&mut self, cx: &mut Context, swim: &mut Swim, join: &Join<'_>) -> bool {
+        if !cx.witness(&mut self.clocks.member, join.ltime) {
+            return false;
+        }
+        let Some(member) = known(swim, join.node) else {
+            if self.pruned(join.node).is_some_and(|pruned| join.ltime <= pruned) {
+                return false;
+            }
+            self.hear_objection(cx, join.node);
+            self.forget_prune(join.node, join.ltime);
+            return self.buffer_intent(cx, join.node, IntentKind::Join, join.ltime);
+        };
+        if join.ltime <= member.status_ltime && !bug!(cx, BelievesOldJoins) {
+            return false;
+        }
+        self.forget_prune(join.node, join.ltime);
+        self.hear_objection(cx, join.node);
+        let status = if member.status == Status::Leaving { Status::Alive } else { member.status };
+        self.set_status(cx, swim, &member, status, join.ltime);
+        true
+    }
+
+    fn buffer_intent(&mut self, cx: &mut Context, node: &str, kind: IntentKind, ltime: LamportTime) -> bool {
+        let intent = Intent { kind, ltime, received: cx.now };
+        self.absent().intents.record(cx.config.members.recent_intents_max, node, intent)
+    }
+
+    /// Tells everyone that this node has joined: after a join, and when somebody says it leaves.
+    pub(crate) fn announce_join(&mut self, cx: &mut Context, swim: &mut Swim) {
+        let me = swim.me.clone();
+        let join = Join { ltime: self.clocks.member.now(), node: &me };
+        self.on_join_intent(cx, swim, &join);
+        self.broadcast(cx, swim, Class::Intent, user_message(|out| join.encode(out)), None);
+    }
+
+    /// Forgets a member for good.
+    pub(crate) fn erase(&mut self, cx: &mut Context, swim: &mut Swim, member: &Member) {
+        let name = member.identity.name.clone();
+        if *name == *swim.me {
+            return;
+        }
+        cx.metrics.members_reaped += 1;
+        swim.notices.push(Notice::Erased(name.clone()));
+        if member.state == State::Forgotten {
+            self.trace_status(cx, member, Status::None, member.status_ltime);
+            swim.members.remove(&name);
+            cx.trace(|| Decision::Forgotten { member: name.clone() });
+        } else {
+            self.set_status(cx, swim, member, Status::None, LamportTime(0));
+        }
+        if let Some(coordinates) = &mut self.coordinates {
+            coordinates.forget(&name);
+        }
+        self.emit_member_event(cx, swim, MemberEventKind::Reap, member.clone());
+    }
+
+    /// Writes a member's status; the only place where it changes.
+    pub(crate) fn set_status(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        member: &Member,
+        status: Status,
+        ltime: LamportTime,
+    ) -> Member {
+        self.trace_status(cx, member, status, ltime);
+        let member = Member { status, status_ltime: ltime, ..member.clone() };
+        swim.members.put(member.clone());
+        member
+    }
+
+    fn trace_status(&self, cx: &mut Context, member: &Member, after: Status, ltime: LamportTime) {
+        let (name, before): (Arc<str>, _) = (member.identity.name.clone(), member.status);
+        if before != after {
+            cx.trace(|| Decision::Status { member: name, before, after, ltime });
+        }
+    }
+
+    /// Tells the application, at once or after folding, and the snapshot.
+    fn emit_member_event(&mut self, cx: &mut Context, swim: &Swim, kind: MemberEventKind, member: Member) {
+        self.snapshot_member(cx, swim, kind, &member);
+        self.deliver_member_event(cx, kind, member);
+    }
+
+    /// Delivers an event to the application, without a record in the snapshot.
+    pub(crate) fn deliver_member_event(&mut self, cx: &mut Context, kind: MemberEventKind, member: Member) {
+        let Some(coalescer) = &mut self.member_events else {
+            cx.event(Event::Members(MemberEvent { kind, members: smallvec![member] }));
+            return;
+        };
+        coalescer.handle(cx.now, MemberEvent { kind, members: smallvec![member] });
+        cx.timers.set_tick(Tick::MemberEvents, coalescer.poll_timeout().unwrap_or(Time::MAX));
+    }
+
+    /// The folding time of member events is over.
+    pub(crate) fn flush_member_events(&mut self, cx: &mut Context) {
+        debug_assert!(self.member_events.is_some(), "only a coalescer sets this deadline");
+        let Some(coalescer) = &mut self.member_events else { return };
+        for event in coalescer.flush() {
+            cx.event(Event::Members(event));
+        }
+    }
+}
+
+/// The member that SWIM has noticed something about.
+fn noticed(swim: &Swim, name: &str) -> Option<Member> {
+    let member = swim.members.get(name).cloned();
+    debug_assert!(member.is_some(), "{name} was forgotten before its notice was delivered");
+    member
+}
+
+/// A member the Serf layer knows.
+fn known(swim: &Swim, name: &str) -> Option<Member> {
+    swim.members.get(name).filter(|member| member.status != Status::None).cloned()
+}

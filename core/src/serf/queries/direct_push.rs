@@ -1,0 +1,94 @@
+//! Large messages for members that take no [offers](super::large_messages): agents of the original, and whoever has not heard of
+//! one. Their sender gives each of them a copy, on a stream.
+//!
+//! Agents of the original would queue a message that came so for gossip, where it never fits and stays for ever. So a
+//! query says that it is not to be passed on, and an event comes as a push/pull that holds nothing else.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::iter;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::context::Context;
+use crate::event::QueryId;
+use crate::serf::Serf;
+use crate::serf::queries::transfer::Transfer;
+use crate::swim::Swim;
+use crate::swim::table::member::{Member, Status};
+use crate::swim::table::members::Name;
+use crate::wire::frame;
+use crate::wire::message::PushNode;
+use crate::wire::serf_message::{self as serf, Filter, SerfType, encode_push_pull};
+
+/// A push/pull is answered with all events that the other side remembers. If they come to more than this, large events
+/// wait for the periodic exchange of states.
+const ANSWERS_MAX: usize = 1 << 20;
+/// An event is given to others for so long; then the exchange of states has brought it.
+const EVENT_TIME: Duration = Duration::from_secs(30);
+
+impl Serf {
+    /// Gives a large message of this node to all members that have not answered its offer. `body` begins with the
+    /// type byte of the Serf layer.
+    pub(crate) fn push_to_unreached(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        offer: QueryId,
+        body: &[u8],
+    ) {
+        let Some(answered) = self.open.get(&offer).map(|open| &open.responses) else { return };
+        let lack = |member: &&Member| {
+            member.status == Status::Alive && *member.name() != *swim.me && !answered.contains(member.name())
+        };
+        let others = swim.members.trie().iter().filter(lack);
+        let others: Vec<Name> = others.map(|member| member.identity.name.clone()).collect();
+        let Some((&kind, message)) = body.split_first() else { return };
+        let mut frame = Vec::with_capacity(body.len() + 64);
+        let (others, until, query) = if kind == SerfType::Query as u8 {
+            let Ok(mut query) = serf::Query::decode(message) else { return };
+            let id = QueryId { ltime: query.ltime, id: query.id };
+            let Some(deadline) = self.open.get(&id).map(|open| open.deadline) else { return };
+            let named = named(&query);
+            let asked = |name: &Name| named.as_ref().is_none_or(|named| named.contains(&**name));
+            let others: Vec<Name> = others.into_iter().filter(asked).collect();
+            query.flags |= serf::Query::NO_BROADCAST;
+            let mut copy = Vec::with_capacity(body.len());
+            query.encode(&mut copy);
+            frame::encode_user(&copy, &mut frame);
+            if let Some(open) = self.open.get_mut(&id) {
+                let silent = |name: &&Name| !open.acks.contains(*name) && !open.responses.contains(*name);
+                open.unasked = others.iter().filter(silent).cloned().collect();
+            }
+            (others, deadline, Some(id))
+        } else {
+            let Ok(event) = serf::UserEvent::decode(message) else { return };
+            if self.events.bytes() > ANSWERS_MAX {
+                return;
+            }
+            let slot = Some((event.ltime, iter::once((event.name, event.payload))));
+            let mut state = Vec::with_capacity(body.len() + 64);
+            let (clocks, event) = (self.clocks.now(), iter::once(slot));
+            encode_push_pull(clocks, iter::empty(), iter::empty(), event, &[], &mut state);
+            frame::encode_push_pull(false, iter::empty::<PushNode<'_>>(), &state, &mut frame);
+            (others, cx.now + EVENT_TIME, None)
+        };
+        let frame = Bytes::from(frame);
+        for to in others {
+            let copy = Transfer::new(to, frame.clone(), until);
+            self.transfer(cx, swim, Transfer { offer: Some(offer), query, ..copy });
+        }
+    }
+}
+
+/// The members that a query names; `None`: all are asked.
+fn named<'a>(query: &serf::Query<'a>) -> Option<BTreeSet<&'a str>> {
+    let lists = query.filters.iter().filter_map(|filter| match filter {
+        Ok(Filter::Nodes(names)) => Some(names),
+        _ => None,
+    });
+    let mut lists = lists.peekable();
+    lists.peek()?;
+    Some(lists.flatten().collect())
+}

@@ -1,0 +1,226 @@
+//! Who has a user event: whoever sent it asks all members, until all have it or the time is over
+//! (`core/docs/serf.md#who-has-an-event`).
+//!
+//! Members of the original know nothing of the question, but acknowledge a ping. Who acknowledges a ping, and has not
+//! answered what was asked before it, is one of them.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::command::{EventReceipts, QueryParams, Reply, Token};
+use crate::context::{Context, reply};
+use crate::lamport::LamportTime;
+use crate::serf::events::delivered::{EventId, fingerprint};
+use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress};
+use crate::serf::queries::tidings_only;
+use crate::serf::{Serf, Wait};
+use crate::swim::Swim;
+use crate::swim::spreading::gossip::Waiter;
+use crate::swim::spreading::retransmit_limit::decades;
+use crate::swim::table::member::Status;
+use crate::swim::table::members::Name;
+use crate::time::Time;
+use crate::timers::Key;
+
+pub(crate) const QUERY: &str = "_serf_tidings-heard";
+
+/// How long it is asked if nobody says.
+const WITHIN: Duration = Duration::from_secs(10);
+/// The longest time between two questions.
+const GAP_MAX: Duration = Duration::from_secs(2);
+/// Gossip intervals that a question gets to reach everybody, times the digits of the cluster's size.
+const SPREAD: u32 = 2;
+/// So many gaps later an answer still counts: members may be slow.
+const LATE: u32 = 4;
+/// Pings without an answer to the questions before them that make a member one of the original: the answer to one of
+/// them may be lost.
+const PINGS: u8 = 2;
+
+/// Answers.
+const NOT_YET: u8 = 0;
+/// It joined later, or the event is too old for it.
+const NEVER: u8 = 1;
+const HAS: u8 = 2;
+/// Bytes of names that a ping may hold; if those that are silent take more, all members are pinged.
+const NAMES_MAX: usize = 512;
+
+/// What is known so far.
+#[derive(Clone, Debug)]
+pub(crate) struct ReceiptTally {
+    token: Token,
+    event: EventId,
+    /// The command is answered by then.
+    deadline: Time,
+    /// Time until the next question.
+    gap: Duration,
+    /// The next question is a ping.
+    pings: bool,
+    /// Members that were asked, and have not yet said all there is to say.
+    awaited: BTreeSet<Name>,
+    /// The greatest answer of each: an event that is there stays, and answers may overtake one another.
+    answers: BTreeMap<Name, u8>,
+    /// Pings that others have acknowledged.
+    acks: BTreeMap<Name, u8>,
+}
+
+impl ReceiptTally {
+    /// Whether a member may still say something new.
+    fn awaits(&self, name: &str) -> bool {
+        match self.answers.get(name) {
+            Some(answer) => *answer == NOT_YET,
+            None => self.acks.get(name).is_none_or(|acks| *acks < PINGS),
+        }
+    }
+
+    /// Those that have not answered, if a ping can name them.
+    fn silent(&self) -> Vec<String> {
+        let silent = || self.awaited.iter().filter(|name| !self.answers.contains_key(*name));
+        if silent().map(|name| name.len()).sum::<usize>() > NAMES_MAX {
+            return Vec::new();
+        }
+        silent().map(|name| String::from(&**name)).collect()
+    }
+
+    fn report(&self, swim: &Swim) -> EventReceipts {
+        let mut report = EventReceipts { ltime: self.event.0, ..EventReceipts::default() };
+        for name in alive(swim) {
+            match self.answers.get(name) {
+                Some(&HAS) => report.have += 1,
+                Some(&NOT_YET) => report.lack.push(name.clone()),
+                Some(_) => {}
+                None if self.acks.contains_key(name) => report.cannot_say.push(name.clone()),
+                None if self.awaited.contains(name) => report.silent.push(name.clone()),
+                // It has just joined.
+                None => {}
+            }
+        }
+        for names in [&mut report.lack, &mut report.silent, &mut report.cannot_say] {
+            names.sort_unstable();
+        }
+        report
+    }
+}
+
+fn alive(swim: &Swim) -> impl Iterator<Item = &Name> {
+    let alive = swim.members.trie().iter().filter(|member| member.status == Status::Alive);
+    alive.map(|member| &member.identity.name)
+}
+
+impl Serf {
+    /// The application sends an event (name, payload, whether it may be folded) and wants to know who has it.
+    pub(crate) fn send_tracked_event(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        (name, payload, coalesce): (&str, &Bytes, bool),
+        within: Duration,
+    ) {
+        let ltime = match self.issue_event(cx, swim, name, payload, coalesce) {
+            Ok(ltime) => ltime,
+            Err(error) => return reply(cx, token, Err(error)),
+        };
+        // It gets time to spread before anybody is asked.
+        let gap = cx.config.gossip.interval / 2;
+        let tally = ReceiptTally {
+            token,
+            event: (ltime, fingerprint(name, payload)),
+            deadline: cx.now + if within.is_zero() { WITHIN } else { within },
+            gap: cx.config.gossip.interval * SPREAD * decades(swim.members.with_status(Status::Alive) + 1),
+            pings: false,
+            awaited: BTreeSet::new(),
+            answers: BTreeMap::new(),
+            acks: BTreeMap::new(),
+        };
+        self.wait_for(cx, Wait::Heard(Box::new(tally)), gap);
+    }
+
+    /// It is time for the next question, or for the result.
+    pub(crate) fn request_receipts(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        waiter: Waiter,
+        mut tally: Box<ReceiptTally>,
+    ) {
+        let awaited: BTreeSet<Name> = alive(swim).filter(|name| tally.awaits(name)).cloned().collect();
+        if cx.now >= tally.deadline || awaited.is_empty() {
+            return reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(swim)))));
+        }
+        tally.awaited = awaited;
+        let gap = tally.gap;
+        let mut params = QueryParams { timeout: gap.saturating_mul(LATE), ..QueryParams::default() };
+        if tally.pings && tally.awaited.iter().any(|name| !tally.answers.contains_key(name)) {
+            (params.name, params.ack, params.nodes) = (PING_QUERY.into(), true, tally.silent());
+        } else {
+            let (ltime, print) = tally.event;
+            (params.name, params.tags) = (QUERY.into(), alloc::vec![tidings_only::filter()]);
+            params.payload = [ltime.0.to_be_bytes(), print.to_be_bytes()].concat().into();
+        }
+        if tally.pings {
+            tally.gap = (2 * gap).min(GAP_MAX.max(gap));
+        }
+        tally.pings = !tally.pings;
+        cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
+        self.waits.insert(waiter, Wait::Heard(tally));
+        // If it cannot be asked, as with too many queries open, the next question may be.
+        let _ = self.ask(cx, swim, &params, QueryPurpose::Heard(waiter), None);
+    }
+
+    /// A member has answered, or acknowledged a ping (`None`).
+    pub(crate) fn on_receipt(
+        &mut self,
+        cx: &mut Context,
+        swim: &Swim,
+        waiter: Waiter,
+        from: &Name,
+        payload: Option<&[u8]>,
+    ) {
+        let Some(Wait::Heard(tally)) = self.waits.get_mut(&waiter) else { return };
+        if !tally.awaited.contains(from) {
+            return;
+        }
+        match payload {
+            Some([answer @ (NOT_YET | NEVER | HAS), ..]) => {
+                let said = tally.answers.entry(from.clone()).or_insert(*answer);
+                *said = (*said).max(*answer);
+            }
+            Some(_) => return,
+            None => *tally.acks.entry(from.clone()).or_default() += 1,
+        }
+        if !tally.awaits(from) {
+            tally.awaited.remove(from);
+        }
+        if tally.awaited.is_empty() {
+            reply(cx, tally.token, Ok(Reply::Heard(Box::new(tally.report(swim)))));
+            cx.timers.cancel(&Key::Wait(waiter));
+            self.waits.remove(&waiter);
+        }
+    }
+
+    /// Somebody asks whether this node has an event.
+    pub(crate) fn answer_receipt_query(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        back: &ReturnAddress,
+        payload: &[u8],
+    ) {
+        let Some(([ltime, print], _)) = payload.as_chunks().0.split_first_chunk() else { return };
+        let event = (LamportTime(u64::from_be_bytes(*ltime)), u64::from_be_bytes(*print));
+        let noted = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.has_noted(event));
+        let answer = if noted || self.events.holds(event.0, event.1) {
+            HAS
+        } else if event.0 < self.events.min().max(self.events.oldest(self.clocks.event.now())) {
+            NEVER
+        } else {
+            NOT_YET
+        };
+        let _ = self.send_response(cx, swim, back, Some(&[answer]));
+    }
+}

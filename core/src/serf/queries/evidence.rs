@@ -1,0 +1,203 @@
+//! What each member has noticed of itself and of the others, for who looks for the cause of trouble
+//! (`core/docs/serf.md#evidence`).
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use bytes::Bytes;
+
+use crate::command::{QueryParams, Reply, Token};
+use crate::context::{Context, reply};
+use crate::diagnosis::{
+    Evidence, FullResource, KnownMember, MemberReport, Peer, Refused, Reporter, short_hash,
+};
+use crate::error::Refusal;
+use crate::holdings::ResourceUsage;
+use crate::serf::Serf;
+use crate::serf::queries::open_queries::{PendingQuery, QueryPurpose, ReturnAddress};
+use crate::serf::queries::tidings_only;
+use crate::swim::Swim;
+use crate::swim::detection::diagnostic_probe::{DiagnosticProbe, ROUNDS};
+use crate::swim::spreading::retransmit_limit::decades;
+use crate::swim::table::member::{Member, Status};
+use crate::time::Time;
+use crate::timers::Key;
+use crate::trouble_log::{self, ProbeOutcome};
+
+pub(crate) const QUERY: &str = "_serf_tidings-evidence";
+
+/// Members through which an answer goes as well, since the direct way may be what is broken.
+const RELAYS: u8 = 2;
+/// Answers that are kept, however large the cluster.
+const WITNESSES_MAX: usize = 4096;
+/// Bytes of an answer with all that is around it.
+const ANSWER_MAX: usize = 1024;
+/// Bytes that a relay adds to an answer, beside the asker's name.
+const RELAY_OVERHEAD: usize = 80;
+/// Entries of an answer's shorter lists.
+const KEYS_MAX: usize = 16;
+const REFUSED_MAX: usize = 4;
+const FULL_MAX: usize = 4;
+/// Queues of which a warning is given long before they are full.
+const WATCHED: [&str; 3] = ["intent queue", "event queue", "query queue"];
+
+/// The answers, while they are gathered.
+#[derive(Clone, Debug)]
+pub(crate) struct EvidenceTally {
+    token: Token,
+    /// Members that live, of whom all may answer.
+    expected: usize,
+    witnesses: Vec<Reporter>,
+}
+
+impl EvidenceTally {
+    pub(crate) fn count(&mut self, now: Time, from: &str, payload: &[u8]) {
+        if let Ok(said) = MemberReport::decode(payload)
+            && self.witnesses.len() < WITNESSES_MAX
+        {
+            self.witnesses.push(Reporter { name: from.into(), at: now, said });
+        }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.witnesses.len() >= self.expected
+    }
+}
+
+impl Serf {
+    /// The application wants to know what all have noticed.
+    pub(crate) fn examine(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
+        let expected = swim.members.with_status(Status::Alive);
+        // The question spreads, members try each other for one and a half time-outs, and answer.
+        let spread = cx.config.gossip.interval * 5 * decades(expected + 1).max(1);
+        let params = QueryParams {
+            relay_factor: RELAYS,
+            timeout: spread + cx.config.probe.timeout * 5 / 2,
+            ..tidings_only::params(QUERY, Bytes::new())
+        };
+        let tally = EvidenceTally { token, expected, witnesses: Vec::new() };
+        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Evidence(tally), None) {
+            reply(cx, token, Err(error));
+        }
+    }
+
+    /// All have answered, or their time is over.
+    pub(crate) fn on_evidence_told(&mut self, cx: &mut Context, swim: &mut Swim, tally: EvidenceTally) {
+        let known = |member: &Member| KnownMember {
+            name: member.name().into(),
+            addr: member.addr(),
+            status: member.status,
+            testifies: member.identity.keeps_registry(),
+        };
+        let mut members: Vec<KnownMember> = swim.members.view().iter().map(known).collect();
+        members.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        let evidence = Evidence {
+            asker: String::from(&*swim.me),
+            patience: cx.config.probe.timeout,
+            members,
+            witnesses: tally.witnesses,
+        };
+        reply(cx, tally.token, Ok(Reply::Examined(Box::new(evidence))));
+    }
+
+    /// Somebody asks what this node has noticed. It tries some members first.
+    pub(crate) fn answer_evidence(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress) {
+        let deadline = cx.now + cx.config.probe.timeout * 4;
+        if !self.has_room(cx, deadline) || !swim.check_up(cx, back.id) {
+            return cx.refuse(back.to, Refusal::Full("the table of queries to answer"));
+        }
+        self.pending.insert(back.id, PendingQuery { back: back.clone(), deadline, responded: false });
+        cx.timers.set(Key::PendingQuery(back.id), deadline);
+    }
+
+    /// The members have been tried: all who asked are answered.
+    pub(crate) fn answer_evidence_queries(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        checkup: &DiagnosticProbe,
+    ) {
+        let testimony = self.testimony(cx, swim, checkup);
+        // What is larger takes a stream, which may be what is broken.
+        let limit = cx.config.queries.response_size_limit.min(ANSWER_MAX);
+        for id in &checkup.waiting {
+            let Some(PendingQuery { back, .. }) = self.pending.get(id) else { continue };
+            let taken = back.response_overhead(&swim.me, limit) + RELAY_OVERHEAD + back.node.len();
+            let payload = testimony.clone().encode_within(limit.saturating_sub(taken));
+            // Who has waited for too long gets no answer.
+            let _ = self.respond(cx, swim, *id, &payload);
+        }
+    }
+
+    fn testimony(&self, cx: &Context, swim: &Swim, checkup: &DiagnosticProbe) -> MemberReport {
+        let stalls = cx.notes.stalls();
+        let refused = |it: &trouble_log::Refused| Refused {
+            source: it.source,
+            why: it.why,
+            about: String::from(&*it.about),
+            count: it.count,
+        };
+        let mut all: Vec<Refused> = cx.notes.misfits().iter().map(refused).collect();
+        all.sort_by_key(|refused| Reverse(refused.count));
+        all.truncate(REFUSED_MAX);
+        let mut keys: Vec<u32> = swim.packets.keyring().keys().map(short_hash).collect();
+        keys.truncate(KEYS_MAX);
+        MemberReport {
+            health: swim.awareness.score(),
+            health_max: cx.config.awareness.max.saturating_sub(1),
+            stalled: stalls.longest,
+            stalls: stalls.count,
+            clock: checkup.time_of_day(cx.now),
+            keys,
+            full: self.nearly_full(cx, swim),
+            refused: all,
+            peers: peers(cx, checkup),
+            left_out: 0,
+            network: checkup.network,
+        }
+    }
+
+    /// Queues and tables with which there will be trouble soon.
+    fn nearly_full(&self, cx: &Context, swim: &Swim) -> Vec<FullResource> {
+        let warning = cx.config.queues.depth_warning;
+        let is_long = |it: &ResourceUsage| WATCHED.contains(&it.what) && it.held >= warning;
+        // Those of the Serf layer are full by design, but for two.
+        let own = self.holdings(&cx.config).into_iter().filter(|it| it.what.starts_with("queries "));
+        let all = swim.holdings(&cx.config).into_iter().chain(own);
+        let full = all.filter(|it| it.held * 5 >= it.most.max(1) * 4 || is_long(it));
+        let told = |it: ResourceUsage| FullResource {
+            what: it.what.into(),
+            held: it.held as u64,
+            most: it.most as u64,
+        };
+        full.take(FULL_MAX).map(told).collect()
+    }
+}
+
+/// How this node reaches others: those it has just tried, and those with whom there was trouble.
+fn peers(cx: &Context, checkup: &DiagnosticProbe) -> Vec<Peer> {
+    let noted = |name: &str| {
+        let mut peer = Peer { member: short_hash(name.as_bytes()), ..Peer::default() };
+        if let Some(known) = cx.notes.peer(name) {
+            peer.heard = known.is_heard();
+            peer.accusations = known.accusations;
+            let count = |answered| known.history.count(answered);
+            (peer.late, peer.by_helper) = (count(ProbeOutcome::Late), count(ProbeOutcome::ByHelper));
+            (peer.by_stream, peer.never) = (count(ProbeOutcome::ByStream), count(ProbeOutcome::Never));
+        }
+        peer
+    };
+    let tried = checkup.targets.iter().map(|target| {
+        let peer = noted(&target.identity.name);
+        let heard = peer.heard || target.heard;
+        let (small, full, stream, slowest) = (target.small, target.full, target.stream, target.slowest);
+        Peer { tries: ROUNDS, small, full, stream, slowest, heard, ..peer }
+    });
+    let is_tried = |name: &str| checkup.targets.iter().any(|target| *target.identity.name == *name);
+    let others = cx.notes.peers().filter(|(name, _)| !is_tried(name)).map(|(name, _)| noted(name));
+    let mut peers: Vec<Peer> = tried.chain(others).collect();
+    peers.sort_by_key(|peer| Reverse(peer.trouble()));
+    peers
+}

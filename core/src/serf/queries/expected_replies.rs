@@ -1,0 +1,71 @@
+//! Members whose answers to a query are awaited. Once all of them that live have answered, it is done
+//! (`core/docs/serf.md#queries`).
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use regex::bytes::Regex;
+
+use crate::command::QueryParams;
+use crate::serf::queries::filter;
+use crate::serf::queries::open_queries::PING_QUERY;
+use crate::swim::Swim;
+use crate::swim::table::member::{Member, Status};
+use crate::swim::table::members::Name;
+
+/// Serf protocol from which queries exist.
+pub(crate) const QUERIES_SINCE: u8 = 4;
+/// In larger clusters a query lasts its whole time: somebody is always late.
+const MEMBERS_MAX: usize = 4096;
+
+/// What is still to come from one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Due {
+    ack: bool,
+    response: bool,
+}
+
+/// What is still to come from whom. With nobody in it from the start, nothing is known of who will answer.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ExpectedReplies(BTreeMap<Name, Due>);
+
+impl ExpectedReplies {
+    /// Those who are asked by such a query, as far as they are known.
+    pub(crate) fn new<'a>(swim: &Swim, params: &'a QueryParams) -> Self {
+        if swim.members.serf_len() > MEMBERS_MAX {
+            return Self::default();
+        }
+        // A ping is acknowledged, and that is all.
+        let due = Due { ack: params.ack, response: params.name != PING_QUERY };
+        let compiled = |(tag, text): &'a (String, String)| Ok((tag.as_str(), filter::compile(text)?));
+        let expressions: Result<Vec<(&str, Regex)>, String> = params.tags.iter().map(compiled).collect();
+        let Ok(expressions) = expressions else { return Self::default() };
+        let asked = |member: &&Member| {
+            let named = params.nodes.is_empty() || params.nodes.iter().any(|name| name == member.name());
+            let able = member.identity.versions.delegate_cur >= QUERIES_SINCE;
+            member.status == Status::Alive
+                && able
+                && named
+                && (expressions.is_empty() || {
+                    let tags = member.tags();
+                    let value = |tag| tags.get(tag).unwrap_or_default().as_bytes();
+                    expressions.iter().all(|(tag, expression)| expression.is_match(value(tag)))
+                })
+        };
+        let asked = swim.members.trie().iter().filter(asked);
+        ExpectedReplies(asked.map(|member| (member.identity.name.clone(), due)).collect())
+    }
+
+    /// An ack or a response has come; whether it was the last of all.
+    pub(crate) fn on_reply(&mut self, from: &str, ack: bool) -> bool {
+        let Some(due) = self.0.get_mut(from) else { return false };
+        *if ack { &mut due.ack } else { &mut due.response } = false;
+        !due.ack && !due.response && self.drop_member(from)
+    }
+
+    /// Nothing more will come from a member; whether it was the last one.
+    pub(crate) fn drop_member(&mut self, name: &str) -> bool {
+        self.0.remove(name).is_some() && self.0.is_empty()
+    }
+}

@@ -1,0 +1,92 @@
+//! The queries under way: those this node asked, and those it may answer.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use crate::event::QueryId;
+use crate::serf::members::removal::RemovalTally;
+use crate::serf::queries::evidence::EvidenceTally;
+use crate::serf::queries::expected_replies::ExpectedReplies;
+use crate::serf::queries::tallies::{KeyVote, NameVote};
+use crate::swim::spreading::gossip::Waiter;
+use crate::swim::table::members::Name;
+use crate::time::Time;
+use crate::wire::serf_message as serf;
+
+/// Prefix of the queries that nodes answer by themselves.
+pub(crate) const INTERNAL_PREFIX: &str = "_serf_";
+/// The internal query anybody may ask.
+pub(crate) const PING_QUERY: &str = "_serf_ping";
+/// Expressions of one query that are looked at; with more of them it is for nobody. Each takes a moment to
+/// compile, and a query of a single packet could bring thousands.
+pub(crate) const EXPRESSIONS_MAX: usize = 32;
+
+/// A query that is being answered.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenQuery {
+    pub(crate) started: Time,
+    pub(crate) deadline: Time,
+    /// Members heard from; the first ack and the first response of each count.
+    pub(crate) acks: BTreeSet<Name>,
+    pub(crate) responses: BTreeSet<Name>,
+    /// Members that did not get it: it fits no datagram, and none of the ways for such messages reached them.
+    pub(crate) unasked: BTreeSet<Name>,
+    /// Who has still to answer. Empty: the query lasts until its deadline.
+    pub(crate) awaited: ExpectedReplies,
+    pub(crate) asker: QueryPurpose,
+}
+
+/// For whom a query is asked.
+#[derive(Clone, Debug)]
+pub(crate) enum QueryPurpose {
+    /// The application, told by [`Event::Answer`](crate::Event::Answer).
+    Application,
+    /// A key operation.
+    Keys(KeyVote),
+    /// The vote about the own name.
+    Name(NameVote),
+    /// A removal.
+    Removal(RemovalTally),
+    /// An event, of which is to be known who has it.
+    Heard(Waiter),
+    /// What the members have noticed.
+    Evidence(EvidenceTally),
+    /// Nobody: no answer is expected.
+    Nobody,
+}
+
+/// Where the answer to a query goes.
+#[derive(Clone, Debug)]
+pub(crate) struct ReturnAddress {
+    pub(crate) id: QueryId,
+    pub(crate) to: SocketAddr,
+    pub(crate) node: Name,
+    pub(crate) relay_factor: u8,
+}
+
+impl ReturnAddress {
+    /// Bytes a response takes beside a payload of up to `payload_max` bytes.
+    pub(crate) fn response_overhead(&self, me: &str, payload_max: usize) -> usize {
+        let payload = alloc::vec![0; payload_max];
+        let (ltime, id) = (self.id.ltime, self.id.id);
+        let response = serf::QueryResponse { ltime, id, from: me, flags: 0, payload: &payload };
+        let mut encoded = Vec::new();
+        response.encode(&mut encoded);
+        encoded.len() - payload_max
+    }
+}
+
+/// A query this node may still answer.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingQuery {
+    pub(crate) back: ReturnAddress,
+    pub(crate) deadline: Time,
+    pub(crate) responded: bool,
+}
+
+/// A key operation done here, whose answer waits for the keyring to be written.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyAnswer {
+    pub(crate) back: ReturnAddress,
+}

@@ -1,0 +1,306 @@
+//! Queries others ask: hearing them, acknowledging, answering, relaying
+//! (`core/docs/serf.md#queries`).
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::command::{CommandError, Reply};
+use crate::context::Context;
+use crate::error::{Malformed, Refusal};
+use crate::event::{Event, Query, QueryId};
+use crate::serf::events::dedup::DedupResult;
+use crate::serf::queries::filter;
+use crate::serf::queries::internal::is_key_change;
+use crate::serf::queries::large_messages;
+use crate::serf::queries::open_queries::{EXPRESSIONS_MAX, INTERNAL_PREFIX, PendingQuery, ReturnAddress};
+use crate::serf::queries::tidings_only;
+use crate::serf::queries::transfer::Transfer;
+use crate::serf::{Serf, user_message};
+use crate::swim::Swim;
+use crate::swim::table::member::{Member, Status};
+use crate::time::Time;
+use crate::timers::Key;
+use crate::wire::frame;
+use crate::wire::limits::USER_EVENT_MAX;
+use crate::wire::serf_message::{self as serf, SerfType};
+
+/// Peers relay for others from this gossip protocol on.
+const RELAY_SINCE: u8 = 5;
+/// Bytes that an answer may always have in a datagram, whatever packets are filled to: the original's limit.
+const DATAGRAM_MIN: usize = 1024;
+/// In clusters of more members than this, their large answers do not all begin at once.
+const AT_ONCE: usize = 100;
+/// Time between two of them.
+const APART: Duration = Duration::from_millis(2);
+
+impl Serf {
+    /// A query was heard from `from`; whether it is worth passing on.
+    pub(crate) fn on_query(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        from: SocketAddr,
+        query: &serf::Query<'_>,
+    ) -> bool {
+        if query.name == large_messages::WANT && !tidings_only::emulates_serf(&cx.config) {
+            // No question to the cluster: it is neither remembered nor passed on.
+            self.on_message_request(cx, swim, from, query);
+            return false;
+        }
+        if let Some(refusal) = fatal_to_peers(query) {
+            cx.refuse(from, refusal);
+            return false;
+        }
+        if !cx.witness(&mut self.clocks.query, query.ltime) {
+            return false;
+        }
+        match self.queries.offer(self.clocks.query.now(), query.ltime, query.id) {
+            DedupResult::Fresh(()) => {}
+            DedupResult::TooOld => {
+                cx.metrics.too_old += 1;
+                return false;
+            }
+            _ => return false,
+        }
+        if swim.rings.age(cx) > cx.now.since(self.joined) {
+            // Members name to each other what they have heard lately. What this one was to change may have been changed
+            // since: a key that was removed would be there again.
+            return false;
+        }
+        cx.metrics.queries += 1;
+        self.snapshot_query(cx, query.ltime);
+        // Passed on even by those it is not meant for: they may be on its way.
+        let pass_on = query.flags & serf::Query::NO_BROADCAST == 0;
+        let mut expressions = 0;
+        let meant = query.filters.iter().all(|condition| {
+            let by_tag = matches!(condition, Ok(serf::Filter::Tag { .. }));
+            expressions += usize::from(by_tag);
+            if expressions > EXPRESSIONS_MAX {
+                return false;
+            }
+            condition.as_ref().is_ok_and(|it| tidings_only::is_meant(&cx.config, it))
+                || filter::passes(condition, &swim.me, &swim.tags)
+        });
+        if !meant && !bug!(cx, IgnoresFilters) {
+            return pass_on;
+        }
+        let id = QueryId { ltime: query.ltime, id: query.id };
+        let back = ReturnAddress {
+            id,
+            to: SocketAddr::new(query.addr, query.port),
+            node: query.source_node.into(),
+            relay_factor: query.relay_factor,
+        };
+        if query.flags & serf::Query::ACK != 0 {
+            // An ack is small; it always fits.
+            let _ = self.send_response(cx, swim, &back, None);
+        }
+        if query.name.starts_with(INTERNAL_PREFIX) {
+            self.answer_internal(cx, swim, from, &back, query);
+            return pass_on;
+        }
+        self.deliver_query(cx, swim, back, query);
+        pass_on
+    }
+
+    /// Whether a query with this deadline may be answered. If the table is full, it takes the place of one
+    /// that has been answered, or of the one that would keep its place longest: its asker alone says how
+    /// long that is, and a thousand that last for years must not keep all others out.
+    pub(crate) fn has_room(&mut self, cx: &mut Context, deadline: Time) -> bool {
+        if self.pending.len() < cx.config.queries.pending_max {
+            return true;
+        }
+        let last = self.pending.iter().map(|(id, it)| (it.responded, it.deadline, *id)).max();
+        let Some((.., id)) = last.filter(|(done, until, _)| *done || *until > deadline) else { return false };
+        self.pending.remove(&id);
+        cx.timers.cancel(&Key::PendingQuery(id));
+        true
+    }
+
+    fn deliver_query(&mut self, cx: &mut Context, swim: &Swim, back: ReturnAddress, query: &serf::Query<'_>) {
+        let deadline = cx.now + Duration::from_nanos(u64::try_from(query.timeout).unwrap_or(0));
+        if !self.has_room(cx, deadline) || rare!(cx, QueryRefused) {
+            let from = if back.to == swim.addr { swim.addr } else { back.to };
+            return cx.refuse(from, Refusal::Full("the table of queries to answer"));
+        }
+        let (id, source) = (back.id, back.node.clone());
+        self.pending.insert(id, PendingQuery { back, deadline, responded: false });
+        cx.timers.set(Key::PendingQuery(id), deadline);
+        cx.event(Event::Query(Box::new(Query {
+            id,
+            name: Arc::from(query.name),
+            payload: Bytes::copy_from_slice(query.payload),
+            source,
+            deadline,
+        })));
+    }
+
+    /// A received query may no longer be answered.
+    pub(crate) fn on_pending_over(&mut self, id: QueryId) {
+        self.pending.remove(&id);
+    }
+
+    /// The application answers a query.
+    pub(crate) fn respond(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        id: QueryId,
+        payload: &[u8],
+    ) -> Result<Reply, CommandError> {
+        let pending = self
+            .pending
+            .get(&id)
+            .filter(|pending| pending.deadline > cx.now)
+            .ok_or(CommandError::PastDeadline)?;
+        if pending.responded {
+            return Err(CommandError::AlreadyResponded);
+        }
+        let back = pending.back.clone();
+        self.send_response(cx, swim, &back, Some(payload))?;
+        if let Some(pending) = self.pending.get_mut(&id) {
+            pending.responded = true;
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Bytes of an answer that a datagram carries.
+    fn datagram_max(cx: &Context, swim: &Swim) -> usize {
+        (swim.message_max(cx) - 1).max(DATAGRAM_MIN)
+    }
+
+    /// Bytes that an encoded answer may have. More than a datagram carries is for living members at their own
+    /// address: whoever forges a query must not send streams anywhere.
+    pub(crate) fn answer_max(cx: &Context, swim: &Swim, back: &ReturnAddress) -> usize {
+        let limit = cx.config.queries.response_size_limit;
+        let is_there = |member: &Member| member.status == Status::Alive && member.addr() == back.to;
+        if back.to == swim.addr || swim.members.get(&back.node).is_some_and(is_there) {
+            limit
+        } else {
+            limit.min(Self::datagram_max(cx, swim))
+        }
+    }
+
+    /// Sends a response (`Some`) or an ack (`None`) to whoever asked, and through relays.
+    pub(crate) fn send_response(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        back: &ReturnAddress,
+        payload: Option<&[u8]>,
+    ) -> Result<(), CommandError> {
+        let me = swim.me.clone();
+        let response = serf::QueryResponse {
+            ltime: back.id.ltime,
+            id: back.id.id,
+            from: &me,
+            flags: if payload.is_none() { serf::QueryResponse::ACK } else { 0 },
+            payload: payload.unwrap_or_default(),
+        };
+        let bytes = user_message(|out| response.encode(out));
+        let limit = Self::answer_max(cx, swim, back);
+        if bytes.len() - 1 > limit {
+            return Err(CommandError::ResponseTooLarge(limit));
+        }
+        if back.to == swim.addr {
+            self.on_response(cx, swim, &response);
+        } else if bytes.len() - 1 > Self::datagram_max(cx, swim) {
+            return self.respond_on_stream(cx, swim, back, &bytes);
+        } else {
+            swim.packets.send_direct(cx, back.to, &bytes);
+        }
+        self.relay(cx, swim, back, &bytes);
+        Ok(())
+    }
+
+    /// Sends a response that fits no datagram. Agents of the original take it as well.
+    fn respond_on_stream(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        back: &ReturnAddress,
+        bytes: &[u8],
+    ) -> Result<(), CommandError> {
+        let mut frame = Vec::with_capacity(bytes.len() + 16);
+        frame::encode_user(&bytes[1..], &mut frame);
+        let transfers = &mut self.large.get_or_insert_default().transfers;
+        if !transfers.has_room(frame.len()) {
+            return Err(CommandError::TooManyResponses);
+        }
+        let until = self.pending.get(&back.id).map_or(cx.now + cx.config.stream.timeout, |it| it.deadline);
+        let others = swim.members.with_status(Status::Alive).saturating_sub(AT_ONCE);
+        let at = cx.now + cx.rng.part_of(APART.saturating_mul(others as u32));
+        let answer = Transfer::new(back.node.clone(), frame.into(), until);
+        transfers.push(at, Transfer { is_answer: true, ..answer });
+        self.send_transfers(cx, swim);
+        Ok(())
+    }
+
+    /// Sends a copy of a response through other members, in case the direct way is blocked.
+    fn relay(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress, bytes: &Bytes) {
+        let count = usize::from(back.relay_factor);
+        if count == 0 || swim.members.serf_len() < count + 1 {
+            return;
+        }
+        let (addr, port) = (back.to.ip(), back.to.port());
+        let relay = serf::Relay { addr, port, dest_name: &back.node, inner: &bytes[1..] };
+        let message = user_message(|out| relay.encode(out));
+        if message.len() - 1 > cx.config.queries.response_size_limit.min(Self::datagram_max(cx, swim)) {
+            return;
+        }
+        let me = swim.me.clone();
+        let relays = swim.members.random(&mut cx.rng, count, |member| {
+            member.status == Status::Alive
+                && member.identity.versions.protocol_max >= RELAY_SINCE
+                && *member.name() != *me
+        });
+        for relay in relays {
+            swim.packets.send_direct(cx, relay.identity.addr, &message);
+        }
+    }
+
+    /// Passes a response on for a member that cannot reach the asker directly.
+    pub(crate) fn on_relay(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        from: SocketAddr,
+        relay: &serf::Relay<'_>,
+    ) {
+        let to = SocketAddr::new(relay.addr, relay.port);
+        let most = cx.config.queries.response_size_limit.min(USER_EVENT_MAX).max(swim.message_max(cx));
+        if relay.inner.len() > most {
+            return cx.refuse(from, Refusal::Other("a relay of more than a response may have"));
+        }
+        if relay.inner.first() != Some(&(SerfType::QueryResponse as u8)) {
+            // Nobody relays anything else; passed on it would seem to come from us.
+            return cx.refuse(from, Refusal::Other("a relay of something other than a response"));
+        }
+        if to != swim.addr {
+            let message = user_message(|out| out.extend_from_slice(relay.inner));
+            return swim.packets.send_direct(cx, to, &message);
+        }
+        if let Ok(response) = serf::QueryResponse::decode(&relay.inner[1..]) {
+            self.on_response(cx, swim, &response);
+        }
+    }
+}
+
+/// Queries that end an agent of the original (`core/docs/serf.md#limits`). No agent asks them, and
+/// passed on they would end everybody behind us.
+fn fatal_to_peers(query: &serf::Query<'_>) -> Option<Refusal> {
+    if is_key_change(query.name) && query.payload.is_empty() {
+        return Some(Refusal::Other("a key request without a key"));
+    }
+    let is_empty = |filter: Result<_, Malformed>| matches!(filter, Err(Malformed::Empty));
+    query
+        .filters
+        .iter()
+        .any(is_empty)
+        .then_some(Refusal::Malformed { what: "filter", error: Malformed::Empty })
+}

@@ -1,0 +1,232 @@
+//! Queries this node asks: sending them, collecting what comes back (`core/docs/serf.md#queries`).
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::command::{CommandError, QueryParams, Reply, Token};
+use crate::context::{Context, reply};
+use crate::event::{Answer, AnswerKind, Event, QueryId};
+use crate::serf::queries::expected_replies::{ExpectedReplies, QUERIES_SINCE};
+use crate::serf::queries::filter::check_expression;
+use crate::serf::queries::open_queries::{
+    EXPRESSIONS_MAX, INTERNAL_PREFIX, OpenQuery, PING_QUERY, QueryPurpose,
+};
+use crate::serf::{Serf, user_message};
+use crate::swim::Swim;
+use crate::swim::spreading::gossip::Class;
+use crate::swim::spreading::retransmit_limit::decades;
+use crate::swim::table::member::Status;
+use crate::swim::table::members::Name;
+use crate::timers::Key;
+use crate::wire::serf_message::{self as serf, Filters, encode_filters};
+
+impl Serf {
+    /// The application asks the cluster.
+    pub(crate) fn command_query(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        params: &QueryParams,
+    ) {
+        let internal = params.name.starts_with(INTERNAL_PREFIX);
+        if internal && !(params.name == PING_QUERY && params.payload.is_empty()) {
+            return reply(cx, token, Err(CommandError::ReservedQuery));
+        }
+        if let Err(error) = self.ask(cx, swim, params, QueryPurpose::Application, Some(token)) {
+            reply(cx, token, Err(error));
+        }
+    }
+
+    /// Asks the cluster on somebody's behalf. With a token, the command is answered before the
+    /// first answer can come.
+    pub(crate) fn ask(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        params: &QueryParams,
+        asker: QueryPurpose,
+        token: Option<Token>,
+    ) -> Result<QueryId, CommandError> {
+        if cx.config.protocol < QUERIES_SINCE {
+            return Err(CommandError::NotSupported);
+        }
+        if self.open.len() >= cx.config.queries.open_max {
+            return Err(CommandError::TooManyQueries);
+        }
+        if params.tags.len() > EXPRESSIONS_MAX {
+            let count = params.tags.len();
+            return Err(CommandError::Invalid(alloc::format!(
+                "the query asks for {count} tags; at most {EXPRESSIONS_MAX} can be asked for"
+            )));
+        }
+        for (tag, expression) in &params.tags {
+            if let Err(reason) = check_expression(expression) {
+                return Err(CommandError::Invalid(alloc::format!(
+                    "the expression {expression:?} for the tag {tag:?} can match nothing: {reason}"
+                )));
+            }
+        }
+        let timeout = if params.timeout.is_zero() { self.default_timeout(cx, swim) } else { params.timeout };
+        let mut filters = Vec::new();
+        encode_filters(&params.nodes, &params.tags, &mut filters);
+        let me = swim.me.clone();
+        let message = serf::Query {
+            ltime: self.clocks.query.now(),
+            id: cx.rng.u32() & 0x7fff_ffff,
+            addr: swim.addr.ip(),
+            port: swim.addr.port(),
+            filters: Filters::from_encoded(&filters).unwrap_or_default(),
+            flags: if params.ack { serf::Query::ACK } else { 0 },
+            relay_factor: params.relay_factor,
+            timeout: i64::try_from(timeout.as_nanos()).unwrap_or(i64::MAX),
+            name: &params.name,
+            payload: &params.payload,
+            source_node: &me,
+        };
+        let bytes = user_message(|out| message.encode(out));
+        if bytes.len() - 1 > cx.config.queries.size_limit {
+            return Err(CommandError::QueryTooLarge(cx.config.queries.size_limit));
+        }
+        if bytes.len() > swim.message_max(cx) && self.open.len() + 1 >= cx.config.queries.open_max {
+            // The offer of a large one is a query itself.
+            return Err(CommandError::TooManyQueries);
+        }
+        let id = QueryId { ltime: message.ltime, id: message.id };
+        let deadline = cx.now + timeout;
+        // Whoever says how long it is to last wants to wait for those that are not known, too.
+        let whole = !params.timeout.is_zero() || !matches!(asker, QueryPurpose::Application);
+        let awaited = if whole { ExpectedReplies::default() } else { ExpectedReplies::new(swim, params) };
+        let (acks, responses) = (BTreeSet::new(), BTreeSet::new());
+        let unasked = BTreeSet::new();
+        self.open
+            .insert(id, OpenQuery { started: cx.now, deadline, acks, responses, unasked, awaited, asker });
+        cx.timers.set(Key::OpenQuery(id), deadline);
+        if let Some(token) = token {
+            reply(cx, token, Ok(Reply::QueryStarted { id, timeout }));
+        }
+        self.on_query(cx, swim, swim.addr, &message);
+        self.broadcast(cx, swim, Class::Query, bytes, None);
+        Ok(id)
+    }
+
+    /// How long answers are awaited by default (`core/docs/serf.md#queries`).
+    pub(crate) fn default_timeout(&self, cx: &Context, swim: &Swim) -> Duration {
+        let alive = swim.members.with_status(Status::Alive);
+        let mult = cx.config.queries.timeout_mult.saturating_mul(decades(alive + 1));
+        cx.config.gossip.interval.saturating_mul(mult)
+    }
+
+    /// An ack or a response came back.
+    pub(crate) fn on_response(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        response: &serf::QueryResponse<'_>,
+    ) {
+        let id = QueryId { ltime: response.ltime, id: response.id };
+        // Members may be more than once heard, but hardly more often than there are members.
+        let most = 2 * swim.members.len() + 64;
+        let Some(open) = self.open.get_mut(&id) else { return };
+        if cx.now > open.deadline {
+            // The timer that closes it is late.
+            return;
+        }
+        let heard = if response.is_ack() { &mut open.acks } else { &mut open.responses };
+        let counted = heard.len() < most && !heard.contains(response.from);
+        if !counted {
+            let duplicates = if response.is_ack() {
+                &mut cx.metrics.query_duplicate_acks
+            } else {
+                &mut cx.metrics.query_duplicate_responses
+            };
+            *duplicates += 1;
+            return;
+        }
+        let from: Name = response.from.into();
+        heard.insert(from.clone());
+        open.unasked.remove(&from);
+        let payload = response.payload;
+        if response.is_ack() {
+            cx.metrics.query_acks += 1;
+        } else {
+            cx.metrics.query_responses += 1;
+        }
+        match &mut open.asker {
+            QueryPurpose::Application => {
+                let kind = if response.is_ack() {
+                    AnswerKind::Ack { from }
+                } else {
+                    AnswerKind::Response { from, payload: Bytes::copy_from_slice(payload) }
+                };
+                let last = open.awaited.on_reply(response.from, response.is_ack());
+                cx.event(Event::Answer(Answer { query: id, kind }));
+                if last {
+                    self.on_query_over(cx, swim, id);
+                }
+            }
+            QueryPurpose::Keys(vote) if !response.is_ack() => {
+                vote.count(&from, payload);
+                if vote.is_complete() {
+                    self.on_query_over(cx, swim, id);
+                }
+            }
+            QueryPurpose::Name(vote) if !response.is_ack() => vote.count(swim.addr, payload),
+            QueryPurpose::Removal(tally) if !response.is_ack() => {
+                tally.count(&from, payload);
+                if tally.is_complete() {
+                    self.on_query_over(cx, swim, id);
+                }
+            }
+            QueryPurpose::Heard(waiter) => {
+                let waiter = *waiter;
+                self.on_receipt(cx, swim, waiter, &from, (!response.is_ack()).then_some(payload));
+            }
+            QueryPurpose::Evidence(tally) if !response.is_ack() => {
+                tally.count(cx.now, &from, payload);
+                if tally.is_complete() {
+                    self.on_query_over(cx, swim, id);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A member is gone: nobody waits for its answers any more.
+    pub(crate) fn stop_expecting(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+        let over =
+            self.open.iter_mut().filter_map(|(id, open)| open.awaited.drop_member(name).then_some(*id));
+        for id in over.collect::<Vec<_>>() {
+            self.on_query_over(cx, swim, id);
+        }
+    }
+
+    /// A query's time is over (or nothing more is expected).
+    pub(crate) fn on_query_over(&mut self, cx: &mut Context, swim: &mut Swim, id: QueryId) {
+        cx.timers.cancel(&Key::OpenQuery(id));
+        let open = self.open.remove(&id);
+        debug_assert!(open.is_some(), "a query is closed once, by its deadline or its last answer");
+        let Some(open) = open else { return };
+        match open.asker {
+            QueryPurpose::Application => {
+                if !open.unasked.is_empty() {
+                    let members = open.unasked.into_iter().collect();
+                    cx.event(Event::Unasked { query: id, members });
+                }
+                let after = cx.now.min(open.deadline).since(open.started);
+                cx.event(Event::Answer(Answer { query: id, kind: AnswerKind::Done { after } }));
+            }
+            QueryPurpose::Keys(vote) => vote.finish(cx),
+            QueryPurpose::Name(vote) => {
+                swim.name_vote_running = false;
+                vote.finish(cx);
+            }
+            QueryPurpose::Removal(tally) => self.on_removal_told(cx, swim, tally),
+            QueryPurpose::Evidence(tally) => self.on_evidence_told(cx, swim, tally),
+            QueryPurpose::Heard(_) | QueryPurpose::Nobody => {}
+        }
+    }
+}

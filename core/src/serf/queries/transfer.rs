@@ -1,0 +1,165 @@
+//! Messages that each go to one member on a stream of their own: so many at a time, and again if a stream fails.
+
+use alloc::collections::BTreeMap;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::context::Context;
+use crate::event::QueryId;
+use crate::holdings::ResourceUsage;
+use crate::input::StreamId;
+use crate::serf::Serf;
+use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::table::member::Status;
+use crate::swim::table::members::Name;
+use crate::time::Time;
+use crate::timers::Key;
+
+/// Messages that wait or are under way, at most.
+pub(crate) const TRANSFERS_MAX: usize = 4096;
+/// Streams at the same time.
+const AT_ONCE_MAX: usize = 16;
+/// Bytes of the answers among them.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// How often a message is sent.
+const TRIES_MAX: u32 = 3;
+/// Time before it is sent again, doubled each time.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// A message for one member.
+#[derive(Clone, Debug)]
+pub(crate) struct Transfer {
+    pub(crate) to: Name,
+    /// As a stream carries it, but not sealed.
+    pub(crate) message: Bytes,
+    /// After that it is of no use.
+    pub(crate) until: Time,
+    /// The offer that the member answers if it has the message already.
+    pub(crate) offer: Option<QueryId>,
+    /// The query that the message asks.
+    pub(crate) query: Option<QueryId>,
+    /// It is an answer, whose memory nobody else shares.
+    pub(crate) is_answer: bool,
+    pub(crate) tries: u32,
+}
+
+impl Transfer {
+    pub(crate) const fn new(to: Name, message: Bytes, until: Time) -> Self {
+        Transfer { to, message, until, offer: None, query: None, is_answer: false, tries: 0 }
+    }
+}
+
+/// All of them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Transfers {
+    /// By the moment from which they may be sent, and in order.
+    waiting: BTreeMap<(Time, u64), Transfer>,
+    next: u64,
+    under_way: BTreeMap<StreamId, Transfer>,
+    answer_bytes: usize,
+}
+
+impl Transfers {
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len() + self.under_way.len()
+    }
+
+    pub(crate) const fn answers(&self) -> ResourceUsage {
+        ResourceUsage::new("bytes of answers for streams", self.answer_bytes, ANSWER_BYTES_MAX)
+    }
+
+    /// Whether there is room for an answer of so many bytes.
+    pub(crate) fn has_room(&self, answer: usize) -> bool {
+        self.len() < TRANSFERS_MAX && self.answer_bytes + answer <= ANSWER_BYTES_MAX
+    }
+
+    /// Whether there was room for it.
+    pub(crate) fn push(&mut self, at: Time, transfer: Transfer) -> bool {
+        if self.len() >= TRANSFERS_MAX {
+            return false;
+        }
+        if transfer.is_answer {
+            self.answer_bytes += transfer.message.len();
+        }
+        self.waiting.insert((at, self.next), transfer);
+        self.next += 1;
+        true
+    }
+
+    /// Accounts for one that is taken out.
+    fn taken(&mut self, transfer: &Transfer) {
+        if transfer.is_answer {
+            self.answer_bytes -= transfer.message.len();
+        }
+    }
+
+    /// One could not be sent. It is tried again, if not too often.
+    fn again(&mut self, cx: &mut Context, mut transfer: Transfer) {
+        transfer.tries += 1;
+        if transfer.tries < TRIES_MAX {
+            let pause = PAUSE * (1 << transfer.tries);
+            self.push(cx.now + pause + cx.rng.part_of(pause), transfer);
+        }
+    }
+}
+
+impl Serf {
+    /// Sends a message on a stream, now or when others are done. Without room it is dropped.
+    pub(crate) fn transfer(&mut self, cx: &mut Context, swim: &mut Swim, transfer: Transfer) {
+        if !self.large.get_or_insert_default().transfers.push(cx.now, transfer) {
+            cx.metrics.broadcasts_dropped += 1;
+        }
+        self.send_transfers(cx, swim);
+    }
+
+    /// Opens streams for those that wait.
+    pub(crate) fn send_transfers(&mut self, cx: &mut Context, swim: &mut Swim) {
+        let Serf { large: Some(large), open, .. } = self else { return };
+        let transfers = &mut large.transfers;
+        while transfers.under_way.len() < AT_ONCE_MAX {
+            let Some(first) = transfers.waiting.first_entry() else { return };
+            let at = first.key().0;
+            if at > cx.now {
+                return cx.timers.set(Key::Transfers, at);
+            }
+            let transfer = first.remove();
+            transfers.taken(&transfer);
+            let has_it = |id| open.get(&id).is_some_and(|open| open.responses.contains(&transfer.to));
+            if cx.now >= transfer.until || transfer.offer.is_some_and(has_it) {
+                continue;
+            }
+            let member = swim.members.get(&transfer.to).filter(|member| member.status == Status::Alive);
+            let Some(addr) = member.map(|member| member.addr()) else { continue };
+            match swim.dial(cx, addr, Purpose::Transfer) {
+                Ok(id) => {
+                    if transfer.is_answer {
+                        transfers.answer_bytes += transfer.message.len();
+                    }
+                    transfers.under_way.insert(id, transfer);
+                }
+                Err(_) => transfers.again(cx, transfer),
+            }
+        }
+    }
+
+    /// What is to be sent on a stream that stands now.
+    pub(crate) fn transferred(&self, id: StreamId) -> Option<Bytes> {
+        Some(self.large.as_ref()?.transfers.under_way.get(&id)?.message.clone())
+    }
+
+    /// A stream is closed: by whoever has taken the message, or because it failed.
+    pub(crate) fn on_transfer_over(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, failed: bool) {
+        let Some(large) = &mut self.large else { return };
+        let Some(transfer) = large.transfers.under_way.remove(&id) else { return };
+        large.transfers.taken(&transfer);
+        if failed {
+            large.transfers.again(cx, transfer);
+        } else if let Some(open) = transfer.query.and_then(|query| self.open.get_mut(&query)) {
+            open.unasked.remove(&transfer.to);
+        }
+        self.send_transfers(cx, swim);
+        self.release_large();
+    }
+}

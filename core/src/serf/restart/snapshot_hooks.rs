@@ -1,0 +1,168 @@
+//! What the Serf layer remembers for the next start, what it learns from round trips, and how the
+//! node describes itself.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use crate::command::{CommandError, Reply, Token};
+use crate::config::Config;
+use crate::context::Context;
+use crate::error::Refusal;
+use crate::event::MemberEventKind;
+use crate::lamport::LamportTime;
+use crate::output::Output;
+use crate::serf::coordinates::coordinate::{Coordinate, PAYLOAD};
+use crate::serf::restart::restore::Restored;
+use crate::serf::{Serf, Wait, reply};
+use crate::swim::Swim;
+use crate::swim::detection::probe_state::RoundTrip;
+use crate::swim::table::member::Member;
+use crate::time::Time;
+use crate::timers::Tick;
+use crate::wire::limits::META_MAX;
+
+impl Serf {
+    /// Clocks stand behind what a snapshot recorded, and what it had heard is old
+    /// (`core/docs/serf.md#snapshot`).
+    pub(crate) fn resume_from(&mut self, config: &Config, restored: &Restored) {
+        self.clocks.member.resume(restored.clock);
+        self.clocks.event.resume(restored.event_clock);
+        self.clocks.query.resume(restored.query_clock);
+        let Some(snapshot) = &mut self.snapshot else { return };
+        self.queries.raise_min(restored.query_clock.next());
+        let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else {
+            return self.events.raise_min(restored.event_clock.next());
+        };
+        let mut told = config.events.told.as_deref().cloned().unwrap_or_default();
+        if told.last_received() < restored.event_clock {
+            // Whoever read the file has not looked for notes.
+            told.advance_to(restored.event_clock.next());
+        }
+        self.clocks.event.resume(told.last_received());
+        self.events.raise_min(told.from());
+        telling.go_on_after(&told);
+        snapshot.note_events(told);
+    }
+
+    pub(crate) fn snapshot_member(
+        &mut self,
+        cx: &mut Context,
+        swim: &Swim,
+        kind: MemberEventKind,
+        member: &Member,
+    ) {
+        let (now, clock) = (cx.now, self.clocks.member.now());
+        let Some(snapshot) = &mut self.snapshot else { return };
+        let recorded = snapshot.members().get(member.name()).copied();
+        match kind {
+            MemberEventKind::Join if *member.name() != *swim.me => {
+                snapshot.joined(now, clock, &member.identity.name, member.addr());
+            }
+            MemberEventKind::Join => snapshot.joined(now, clock, &swim.me, swim.addr),
+            MemberEventKind::Leave | MemberEventKind::Failed => snapshot.gone(now, clock, member.name()),
+            MemberEventKind::Update if recorded.is_some_and(|addr| addr != member.addr()) => {
+                snapshot.joined(now, clock, &member.identity.name, member.addr());
+            }
+            // It was missing since the start.
+            MemberEventKind::Reap if recorded.is_some() => snapshot.gone(now, clock, member.name()),
+            MemberEventKind::Update | MemberEventKind::Reap => {}
+        }
+        self.snapshot_out(cx);
+    }
+
+    pub(crate) fn snapshot_event(&mut self, cx: &mut Context, ltime: LamportTime) {
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.event(cx.now, ltime);
+            self.snapshot_out(cx);
+        }
+    }
+
+    pub(crate) fn snapshot_query(&mut self, cx: &mut Context, ltime: LamportTime) {
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.query(cx.now, ltime);
+            self.snapshot_out(cx);
+        }
+    }
+
+    pub(crate) fn snapshot_leave(&mut self, cx: &mut Context) {
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.leave(cx.now);
+            self.snapshot_out(cx);
+        }
+    }
+
+    /// The member clock is written now and then.
+    pub(crate) fn on_snapshot_clock(&mut self, cx: &mut Context) {
+        let clock = self.clocks.member.now();
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.handle_timeout(cx.now, clock);
+            self.snapshot_out(cx);
+        }
+    }
+
+    /// Hands out what the snapshot has to write, and sets its next deadline.
+    pub(crate) fn snapshot_out(&mut self, cx: &mut Context) {
+        let Some(snapshot) = &mut self.snapshot else { return };
+        snapshot.observe_clock(cx.now, self.clocks.member.now());
+        while let Some(persist) = snapshot.poll() {
+            cx.outputs.push_back(Output::Persist(persist));
+        }
+        cx.timers.set_tick(Tick::SnapshotClock, snapshot.poll_timeout().unwrap_or(Time::MAX));
+    }
+
+    /// A ping came back: where in the network are we? (`core/docs/serf.md#coordinates`)
+    pub(crate) fn on_round_trip(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        trip: &RoundTrip,
+        payload: &[u8],
+    ) {
+        let Some(client) = &mut self.coordinates else { return };
+        let updated = match Coordinate::decode(payload) {
+            Ok(None) => return,
+            Ok(Some(other)) => client.update(&trip.name, &other, trip.time, || cx.rng.unit()),
+            Err(bad) => Err(bad),
+        };
+        if updated.is_err() {
+            cx.metrics.coordinates_rejected += 1;
+            cx.refuse(from, Refusal::Other("a coordinate that makes no sense"));
+        }
+    }
+
+    /// What acks carry: the own coordinate, from the very first, since somebody has to begin.
+    pub(crate) fn ack_payload(&self) -> Option<[u8; PAYLOAD]> {
+        self.coordinates.as_ref().map(|client| client.coordinate().payload())
+    }
+
+    /// Changes the own tags: deletions first, then settings.
+    pub(crate) fn update_tags(
+        &mut self,
+        cx: &mut Context,
+        swim: &mut Swim,
+        token: Token,
+        delete: Vec<String>,
+        set: Vec<(String, String)>,
+        replace: bool,
+    ) -> Result<(), CommandError> {
+        let mut tags = if replace { crate::Tags::new() } else { swim.tags.clone() };
+        for key in delete {
+            tags.remove(&key);
+        }
+        for (key, value) in set {
+            tags.insert(key, value);
+        }
+        if tags.encoded_len(cx.config.protocol) > META_MAX {
+            return Err(CommandError::TagsTooLarge);
+        }
+        let waiter = swim
+            .others_alive()
+            .then(|| self.wait(cx, Wait::Command { token, late: CommandError::UpdateTimedOut }));
+        if waiter.is_none() {
+            reply(cx, token, Ok(Reply::Done));
+        }
+        swim.set_tags(cx, tags, waiter);
+        Ok(())
+    }
+}

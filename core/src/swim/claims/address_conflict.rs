@@ -1,0 +1,227 @@
+//! Names that are claimed at two addresses (`core/docs/gossip.md#changed-addresses`).
+//!
+//! A host that crashed may be back elsewhere under its old name before anybody has missed it; or two hosts may
+//! have been given one name. The address that had the name first tells which: it is asked whether the member is
+//! still there. If nothing answers, the name goes to the other address, by a higher incarnation, which the member
+//! issues when it has asked the same. If the member answers, the two are in conflict, as in the original.
+//!
+//! Both addresses may lead to one host, which now advertises the other one. So the question says who claims the
+//! name, before the ping, and whoever is that member does not answer.
+
+use alloc::collections::BTreeMap;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::context::{Context, give_back};
+use crate::event::Event;
+use crate::swim::table::claim::AliveClaim;
+use crate::swim::table::member::{Identity, Incarnation, Member, Versions};
+use crate::swim::table::members::Name;
+use crate::swim::{Notice, Swim};
+use crate::time::Time;
+use crate::timers::Key;
+use crate::trace::Decision;
+use crate::wire::message::{Alive, Ping, Source};
+
+/// Names asked for at the same time, at most. Further claims are conflicts.
+pub(crate) const CONTESTS_MAX: usize = 64;
+/// Pings to the address that had the name. Most of them may be lost.
+const PINGS: u32 = 6;
+
+/// The names that are contested, or were a short time ago.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AddressConflicts(BTreeMap<Name, AddressConflict>);
+
+#[derive(Clone, Debug)]
+struct AddressConflict {
+    /// The address that had the name first. For the own name: the other one.
+    asked: SocketAddr,
+    /// Number of the pings.
+    seq: u32,
+    pings: u32,
+    /// When the next step is due.
+    due: Time,
+    /// Nothing has answered.
+    silent: bool,
+    /// The name has gone to the other address.
+    moved: bool,
+    /// The latest claim of the other address.
+    claim: Claim,
+}
+
+/// A claim to a name, to be looked at again.
+#[derive(Clone, Debug)]
+struct Claim {
+    addr: SocketAddr,
+    incarnation: Incarnation,
+    meta: Bytes,
+    versions: Versions,
+}
+
+impl Claim {
+    fn of(claim: &AliveClaim<'_>) -> Self {
+        let AliveClaim { addr, incarnation, meta, versions, .. } = *claim;
+        Claim { addr, incarnation, meta: Bytes::copy_from_slice(meta), versions }
+    }
+
+    fn held(member: &Member) -> Self {
+        let Identity { addr, ref meta, versions, .. } = *member.identity;
+        Claim { addr, incarnation: member.incarnation, meta: meta.clone(), versions }
+    }
+}
+
+/// What is known of the address that had a name first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Holder {
+    /// It is being asked; the claim is looked at again then.
+    Asked,
+    /// It has not answered.
+    Silent,
+    /// It cannot be asked now.
+    Unknown,
+}
+
+impl AddressConflicts {
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether it is not known yet at which address the bearer of the name is.
+    pub(crate) fn is_open(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|contest| !contest.moved)
+    }
+
+    /// Whether another address that claims the name is being asked.
+    pub(crate) fn is_asked(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|contest| !contest.silent)
+    }
+
+    pub(crate) fn release_memory(&mut self) {
+        give_back(&mut self.0);
+    }
+}
+
+/// Time between two pings. The last one has two of these to be answered, so that all takes less than two time-outs.
+fn gap(cx: &Context) -> Duration {
+    cx.config.probe.timeout / 4
+}
+
+impl Swim {
+    /// Whether it is not known yet if another living member has the name of this node.
+    pub(crate) fn is_name_contested(&self) -> bool {
+        self.contests.is_asked(&self.me)
+    }
+
+    /// What is known of the address that had the claimed name first; asks it if that is nothing.
+    pub(crate) fn ping_holder(
+        &mut self,
+        cx: &mut Context,
+        member: &Member,
+        claim: &AliveClaim<'_>,
+    ) -> Holder {
+        let about_us = *claim.name == *self.me;
+        let asked = if about_us { claim.addr } else { member.addr() };
+        if let Some(contest) = self.contests.0.get_mut(claim.name).filter(|contest| contest.asked == asked) {
+            if !contest.silent && claim.incarnation > contest.claim.incarnation {
+                contest.claim = Claim::of(claim);
+            }
+            return if contest.silent { Holder::Silent } else { Holder::Asked };
+        }
+        if self.contests.len() >= CONTESTS_MAX || self.leaving {
+            return Holder::Unknown;
+        }
+        let name = member.identity.name.clone();
+        self.end_contest(cx, &name);
+        let seq = self.probing.seq();
+        let contest = AddressConflict {
+            asked,
+            seq,
+            pings: 0,
+            due: cx.now,
+            silent: false,
+            moved: false,
+            claim: Claim::of(claim),
+        };
+        self.contests.0.insert(name.clone(), contest);
+        self.ask(cx, &name);
+        Holder::Asked
+    }
+
+    /// Pings the address that had the name.
+    fn ask(&mut self, cx: &mut Context, name: &Name) {
+        let Some(contest) = self.contests.0.get_mut(name) else { return };
+        contest.pings += 1;
+        contest.due = cx.now + if contest.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
+        cx.timers.set(Key::AddressConflict(name.clone()), contest.due);
+        let claim = if **name == *self.me {
+            self.members.get(name).map(Claim::held)
+        } else {
+            Some(contest.claim.clone())
+        };
+        let Some(Claim { addr, incarnation, meta, versions }) = claim else { return };
+        let (addr, port, versions) = (addr.ip(), addr.port(), Some(versions));
+        let claim = Alive { node: name, addr, port, incarnation, meta: &meta, versions };
+        let ping = Ping { node: name, seq: contest.seq, source: Source::new(self.addr, &self.me) };
+        let parts = self.packets.begin();
+        parts.push_with(|out| claim.encode(out));
+        parts.push_with(|out| ping.encode(out));
+        self.packets.finish(cx, contest.asked, false);
+    }
+
+    /// The next step of a contest is due.
+    pub(crate) fn on_contest(&mut self, cx: &mut Context, name: &Name) {
+        let Some(contest) = self.contests.0.get_mut(name) else { return };
+        if contest.silent {
+            self.contests.0.remove(name);
+            self.notices.push(Notice::ConflictResolved(name.clone()));
+            return;
+        }
+        if self.stall.is_stalled() || cx.now.since(contest.due) > gap(cx) {
+            // This node was asleep or could not send: it has not asked in earnest.
+            contest.pings = 0;
+        }
+        if contest.pings < PINGS {
+            return self.ask(cx, name);
+        }
+        contest.silent = true;
+        // For as long as others may repeat what they knew.
+        cx.timers.set(Key::AddressConflict(name.clone()), cx.now + cx.config.gossip.to_the_dead);
+        let (addr, claim) = (contest.asked, contest.claim.clone());
+        cx.trace(|| Decision::Silent { member: name.clone(), addr });
+        let Claim { addr, incarnation, versions, meta } = claim;
+        self.merge_alive(
+            cx,
+            addr,
+            &AliveClaim { name, addr, incarnation, meta: &meta, versions, is_restarting: false },
+        );
+    }
+
+    /// A name has gone to another address.
+    pub(crate) fn name_moved(&mut self, name: &Name) {
+        if let Some(contest) = self.contests.0.get_mut(name) {
+            contest.moved = true;
+            self.notices.push(Notice::ConflictResolved(name.clone()));
+        }
+    }
+
+    /// The address that had a name has answered, if this is the number of its pings: both are there.
+    pub(crate) fn on_holder_ack(&mut self, cx: &mut Context, seq: u32) {
+        let asked = |(_, contest): &(&Name, &AddressConflict)| contest.seq == seq && !contest.silent;
+        let Some(name) = self.contests.0.iter().find(asked).map(|(name, _)| name.clone()) else { return };
+        let Some(contest) = self.end_contest(cx, &name) else { return };
+        let Some(existing) = self.members.known(&name).cloned() else { return };
+        cx.event(Event::Conflict { existing, addr: contest.claim.addr });
+        if *name == *self.me {
+            self.notices.push(Notice::OwnNameClaimed);
+        }
+        self.notices.push(Notice::ConflictResolved(name));
+    }
+
+    fn end_contest(&mut self, cx: &mut Context, name: &Name) -> Option<AddressConflict> {
+        let contest = self.contests.0.remove(name)?;
+        cx.timers.cancel(&Key::AddressConflict(name.clone()));
+        Some(contest)
+    }
+}

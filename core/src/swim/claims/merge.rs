@@ -1,0 +1,488 @@
+//! What others say about members against what is held: the only place where a member's state
+//! changes (`core/docs/gossip.md#precedence`).
+
+use alloc::string::ToString;
+use core::net::SocketAddr;
+
+use bytes::Bytes;
+
+use crate::config::valid_name;
+use crate::context::Context;
+use crate::error::Refusal;
+use crate::event::Event;
+use crate::swim::claims::address_change::AddressChange;
+use crate::swim::claims::incarnation_limit;
+use crate::swim::claims::precedence::{VersionedState, overrides, refutation};
+use crate::swim::detection::probe_state::CRC_SINCE;
+use crate::swim::detection::restart::{is_restarting, set_restarting};
+use crate::swim::detection::suspicion::Suspicion;
+use crate::swim::spreading::gossip::Waiter;
+use crate::swim::table::claim::{Accusation, AliveClaim};
+use crate::swim::table::member::{Incarnation, Member, State, Status};
+use crate::swim::table::members::Name;
+use crate::swim::table::meta::foreign_datacenter;
+use crate::swim::{Notice, Swim};
+use crate::timers::Key;
+use crate::trace::{Cause, Decision};
+use crate::wire::message::{Alive, Dead, Flag, Suspect};
+
+impl Swim {
+    /// A peer at `source` claims that a member is alive.
+    pub(crate) fn apply_alive(&mut self, cx: &mut Context, source: SocketAddr, claim: &AliveClaim<'_>) {
+        cx.metrics.alive_in += 1;
+        self.merge_alive(cx, source, claim);
+    }
+
+    /// Holds such a claim against what is known.
+    pub(crate) fn merge_alive(&mut self, cx: &mut Context, source: SocketAddr, claim: &AliveClaim<'_>) {
+        let about_us = *claim.name == *self.me;
+        if about_us && self.leaving {
+            return;
+        }
+        if let Err(reason) = self.admit(cx, claim) {
+            return cx.refuse(source, reason);
+        }
+        let Some(incarnation) = self.believed(cx, claim.name, claim.incarnation) else { return };
+        let claim = &AliveClaim { incarnation, ..*claim };
+        let known = self.members.known(claim.name).cloned();
+        let mut moved = false;
+        if let Some(member) = &known {
+            if member.identity.addr != claim.addr {
+                match self.takeover(cx, member, claim) {
+                    AddressChange::Valid => moved = true,
+                    AddressChange::Outdated | AddressChange::Pending => return,
+                    AddressChange::Conflict => {
+                        cx.event(Event::Conflict { existing: member.clone(), addr: claim.addr });
+                        if about_us {
+                            self.notices.push(Notice::OwnNameClaimed);
+                        }
+                        return;
+                    }
+                }
+            }
+            let held = member.incarnation;
+            if about_us {
+                let same = claim.incarnation == held && claim.says(&member.identity);
+                if claim.incarnation >= held && !same {
+                    self.refute(cx, claim.incarnation, State::Alive, claim.name);
+                }
+                return;
+            }
+            if !moved && !overrides_held(cx, State::Alive, claim.incarnation, member) {
+                return self.request_refutation(cx, member, claim);
+            }
+            if moved && (claim.incarnation <= held || matches!(member.state, State::Alive | State::Suspect)) {
+                self.forbid_repeat(cx, member);
+            }
+        } else if claim.incarnation == 0 {
+            // An unknown member starts at incarnation 0, which this does not exceed.
+            return;
+        }
+        self.accept_alive(cx, claim, known);
+        if moved {
+            let name = self.shared_name(claim.name);
+            self.name_moved(&name);
+        }
+    }
+
+    /// A peer's state describes a member otherwise than is held, at the same incarnation: two processes
+    /// of that name, one after the other, issued it, or a packet was damaged. Neither description is newer,
+    /// so both would stay until the member hears the wrong one and refutes it. In the original that takes a
+    /// push/pull with the right peer, half an hour in a cluster of 50. So the node that compares the two
+    /// sends both to the member.
+    ///
+    /// A suspect is not told: it refutes the suspicion in any case, which replaces both.
+    fn request_refutation(&mut self, cx: &mut Context, member: &Member, claim: &AliveClaim<'_>) {
+        // Most claims are old news in a datagram, and end here.
+        if !matches!(cx.cause, Cause::Stream(_)) || member.state != State::Alive {
+            return;
+        }
+        if claim.incarnation != member.incarnation || claim.says(&member.identity) {
+            return;
+        }
+        let identity = &member.identity;
+        let parts = self.packets.begin();
+        for (meta, versions) in [(&*identity.meta, identity.versions), (claim.meta, claim.versions)] {
+            let alive = Alive {
+                node: claim.name,
+                addr: claim.addr.ip(),
+                port: claim.addr.port(),
+                incarnation: claim.incarnation,
+                meta,
+                versions: Some(versions),
+            };
+            parts.push_with(|out| alive.encode(out));
+        }
+        self.packets.finish(cx, claim.addr, identity.versions.protocol_max >= CRC_SINCE);
+    }
+
+    /// Whether versions, name and address of a claim are allowed, and the table has room for it.
+    fn admit(&self, cx: &Context, claim: &AliveClaim<'_>) -> Result<(), Refusal> {
+        if !claim.versions.are_consistent() {
+            return Err(Refusal::Version { node: claim.name.to_string() });
+        }
+        if claim.name.is_empty() {
+            return Err(Refusal::Other("a member without a name"));
+        }
+        if cx.config.members.validate_names && !valid_name(claim.name) {
+            return Err(Refusal::Other("a member's name holds characters that are not allowed"));
+        }
+        foreign(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
+        if !allowed(cx, claim.addr) {
+            return Err(Refusal::NotAllowed(claim.addr.ip()));
+        }
+        if self.members.len() >= cx.config.members.max && self.members.get(claim.name).is_none() {
+            return Err(Refusal::Full("the table of members"));
+        }
+        Ok(())
+    }
+
+    /// The incarnation that a claim about a member is taken for; refuses the claim if there is none.
+    fn believed(&self, cx: &mut Context, name: &str, claimed: Incarnation) -> Option<Incarnation> {
+        let held = || self.members.get(name).map_or(0, |member| member.incarnation);
+        let believed = incarnation_limit::accepted_incarnation(held, claimed);
+        if let (None, Cause::Packet(source) | Cause::Stream(source)) = (believed, &cx.cause) {
+            let source = *source;
+            cx.refuse(source, Refusal::Other("an incarnation that cannot be true"));
+        }
+        believed
+    }
+
+    fn accept_alive(&mut self, cx: &mut Context, claim: &AliveClaim<'_>, known: Option<Member>) {
+        let remembered = known.clone().or_else(|| self.members.get(claim.name).cloned());
+        let meta = if known.is_some() && bug!(cx, DropsTags) { &[] } else { claim.meta };
+        let identity = AliveClaim { meta, ..*claim }.identity(remembered.as_ref());
+        let before = known.as_ref().map(|member| member.state);
+        let moved = known.as_ref().is_some_and(|member| member.identity.addr != identity.addr);
+        let meta_changed = known.as_ref().is_some_and(|member| member.identity.meta != identity.meta);
+        let member = Member {
+            hash: self.members.hash(claim.name),
+            identity,
+            status: remembered.as_ref().map_or(Status::None, |member| member.status),
+            status_ltime: remembered.as_ref().map_or_else(Default::default, |member| member.status_ltime),
+            incarnation: claim.incarnation,
+            state: State::Alive,
+        };
+        let name = member.identity.name.clone();
+        self.end_suspicion(cx, &name);
+        set_restarting(cx, &name, claim.is_restarting);
+        self.change(cx, member, before, &name);
+        self.gossip_alive(cx, &name, None);
+        match before {
+            None | Some(State::Dead | State::Left | State::Forgotten) => {
+                let gone_since = self.members.departed(&name).map(|gone| gone.since);
+                self.members.clear_departed(&name);
+                cx.timers.cancel(&Key::Forget(name.clone()));
+                self.notices.push(Notice::Alive { name, gone_since });
+            }
+            _ if meta_changed || moved => self.notices.push(Notice::Updated(name)),
+            _ => {}
+        }
+    }
+
+    /// A member is said to be suspect.
+    pub(crate) fn apply_suspect(&mut self, cx: &mut Context, accusation: &Accusation<'_>) {
+        cx.metrics.suspect_in += 1;
+        let Some(incarnation) = self.believed(cx, accusation.node, accusation.incarnation) else { return };
+        let accusation = &Accusation { incarnation, ..*accusation };
+        let Some(member) = self.members.known(accusation.node) else { return };
+        if member.state == State::Suspect && accusation.incarnation >= member.incarnation {
+            return self.confirm(cx, accusation);
+        }
+        if !overrides_held(cx, State::Suspect, accusation.incarnation, member) {
+            let held = member.incarnation;
+            return self.queue_refutation(cx, accusation, held);
+        }
+        let (member, name) = (member.clone(), member.identity.name.clone());
+        if *name == *self.me {
+            return self.refute(cx, accusation.incarnation, State::Suspect, accusation.from);
+        }
+        let from: Name = self.shared_name(accusation.from);
+        if accusation.flag == Some(Flag::Restart) {
+            set_restarting(cx, &name, true);
+        }
+        self.begin_suspicion(cx, &name, from.clone());
+        let suspected = Member { incarnation: accusation.incarnation, state: State::Suspect, ..member };
+        self.change(cx, suspected, Some(member.state), &from);
+        self.on_accuser_counted(cx, &name, accusation);
+    }
+
+    /// Another accusation of a member that is suspect already. Most messages about a failure are such,
+    /// and most of them repeat what is known.
+    fn confirm(&mut self, cx: &mut Context, accusation: &Accusation<'_>) {
+        debug_assert!(self.suspicions.get(accusation.node).is_some(), "a suspect has a suspicion");
+        if accusation.flag == Some(Flag::Restart) {
+            set_restarting(cx, &self.shared_name(accusation.node), true);
+        }
+        let earlier = self.suspicions.began(accusation.node, cx.now, self.rings.age(cx));
+        let is_witness = accusation.flag == Some(Flag::Closed);
+        let counts = |suspicion: &Suspicion| suspicion.would_confirm(accusation.from, is_witness);
+        if self.suspicions.get(accusation.node).is_some_and(counts) {
+            let (name, from) = (self.shared_name(accusation.node), self.shared_name(accusation.from));
+            self.suspicions.confirm(&name, from, is_witness);
+            self.awareness.on_gone(cx, &name);
+            self.on_accuser_counted(cx, &name, accusation);
+        } else if earlier {
+            self.schedule_suspicion(cx, &self.shared_name(accusation.node));
+        }
+    }
+
+    /// An accusation has begun a suspicion, or confirmed it.
+    fn on_accuser_counted(&mut self, cx: &mut Context, name: &Name, accusation: &Accusation<'_>) {
+        let is_witness = accusation.flag == Some(Flag::Closed);
+        if is_witness {
+            self.add_witness(cx, name);
+        }
+        self.schedule_suspicion(cx, name);
+        let Some(suspicion) = self.suspicions.get(name) else { return };
+        let (confirmations, remaining) = (suspicion.confirmations(), suspicion.deadline().since(cx.now));
+        let (from, witnesses) = (accusation.from, suspicion.witnesses());
+        cx.trace(|| Decision::Suspicion {
+            member: name.clone(),
+            from: from.into(),
+            confirmations,
+            remaining,
+        });
+        if is_witness && witnesses > 0 {
+            cx.trace(|| Decision::PortClosed { member: name.clone(), from: from.into() });
+        }
+        self.gossip_accusation(cx, Accuse::Suspect, accusation, None);
+        if confirmations == 0 || is_witness && witnesses == 1 {
+            self.queue_confirmation(cx, name);
+        }
+    }
+
+    /// A member is said to be dead or, if it says so itself, has left.
+    pub(crate) fn apply_dead(
+        &mut self,
+        cx: &mut Context,
+        accusation: &Accusation<'_>,
+        waiter: Option<Waiter>,
+    ) {
+        cx.metrics.dead_in += 1;
+        let Some(incarnation) = self.believed(cx, accusation.node, accusation.incarnation) else { return };
+        let accusation = &Accusation { incarnation, ..*accusation };
+        let Some(member) = self.members.known(accusation.node) else { return };
+        let before = member.state;
+        if !overrides_held(cx, State::Dead, accusation.incarnation, member) {
+            let held = member.incarnation;
+            return self.queue_refutation(cx, accusation, held);
+        }
+        let (member, name) = (member.clone(), member.identity.name.clone());
+        if *name == *self.me && !self.leaving {
+            return self.refute(cx, accusation.incarnation, State::Dead, accusation.from);
+        }
+        let attested = self.suspicions.get(&name).is_none_or(Suspicion::is_attested);
+        if attested || *accusation.from != *self.me {
+            self.awareness.on_gone(cx, &name);
+        }
+        self.end_suspicion(cx, &name);
+        set_restarting(cx, &name, false);
+        let state = if accusation.node == accusation.from { State::Left } else { State::Dead };
+        let from = self.shared_name(accusation.from);
+        let gone = Member { incarnation: accusation.incarnation, state, ..member };
+        self.change(cx, gone, Some(before), &from);
+        self.members.mark_departed(&name, cx.now, state == State::Dead);
+        cx.timers.set(Key::Forget(name.clone()), cx.now + cx.config.gossip.to_the_dead);
+        self.gossip_accusation(cx, Accuse::Dead, accusation, waiter);
+        self.notices.push(Notice::Gone(name));
+    }
+
+    /// The members that this node suspects, in no order.
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = &str> {
+        self.suspicions.names().map(|name| &**name)
+    }
+
+    /// A suspicion has run out without a refutation.
+    pub(crate) fn on_suspicion_over(&mut self, cx: &mut Context, name: &str) {
+        // It ends with the state that it was about.
+        let suspicion = self.suspicions.get(name);
+        let member = self.members.known(name).filter(|member| member.state == State::Suspect);
+        debug_assert!(
+            suspicion.is_some() && member.is_some(),
+            "the deadline of a suspicion is cancelled when it ends"
+        );
+        let Some(member) = member else { return };
+        if let Some(until) = self.stall.deaf_until(cx) {
+            // What refutes it may have come meanwhile, and waits to be read.
+            return cx.timers.set(Key::Suspicion(member.identity.name.clone()), until);
+        }
+        let confirmations = suspicion.map_or(0, Suspicion::confirmations);
+        cx.trace(|| Decision::SuspicionOver { member: member.identity.name.clone(), confirmations });
+        let (node, me) = (member.identity.name.clone(), self.me.clone());
+        let accusation = Accusation::new(&node, &me, member.incarnation);
+        self.apply_dead(cx, &accusation, None);
+    }
+
+    /// A member is dead or left for so long that SWIM forgets it (the Serf layer may not).
+    pub(crate) fn on_forget(&mut self, cx: &mut Context, name: &str) {
+        self.members.stop_gossip_to(name);
+        let Some(member) = self.members.known(name).cloned() else { return };
+        if !matches!(member.state, State::Dead | State::Left) || *name == *self.me {
+            return;
+        }
+        let (before, node) = (member.state, member.identity.name.clone());
+        if member.status == Status::None {
+            self.members.remove(name);
+        } else {
+            self.change(cx, Member { state: State::Forgotten, ..member }, Some(before), &node);
+            self.notices.push(Notice::Forgotten(node.clone()));
+        }
+        cx.trace(|| Decision::Forgotten { member: node });
+    }
+
+    /// Asserts that this node lives, with a higher incarnation than it was accused at.
+    pub(crate) fn refute(&mut self, cx: &mut Context, accused: Incarnation, accusation: State, from: &str) {
+        self.incarnation = refutation(self.incarnation, accused);
+        if bug!(cx, RefutesInVain) {
+            self.incarnation = accused;
+        }
+        if rare!(cx, RefutesFar) {
+            self.incarnation = self.incarnation.saturating_add(7);
+        }
+        cx.metrics.refutations += 1;
+        let accuser = self.members.known(from).filter(|_| accusation != State::Alive && *from != *self.me);
+        if let Some(accuser) = accuser {
+            cx.notes.accused(cx.now, &accuser.identity.name);
+        }
+        self.notices.push(Notice::Refuted);
+        self.awareness.on_missed(cx, [None]);
+        let incarnation = self.incarnation;
+        cx.trace(|| Decision::Refuted { from: from.into(), accusation, accused, incarnation });
+        self.assert_self(cx, None);
+    }
+
+    /// Puts the own record in at the own incarnation and tells everyone.
+    pub(crate) fn assert_self(&mut self, cx: &mut Context, waiter: Option<Waiter>) {
+        let me = self.me.clone();
+        let Some(member) = self.own_record() else { return };
+        self.end_suspicion(cx, &me);
+        let before = member.state;
+        let incarnation = self.incarnation;
+        self.change(cx, Member { incarnation, state: State::Alive, ..member }, Some(before), &me);
+        self.gossip_alive(cx, &me, waiter);
+    }
+
+    fn end_suspicion(&mut self, cx: &mut Context, name: &str) {
+        if let Some(name) = self.suspicions.end(name) {
+            cx.timers.cancel(&Key::Suspicion(name));
+        }
+    }
+
+    /// Writes a member whose state or incarnation changed.
+    fn change(&mut self, cx: &mut Context, member: Member, before: Option<State>, from: &Name) {
+        let (name, after, incarnation) = (member.identity.name.clone(), member.state, member.incarnation);
+        self.members.put(member);
+        if before != Some(after) {
+            let from = from.clone();
+            cx.trace(|| Decision::State { member: name, before, after, incarnation, from });
+        }
+    }
+
+    /// A name as the table shares it, or a new one.
+    fn shared_name(&self, name: &str) -> Name {
+        self.members.get(name).map_or_else(|| name.into(), |member| member.identity.name.clone())
+    }
+
+    /// A member that is about to be told of, as it stands in the table.
+    fn to_tell(&self, name: &str) -> Option<Member> {
+        let member = self.members.get(name).cloned();
+        debug_assert!(member.is_some(), "{name} was put into the table before it is told of");
+        member
+    }
+
+    /// Tells everybody that a member is alive.
+    fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
+        let Some(member) = self.to_tell(name) else { return };
+        let bytes = self.alive(cx, &member);
+        self.broadcast_member(cx, &member, name, bytes, waiter);
+    }
+
+    /// The alive message of a member.
+    pub(crate) fn alive(&mut self, cx: &Context, member: &Member) -> Bytes {
+        let identity = &member.identity;
+        let message = Alive {
+            node: &identity.name,
+            addr: identity.addr.ip(),
+            port: identity.addr.port(),
+            incarnation: member.incarnation,
+            meta: &identity.meta,
+            versions: Some(identity.versions),
+        };
+        self.packets.encode(|out| {
+            message.encode(out);
+            if is_restarting(cx, &identity.name) {
+                Flag::Restart.append_to(out);
+            }
+        })
+    }
+
+    fn gossip_accusation(
+        &mut self,
+        cx: &mut Context,
+        what: Accuse,
+        accusation: &Accusation<'_>,
+        waiter: Option<Waiter>,
+    ) {
+        let Accusation { node, from, incarnation, flag } = *accusation;
+        let Some(member) = self.to_tell(node) else { return };
+        let bytes = self.packets.encode(|out| match what {
+            Accuse::Suspect => {
+                Suspect { node, from, incarnation }.encode(out);
+                // Members that joined after the announcement learn of it here.
+                if let Some(flag) = is_restarting(cx, &member.identity.name).then_some(Flag::Restart).or(flag)
+                {
+                    flag.append_to(out);
+                }
+            }
+            Accuse::Dead => Dead { node, from, incarnation }.encode(out),
+        });
+        self.broadcast_member(cx, &member, from, bytes, waiter);
+    }
+}
+
+/// Whether a claim about a member takes the place of what is held of it.
+fn overrides_held(cx: &Context, state: State, incarnation: Incarnation, member: &Member) -> bool {
+    let (claim, held) = (
+        VersionedState { state, incarnation },
+        VersionedState { state: member.state, incarnation: member.incarnation },
+    );
+    let accuses_the_left = (claim.state, held.state) == (State::Suspect, State::Left);
+    overrides(claim, held)
+        || claim.state != held.state && bug!(cx, IgnoresPrecedence)
+        || accuses_the_left && bug!(cx, SuspectsTheLeft)
+}
+
+/// The two kinds of accusation.
+#[derive(Clone, Copy, Debug)]
+enum Accuse {
+    Suspect,
+    Dead,
+}
+
+/// Why the member with this meta is of another cluster, if it is.
+pub(crate) fn foreign(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
+    let ours = &cx.config.members.datacenter;
+    let theirs = foreign_datacenter(meta, ours)?;
+    Some(Refusal::Datacenter { node: name.into(), theirs: theirs.into(), ours: ours.clone() })
+}
+
+/// Whether members may have this address.
+pub(crate) fn allowed(cx: &Context, addr: SocketAddr) -> bool {
+    let networks = &cx.config.security.allowed;
+    networks.is_empty() || networks.iter().any(|(network, bits)| within(addr.ip(), *network, *bits))
+}
+
+fn within(ip: core::net::IpAddr, network: core::net::IpAddr, bits: u8) -> bool {
+    use core::net::IpAddr::{V4, V6};
+
+    match (ip, network) {
+        (V4(ip), V4(network)) => {
+            (ip.to_bits() ^ network.to_bits()).checked_shr(32 - u32::from(bits)).unwrap_or(0) == 0
+        }
+        (V6(ip), V6(network)) => {
+            (ip.to_bits() ^ network.to_bits()).checked_shr(128 - u32::from(bits)).unwrap_or(0) == 0
+        }
+        _ => false,
+    }
+}

@@ -1,0 +1,264 @@
+//! A checkup: some members are pinged several times, by small datagrams, by full ones and over a stream, to know how
+//! they are reached now (`core/docs/serf.md#evidence`).
+//!
+//! Serf's members take part: a full datagram is a ping with an ack behind it that answers nothing, which they pass
+//! over in silence.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::context::Context;
+use crate::diagnosis::{HostNetwork, StreamTrial};
+use crate::event::QueryId;
+use crate::output::Output;
+use crate::swim::Swim;
+use crate::swim::detection::probe_state::{CRC_SINCE, STREAM_PING_SINCE};
+use crate::swim::spreading::gossip::MESSAGE_OVERHEAD;
+use crate::swim::table::member::{Identity, Member, Status};
+use crate::time::Time;
+use crate::timers::Key;
+use crate::trouble_log::ProbeOutcome;
+use crate::wire::limits::CRC_OVERHEAD;
+use crate::wire::message::{Ack, Ping, Source, Suspect};
+
+/// Members tried at a time. In a cluster that is not larger everybody tries everybody.
+const TARGETS_MAX: usize = 12;
+/// Of them those with whom there was trouble, and those that failed, at most.
+const TROUBLED_MAX: usize = 4;
+const FAILED_MAX: usize = 2;
+/// Members that are gone among which failed ones are looked for.
+const GONE_MAX: usize = 64;
+/// Small and full datagrams sent to each.
+pub(crate) const ROUNDS: u8 = 3;
+/// Questions that wait for the outcome at most.
+pub(crate) const WAITING_MAX: usize = 16;
+/// The number that no ping has: they count from 1.
+const NO_PING: u32 = 0;
+/// Bytes of an ack beside its payload.
+const ACK_OVERHEAD: usize = 24;
+
+/// Members that are being tried.
+#[derive(Clone, Debug)]
+pub(crate) struct DiagnosticProbe {
+    pub(crate) targets: Vec<Target>,
+    pings: Vec<Sent>,
+    /// Rounds that were sent.
+    round: u8,
+    /// The time of day, and when it was told.
+    clock: Option<(Duration, Time)>,
+    /// What the driver has reported about the host.
+    pub(crate) network: HostNetwork,
+    /// Who is to be told what comes of it.
+    pub(crate) waiting: Vec<QueryId>,
+}
+
+/// A member that is tried.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) identity: Arc<Identity>,
+    /// Answers to small and to full datagrams.
+    pub(crate) small: u8,
+    pub(crate) full: u8,
+    pub(crate) stream: StreamTrial,
+    /// The number of the ping on a stream that is awaited.
+    on_stream: Option<u32>,
+    pub(crate) slowest: Duration,
+    /// It has pinged this node since.
+    pub(crate) heard: bool,
+}
+
+/// A ping under way.
+#[derive(Clone, Copy, Debug)]
+struct Sent {
+    seq: u32,
+    target: usize,
+    is_full: bool,
+    at: Time,
+}
+
+impl DiagnosticProbe {
+    /// The time of day, zero if it is not known.
+    pub(crate) fn time_of_day(&self, now: Time) -> Duration {
+        self.clock.map_or(Duration::ZERO, |(clock, told)| clock.saturating_add(now.since(told)))
+    }
+
+    /// Whether there is nothing left to wait for.
+    fn is_settled(&self) -> bool {
+        self.round == ROUNDS
+            && self.pings.is_empty()
+            && self.targets.iter().all(|target| target.on_stream.is_none())
+    }
+}
+
+impl Swim {
+    /// Tries some members, unless that is under way; whether the asker will be told the outcome.
+    pub(crate) fn check_up(&mut self, cx: &mut Context, asker: QueryId) -> bool {
+        if let Some(checkup) = &mut self.checkup {
+            let has_room = checkup.waiting.len() < WAITING_MAX;
+            if has_room {
+                checkup.waiting.push(asker);
+            }
+            return has_room;
+        }
+        let target = |identity| Target {
+            identity,
+            small: 0,
+            full: 0,
+            stream: StreamTrial::None,
+            on_stream: None,
+            slowest: Duration::ZERO,
+            heard: false,
+        };
+        let targets = self.to_try(cx).into_iter().map(target).collect();
+        let waiting = [asker].into();
+        let network = HostNetwork::default();
+        let checkup = DiagnosticProbe { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
+        self.checkup = Some(Box::new(checkup));
+        cx.outputs.push_back(Output::ReadClock);
+        self.on_checkup(cx);
+        true
+    }
+
+    /// Members to try: some with whom there was trouble, some that failed, and others by lot.
+    fn to_try(&self, cx: &mut Context) -> Vec<Arc<Identity>> {
+        let me = &self.me;
+        let identity = |member: &Member| member.identity.clone();
+        let troubled = cx.notes.peers().filter_map(|(name, _)| self.members.known(name));
+        let mut chosen: Vec<Arc<Identity>> =
+            troubled.filter(|member| is_tried(member)).take(TROUBLED_MAX).map(identity).collect();
+        let gone = self.members.all_gone().take(GONE_MAX).filter_map(|(name, _)| self.members.get(name));
+        let failed = gone.filter(|member| member.status == Status::Failed);
+        let failed: Vec<_> = failed.map(identity).filter(|it| !has(&chosen, &it.name)).collect();
+        let least = failed.len().min(FAILED_MAX);
+        let count = TARGETS_MAX - least - chosen.len();
+        let others = self
+            .members
+            .random(&mut cx.rng, count, |member| *member.name() != **me && !has(&chosen, member.name()));
+        chosen.extend(others.iter().map(identity));
+        chosen.extend(failed.into_iter().take(TARGETS_MAX - chosen.len()));
+        chosen
+    }
+
+    /// The next round is due, or the time of the last one is over: then it is told what has come of it.
+    pub(crate) fn on_checkup(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
+        let mut checkup = self.checkup.take()?;
+        if checkup.round == ROUNDS {
+            return Some(checkup);
+        }
+        let (timeout, gap) = (cx.config.probe.timeout, cx.config.probe.timeout / 4);
+        for (index, target) in checkup.targets.iter_mut().enumerate() {
+            for is_full in [false, true] {
+                let seq = self.probing.seq();
+                self.ping_target(cx, &target.identity, seq, is_full);
+                checkup.pings.push(Sent { seq, target: index, is_full, at: cx.now });
+            }
+            if checkup.round == 0 && target.identity.versions.protocol_max >= STREAM_PING_SINCE {
+                let seq = self.probing.seq();
+                let until = cx.now + gap * (u32::from(ROUNDS) - 1) + timeout;
+                target.on_stream = self.dial_ping(cx, &target.identity, seq, until).map(|_| seq);
+                if target.on_stream.is_some() {
+                    target.stream = StreamTrial::Silent;
+                }
+            }
+        }
+        checkup.round += 1;
+        let next = if checkup.round < ROUNDS { gap } else { timeout };
+        cx.timers.set(Key::DiagnosticProbe, cx.now + next);
+        self.checkup = Some(checkup);
+        None
+    }
+
+    /// Pings a member with nothing else in the packet, or with as much as a packet holds.
+    fn ping_target(&mut self, cx: &mut Context, target: &Identity, seq: u32, is_full: bool) {
+        let (me, node) = (self.me.clone(), &*target.name);
+        let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
+        let room = self.room(cx, CRC_OVERHEAD);
+        let doubted = self.suspect_info(cx, node);
+        let parts = self.packets.begin();
+        parts.push_with(|out| ping.encode(out));
+        if let Some((incarnation, _)) = doubted {
+            parts.push_with(|out| Suspect { node, from: &me, incarnation }.encode(out));
+        }
+        if is_full {
+            // Random, since packets are compressed where that saves bytes.
+            let taken = parts.encoded_len() + 2 * MESSAGE_OVERHEAD + ACK_OVERHEAD;
+            let mut payload = alloc::vec![0; room.saturating_sub(taken)];
+            cx.rng.fill(&mut payload);
+            parts.push_with(|out| Ack { seq: NO_PING, payload: &payload }.encode(out));
+        }
+        self.packets.finish(cx, target.addr, target.versions.protocol_max >= CRC_SINCE);
+    }
+
+    /// An ack that nobody else waits for; whether it answers a ping of a checkup.
+    pub(crate) fn on_checkup_ack(&mut self, cx: &mut Context, seq: u32) -> bool {
+        let Some(checkup) = &mut self.checkup else { return false };
+        let Some(place) = checkup.pings.iter().position(|sent| sent.seq == seq) else { return false };
+        let sent = checkup.pings.swap_remove(place);
+        let target = &mut checkup.targets[sent.target];
+        let took = cx.now.since(sent.at);
+        target.slowest = target.slowest.max(took);
+        if sent.is_full {
+            target.full += 1;
+        } else {
+            target.small += 1;
+            if took < cx.config.probe.timeout {
+                cx.notes.probed(cx.now, &target.identity.name, ProbeOutcome::InTime);
+            }
+        }
+        self.end_checkup_early(cx);
+        true
+    }
+
+    /// Something has happened to the stream of a ping: it stands, was answered, or has failed.
+    pub(crate) fn on_stream_trial(&mut self, cx: &mut Context, seq: u32, outcome: StreamTrial) {
+        let Some(checkup) = &mut self.checkup else { return };
+        let Some(target) = checkup.targets.iter_mut().find(|it| it.on_stream == Some(seq)) else { return };
+        // One that stood and then fails was not answered.
+        if !(target.stream == StreamTrial::Unanswered && outcome == StreamTrial::Silent) {
+            target.stream = outcome;
+        }
+        if outcome != StreamTrial::Unanswered {
+            target.on_stream = None;
+        }
+        self.end_checkup_early(cx);
+    }
+
+    /// Questions that wait for the checkup under way.
+    pub(crate) fn checkup_waits(&self) -> usize {
+        self.checkup.as_ref().map_or(0, |checkup| checkup.waiting.len())
+    }
+
+    fn end_checkup_early(&mut self, cx: &mut Context) {
+        if self.checkup.as_ref().is_some_and(|checkup| checkup.is_settled()) {
+            cx.timers.set(Key::DiagnosticProbe, cx.now);
+        }
+    }
+
+    /// Somebody pings this node.
+    pub(crate) fn note_heard(&mut self, cx: &mut Context, from: &str) {
+        cx.notes.heard(from);
+        if let Some(checkup) = &mut self.checkup
+            && let Some(target) = checkup.targets.iter_mut().find(|target| *target.identity.name == *from)
+        {
+            target.heard = true;
+        }
+    }
+
+    /// The driver tells the time of day.
+    pub(crate) fn on_clock(&mut self, cx: &Context, time: Duration) {
+        if let Some(checkup) = &mut self.checkup {
+            checkup.clock = Some((time, cx.now));
+        }
+    }
+}
+
+fn has(chosen: &[Arc<Identity>], name: &str) -> bool {
+    chosen.iter().any(|known| *known.name == *name)
+}
+
+/// Whether a member with whom there was trouble should be there.
+fn is_tried(member: &Member) -> bool {
+    matches!(member.status, Status::Alive | Status::Leaving | Status::Failed)
+}

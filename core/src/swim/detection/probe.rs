@@ -1,0 +1,337 @@
+//! Failure detection: ping, indirect ping, stream fallback (`core/docs/gossip.md#probing`; the SWIM
+//! paper's probe period, Lifeguard's awareness and nacks).
+
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use smallvec::SmallVec;
+
+use crate::context::Context;
+use crate::diagnosis::StreamTrial;
+use crate::error::Refusal;
+use crate::swim::Swim;
+use crate::swim::detection::probe_state::{
+    CRC_SINCE, FORWARDS_MAX, ForwardedPing, NACK_SINCE, Probe, RoundTrip, STREAM_PING_SINCE,
+};
+use crate::swim::detection::restart::is_restarting;
+use crate::swim::table::claim::Accusation;
+use crate::swim::table::member::{Incarnation, Member, State};
+use crate::swim::table::members::Name;
+use crate::timers::{Key, Tick};
+use crate::trace::{Decision, ProbeResult};
+use crate::trouble_log::ProbeOutcome;
+use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
+
+/// At which incarnation a member is suspect, and whether it understands checksums.
+type SuspectInfo = (Incarnation, bool);
+
+fn doubt(cx: &Context, member: &Member) -> Option<SuspectInfo> {
+    let told = member.state == State::Suspect && cx.config.suspicion.buddy;
+    told.then(|| (member.incarnation, member.identity.versions.protocol_max >= CRC_SINCE))
+}
+
+impl Swim {
+    /// Time for a probe: the next one begins, unless one is still under way.
+    pub(crate) fn on_probe_tick(&mut self, cx: &mut Context) {
+        let is_fast = self.has_fast_detection() && self.others_alive();
+        let mut next = cx.now + cx.config.probe.interval / if is_fast { 2 } else { 1 };
+        if bug!(cx, ProbesAtRandom) {
+            (self.probing.current, self.walk) = Default::default();
+        }
+        if let Some(probe) = &self.probing.current {
+            // The original's ticker fires again as soon as an overlong probe is over.
+            next = probe.deadline.max(cx.now);
+            cx.timers.set_tick(Tick::Probe, next);
+            return;
+        }
+        cx.timers.set_tick(Tick::Probe, next);
+        if self.leaving {
+            return;
+        }
+        if let Some(suspect) = self.next_to_confirm(cx) {
+            self.probe(cx, &suspect, true);
+            return self.try_port_if_closed(cx);
+        }
+        self.probing.is_neighbours_turn = is_fast && !self.probing.is_neighbours_turn;
+        if self.probing.is_neighbours_turn
+            && let Some(neighbour) = self.members.ring_neighbour()
+        {
+            self.probe(cx, &neighbour, true);
+        } else if let Some(target) = self.walk.next(&self.members, &mut cx.rng, &self.me) {
+            self.probe(cx, &target, false);
+        }
+    }
+
+    fn probe(&mut self, cx: &mut Context, target: &Member, is_extra: bool) {
+        let interval = self.awareness.scale(cx.config.probe.interval);
+        let late = if cx.config.awareness.scale_timeout {
+            self.awareness.scale(cx.config.probe.timeout)
+        } else {
+            cx.config.probe.timeout
+        };
+        let seq = self.probing.seq();
+        let deadline = cx.now + interval;
+        cx.metrics.probes += 1;
+        cx.timers.set_tick(Tick::ProbeLate, (cx.now + late).min(deadline));
+        cx.timers.set_tick(Tick::ProbeEnd, deadline);
+        self.probing.current = Some(Probe {
+            target: target.identity.clone(),
+            incarnation: target.incarnation,
+            seq,
+            sent: cx.now,
+            deadline,
+            late: false,
+            nacks_expected: 0,
+            silent: Vec::new(),
+            stream: None,
+            acked_by_stream: false,
+            is_refused: false,
+            is_extra,
+        });
+        if is_extra {
+            cx.trace(|| Decision::ExtraProbe { target: target.identity.name.clone() });
+        }
+        cx.trace(|| Decision::ProbeStarted { target: target.identity.name.clone(), seq });
+        self.ping(cx, target.identity.addr, &target.identity.name, seq, doubt(cx, target));
+    }
+
+    /// Sends a ping, for this node or for another. A suspect is told of the suspicion in the same packet,
+    /// so that it can refute at once (Lifeguard's buddy system).
+    fn ping(&mut self, cx: &mut Context, to: SocketAddr, node: &str, seq: u32, doubted: Option<SuspectInfo>) {
+        let me = self.me.clone();
+        let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
+        let Some((incarnation, crc)) = doubted else {
+            return self.send(cx, to, node, |out| ping.encode(out));
+        };
+        let suspect = Suspect { node, from: &me, incarnation };
+        let parts = self.packets.begin();
+        parts.push_with(|out| ping.encode(out));
+        parts.push_with(|out| suspect.encode(out));
+        self.packets.finish(cx, to, crc);
+    }
+
+    /// Whether a member is suspect and to be told so with its ping.
+    pub(crate) fn suspect_info(&self, cx: &Context, node: &str) -> Option<SuspectInfo> {
+        doubt(cx, self.members.known(node)?)
+    }
+
+    /// The ack is late: ask helpers and, at the same time, try a stream.
+    pub(crate) fn on_probe_late(&mut self, cx: &mut Context) {
+        // The socket may have been stalled until the probe was over, as in `on_probe_end`.
+        let Some(mut probe) = self.probing.current.take() else { return };
+        probe.late = true;
+        let (late, seq) = (probe.target.name.clone(), probe.seq);
+        cx.trace(|| Decision::ProbeLate { target: late, seq });
+        let me = self.me.clone();
+        let target = probe.target.clone();
+        let helpers = self.members.random(&mut cx.rng, cx.config.probe.indirect_checks, |member| {
+            member.state == State::Alive && *member.name() != *me && *member.name() != *target.name
+        });
+        for helper in helpers {
+            let nack = cx.config.probe.nacks && helper.identity.versions.protocol_max >= NACK_SINCE;
+            if nack {
+                probe.nacks_expected += 1;
+                probe.silent.push((helper.identity.addr, helper.identity.name.clone()));
+            }
+            let request = IndirectPing {
+                node: &target.name,
+                target: target.addr.ip(),
+                port: target.addr.port(),
+                seq: probe.seq,
+                nack,
+                source: Source::new(self.addr, &me),
+            };
+            self.send(cx, helper.identity.addr, helper.name(), |out| request.encode(out));
+        }
+        if cx.config.probe.stream_fallback && target.versions.protocol_max >= STREAM_PING_SINCE {
+            probe.stream = self.dial_ping(cx, &target, probe.seq, probe.deadline);
+        }
+        self.probing.current = Some(probe);
+    }
+
+    /// The connection for a ping was refused. The probe waits only a moment longer, for an ack through a helper.
+    pub(crate) fn on_ping_refused(&mut self, cx: &mut Context, seq: u32) {
+        let is_evidence = self.has_fast_detection() && cx.config.suspicion.closed_port.is_some();
+        if let Some(probe) = self.probing.current.as_mut().filter(|probe| probe.seq == seq)
+            && is_evidence
+            && !is_restarting(cx, &probe.target.name)
+        {
+            probe.is_refused = true;
+            probe.deadline = probe.deadline.min(cx.now + cx.config.probe.timeout / 5);
+            cx.timers.set_tick(Tick::ProbeEnd, probe.deadline);
+            cx.timers.set_tick(Tick::Probe, probe.deadline);
+            cx.trace(|| Decision::ProbeRefused { target: probe.target.name.clone(), seq });
+        }
+    }
+
+    /// The probe's time is over without an ack.
+    pub(crate) fn on_probe_end(&mut self, cx: &mut Context) {
+        let Some(probe) = self.probing.current.take() else { return };
+        if probe.acked_by_stream {
+            cx.metrics.probes_by_stream += 1;
+            cx.notes.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
+            self.awareness.on_success(cx);
+            return self.probe_ended(cx, probe, ProbeResult::AckedByStream);
+        }
+        cx.metrics.probes_failed += 1;
+        cx.notes.probed(cx.now, &probe.target.name, ProbeOutcome::Never);
+        let (target, incarnation) = (probe.target.clone(), probe.incarnation);
+        let (expected, silent) = (probe.nacks_expected, &probe.silent);
+        let nacks = expected - silent.len() as u8;
+        let missed = silent.iter().map(|(_, helper)| helper).chain((expected == 0).then_some(&target.name));
+        let missed: SmallVec<[Name; 3]> =
+            missed.filter(|name| !self.is_suspected_by_others(name)).cloned().collect();
+        // A refusal is an answer, and it came before the nacks were due.
+        if !probe.is_refused {
+            self.awareness.on_missed(cx, missed.into_iter().map(Some));
+        }
+        let flag = probe.is_refused.then_some(Flag::Closed);
+        self.probe_ended(cx, probe, ProbeResult::Failed { nacks, expected });
+        let me = self.me.clone();
+        self.apply_suspect(cx, &Accusation { node: &target.name, from: &me, incarnation, flag });
+    }
+
+    fn probe_ended(&mut self, cx: &mut Context, probe: Probe, result: ProbeResult) {
+        cx.timers.clear_tick(Tick::ProbeLate);
+        cx.timers.clear_tick(Tick::ProbeEnd);
+        if !self.probing.suspects.is_empty() {
+            cx.timers.set_tick(Tick::Probe, cx.now);
+        }
+        if let Some(stream) = probe.stream {
+            self.drop_stream(cx, stream);
+        }
+        let (target, seq) = (probe.target.name.clone(), probe.seq);
+        cx.trace(|| Decision::ProbeEnded { target, seq, result });
+    }
+
+    /// The stream of the running probe, or of a checkup, brought the target's ack.
+    pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, seq: u32) {
+        match self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
+            Some(probe) => probe.acked_by_stream = true,
+            None => self.on_stream_trial(cx, seq, StreamTrial::Answered),
+        }
+    }
+
+    /// Answers a ping, if this node is meant.
+    /// The ack carries `payload`.
+    pub(crate) fn on_ping(&mut self, cx: &mut Context, from: SocketAddr, ping: &Ping<'_>, payload: &[u8]) {
+        if !ping.node.is_empty() && *ping.node != *self.me {
+            return cx.refuse(from, self.not_this_node(ping.node));
+        }
+        if self.own_claim_heard {
+            // Whoever asks wants to know whether somebody else of this name is there.
+            return;
+        }
+        self.note_heard(cx, ping.source.node);
+        let to = ping.source.socket().unwrap_or(from);
+        let ack = Ack { seq: ping.seq, payload };
+        match self.dead_record(cx, ping.source.node) {
+            None => self.send(cx, to, ping.source.node, |out| ack.encode(out)),
+            Some(member) => {
+                let (node, incarnation) = (member.name(), member.incarnation);
+                let from = if member.state == State::Left { node } else { &*self.me };
+                let parts = self.packets.begin();
+                parts.push_with(|out| ack.encode(out));
+                parts.push_with(|out| Dead { node, from, incarnation }.encode(out));
+                self.packets.finish(cx, to, member.identity.versions.protocol_max >= CRC_SINCE);
+            }
+        }
+    }
+
+    /// Why a ping for another node came here.
+    pub(crate) fn not_this_node(&self, node: &str) -> Refusal {
+        let shares = |member: &&Member| member.addr() == self.addr;
+        match self.members.known(node).filter(shares) {
+            Some(_) => Refusal::SharedAddress { node: node.into(), addr: self.addr },
+            None => Refusal::WrongNode(node.into()),
+        }
+    }
+
+    /// The member behind a ping, if it is held dead or left. It is told so with its ack and can refute at
+    /// once, as a suspect can that is pinged. A member that restarted without its old state needs that:
+    /// those that hold a higher incarnation of it ignore its claims, and gossip does not go to members that
+    /// left. (In the original it learns of it by a push/pull, in the end.)
+    fn dead_record(&self, cx: &Context, node: &str) -> Option<Member> {
+        if !cx.config.suspicion.buddy {
+            return None;
+        }
+        self.members.departed(node)?;
+        self.members.known(node).filter(|member| matches!(member.state, State::Dead | State::Left)).cloned()
+    }
+
+    /// Pings a member for another one that cannot reach it.
+    pub(crate) fn on_indirect_ping(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        request: &IndirectPing<'_>,
+    ) {
+        if self.probing.forwards.len() >= FORWARDS_MAX || rare!(cx, HelpRefused) {
+            return cx.refuse(from, Refusal::Full("the table of indirect pings"));
+        }
+        let to = request.source.socket().unwrap_or(from);
+        let port = if request.port == 0 { cx.config.default_port() } else { request.port };
+        let seq = self.probing.seq();
+        let until = cx.now + cx.config.probe.timeout;
+        self.probing.forwards.insert(seq, ForwardedPing { to, seq: request.seq, nack: request.nack, until });
+        cx.timers.set(Key::Forward(seq), cx.now + cx.config.probe.nack_after());
+        let doubted = self.suspect_info(cx, request.node);
+        self.ping(cx, SocketAddr::new(request.target, port), request.node, seq, doubted);
+    }
+
+    /// A ping sent for somebody else was not answered in time.
+    pub(crate) fn on_forward_over(&mut self, cx: &mut Context, seq: u32) {
+        let forward = self.probing.forwards.get_mut(&seq);
+        debug_assert!(forward.is_some(), "the deadline of a forwarded ping is cancelled with its ack");
+        let Some(forward) = forward else { return };
+        let ForwardedPing { to, seq: asked, nack, until } = *forward;
+        if until > cx.now {
+            forward.nack = false;
+            cx.timers.set(Key::Forward(seq), until);
+        } else {
+            self.probing.forwards.remove(&seq);
+        }
+        if nack {
+            self.send(cx, to, "", |out| Nack { seq: asked }.encode(out));
+        }
+    }
+
+    /// An ack: for the running probe, or for a ping sent for somebody else. Returns the round trip
+    /// where it was measured.
+    pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
+        if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
+            self.awareness.on_success(cx);
+            let answered = match probe.late {
+                false => ProbeOutcome::InTime,
+                true if from == probe.target.addr => ProbeOutcome::Late,
+                true => ProbeOutcome::ByHelper,
+            };
+            cx.notes.probed(cx.now, &probe.target.name, answered);
+            // Coordinates need samples of all members alike.
+            let trip = (!probe.late && !probe.is_extra)
+                .then(|| RoundTrip { name: probe.target.name.clone(), time: cx.now.since(probe.sent) });
+            self.probe_ended(cx, probe, ProbeResult::Acked);
+            return trip;
+        }
+        let Some(forward) = self.probing.forwards.remove(&seq) else {
+            if !self.on_checkup_ack(cx, seq) {
+                self.on_holder_ack(cx, seq);
+            }
+            return None;
+        };
+        cx.timers.cancel(&Key::Forward(seq));
+        let ack = Ack { seq: forward.seq, payload: &[] };
+        self.send(cx, forward.to, "", |out| ack.encode(out));
+        None
+    }
+
+    /// A helper says that it did not reach the target either.
+    pub(crate) fn on_nack(&mut self, from: SocketAddr, seq: u32) {
+        if let Some(probe) = self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
+            let helper = probe.silent.iter().position(|(addr, _)| *addr == from);
+            // It may send from another address than it is known at.
+            let helper = helper.or(probe.silent.len().checked_sub(1));
+            helper.map(|helper| probe.silent.swap_remove(helper));
+        }
+    }
+}

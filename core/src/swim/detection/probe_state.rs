@@ -1,0 +1,91 @@
+//! The probe under way, and the pings sent for others.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use hashbrown::HashMap;
+
+use crate::input::StreamId;
+use crate::swim::table::member::{Identity, Incarnation};
+use crate::swim::table::members::Name;
+use crate::time::Time;
+
+/// Pings sent for others and not yet answered, at most; a flood of requests beyond is refused.
+pub(crate) const FORWARDS_MAX: usize = 1024;
+/// Gossip protocol from which a peer understands a ping over a stream, a nack, a checksum.
+pub(crate) const STREAM_PING_SINCE: u8 = 3;
+pub(crate) const NACK_SINCE: u8 = 4;
+pub(crate) const CRC_SINCE: u8 = 5;
+
+/// The probe under way; a node has one at a time.
+#[derive(Clone, Debug)]
+pub(crate) struct Probe {
+    pub(crate) target: Arc<Identity>,
+    /// The incarnation a failure would suspect.
+    pub(crate) incarnation: Incarnation,
+    pub(crate) seq: u32,
+    pub(crate) sent: Time,
+    pub(crate) deadline: Time,
+    /// Helpers were asked; an ack no longer tells the round-trip time.
+    pub(crate) late: bool,
+    pub(crate) nacks_expected: u8,
+    /// The helpers that have not said yet that they failed too, of those who would.
+    pub(crate) silent: Vec<(SocketAddr, Name)>,
+    pub(crate) stream: Option<StreamId>,
+    pub(crate) acked_by_stream: bool,
+    /// The target's TCP port is closed.
+    pub(crate) is_refused: bool,
+    /// The round robin did not choose the target.
+    pub(crate) is_extra: bool,
+}
+
+/// A ping sent on behalf of another member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ForwardedPing {
+    /// The asker's address, and the number of its own probe.
+    pub(crate) to: SocketAddr,
+    pub(crate) seq: u32,
+    /// Say so when the target does not answer.
+    pub(crate) nack: bool,
+    /// An ack that comes until then is still passed on.
+    pub(crate) until: Time,
+}
+
+/// Failure detection's own state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProbeState {
+    pub(crate) current: Option<Probe>,
+    pub(crate) next_seq: u32,
+    /// With fast detection every other probe is for the ring neighbour: whether the last one was.
+    pub(crate) is_neighbours_turn: bool,
+    /// Suspects that this node has to confirm.
+    pub(crate) suspects: Vec<Name>,
+    pub(crate) forwards: HashMap<u32, ForwardedPing, foldhash::fast::FixedState>,
+}
+
+impl ProbeState {
+    /// Gives back memory that busier times needed.
+    pub(crate) fn release_memory(&mut self) {
+        self.forwards.shrink_to(0);
+        self.suspects.shrink_to(0);
+    }
+
+    /// How many pings were sent on behalf of others and are not over.
+    pub(crate) fn forwards(&self) -> usize {
+        self.forwards.len()
+    }
+
+    pub(crate) fn seq(&mut self) -> u32 {
+        self.next_seq = self.next_seq.wrapping_add(1);
+        self.next_seq
+    }
+}
+
+/// What an ack told about its sender.
+#[derive(Clone, Debug)]
+pub(crate) struct RoundTrip {
+    pub(crate) name: Name,
+    pub(crate) time: Duration,
+}

@@ -1,0 +1,40 @@
+//! Planned restarts (`core/docs/detection.md#planned-restarts`).
+//!
+//! The announcement is an alive message with a new incarnation and a flag. So it spreads like any other update, and the next
+//! process of the member ends it by the incarnation that it has to claim.
+
+use core::time::Duration;
+
+use crate::context::Context;
+use crate::swim::Swim;
+use crate::swim::table::members::Name;
+use crate::timers::Key;
+
+/// For so long after an announcement fast detection does not apply to the member.
+const EXEMPT_TIME: Duration = Duration::from_secs(30);
+
+impl Swim {
+    /// Announces that this process is about to end, and that another one will take its place.
+    pub(crate) fn announce_restart(&mut self, cx: &mut Context) {
+        if self.has_fast_detection() && !self.leaving {
+            set_restarting(cx, &self.me, true);
+            self.incarnation = self.incarnation.saturating_add(1);
+            self.assert_self(cx, None);
+        }
+    }
+}
+
+/// Whether the member has announced a restart, and has not come back yet.
+pub(crate) fn is_restarting(cx: &Context, name: &Name) -> bool {
+    cx.timers.is_set(&Key::Restart(name.clone()))
+}
+
+/// Records an announcement, or its end.
+pub(crate) fn set_restarting(cx: &mut Context, name: &Name, is_restarting: bool) {
+    let key = Key::Restart(name.clone());
+    if is_restarting {
+        cx.timers.set(key, cx.now + EXEMPT_TIME);
+    } else {
+        cx.timers.cancel(&key);
+    }
+}

@@ -1,0 +1,159 @@
+//! All members under suspicion, and what the end of one means for the others
+//! (`core/docs/gossip.md#suspicion`).
+//!
+//! A suspicion waits for the word of others, and there may be fewer of them than when it began: members that die
+//! one after the other, or at once, confirm nothing. So from the shortest time-out on, it is looked at whether enough
+//! are left that could still speak.
+
+use core::time::Duration;
+
+use hashbrown::HashMap;
+
+use crate::context::Context;
+use crate::swim::Swim;
+use crate::swim::detection::restart::is_restarting;
+use crate::swim::detection::suspicion::{Suspicion, bounds};
+use crate::swim::table::member::State;
+use crate::swim::table::members::Name;
+use crate::time::Time;
+use crate::timers::Key;
+use crate::trace::Decision;
+
+/// The suspicions by the names of their members.
+#[derive(Clone, Debug)]
+pub(crate) struct Suspicions {
+    by_name: HashMap<Name, Suspicion, foldhash::fast::FixedState>,
+    /// How many of them somebody has confirmed. Counted as it changes: after a mass failure, each suspicion asks.
+    confirmed: usize,
+}
+
+impl Suspicions {
+    pub(crate) fn new(hash_seed: u64) -> Self {
+        let by_name = HashMap::with_hasher(foldhash::fast::FixedState::with_seed(hash_seed));
+        Suspicions { by_name, confirmed: 0 }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Suspicion> {
+        self.by_name.get(name)
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &Name> {
+        self.by_name.keys()
+    }
+
+    fn begin(&mut self, name: Name, suspicion: Suspicion) {
+        debug_assert!(!suspicion.has_confirmation(), "nobody can confirm what has not begun");
+        let before = self.by_name.insert(name, suspicion);
+        debug_assert!(before.is_none(), "a member is under one suspicion at a time");
+    }
+
+    /// An accusation is so old already; whether the suspicion began earlier than was known.
+    pub(crate) fn began(&mut self, name: &str, now: Time, age: Duration) -> bool {
+        self.by_name.get_mut(name).is_some_and(|suspicion| suspicion.backdate(now, age))
+    }
+
+    /// Counts an accuser that [would count](Suspicion::would_confirm).
+    pub(crate) fn confirm(&mut self, name: &str, from: Name, is_witness: bool) {
+        if let Some(suspicion) = self.by_name.get_mut(name) {
+            let before = suspicion.has_confirmation();
+            self.confirmed += usize::from(suspicion.confirm(from, is_witness) && !before);
+        }
+    }
+
+    pub(crate) fn end(&mut self, name: &str) -> Option<Name> {
+        let (name, suspicion) = self.by_name.remove_entry(name)?;
+        self.confirmed -= usize::from(suspicion.has_confirmation());
+        Some(name)
+    }
+
+    /// Members that at least two others hold suspect, this one aside.
+    fn confirmed_beside(&self, suspicion: &Suspicion) -> usize {
+        self.confirmed - usize::from(suspicion.has_confirmation())
+    }
+
+    /// Gives back memory that busier times needed.
+    pub(crate) fn release_memory(&mut self) {
+        self.by_name.shrink_to(0);
+    }
+}
+
+impl Swim {
+    /// Whether a member is gone, or suspect by more than one word: then its silence says nothing about this node.
+    pub(crate) fn is_suspected_by_others(&self, name: &str) -> bool {
+        self.members.known(name).is_none_or(|member| match member.state {
+            State::Alive => false,
+            State::Suspect => self.suspicions.get(name).is_some_and(Suspicion::has_confirmation),
+            State::Dead | State::Left | State::Forgotten => true,
+        })
+    }
+
+    /// Begins a suspicion with the time-outs that apply to this member now.
+    pub(crate) fn begin_suspicion(&mut self, cx: &Context, name: &Name, from: Name) {
+        let mut suspicion = Suspicion::new(&cx.config, self.members.trie().live(), from, cx.now);
+        if is_restarting(cx, name) {
+            suspicion.extend(&cx.config, cx.config.suspicion.restart);
+        } else if self.has_fast_detection() {
+            suspicion.shorten(&cx.config);
+        }
+        suspicion.backdate(cx.now, self.rings.age(cx));
+        self.suspicions.begin(name.clone(), suspicion);
+    }
+
+    /// The accuser that was counted last found the suspect's port closed.
+    pub(crate) fn add_witness(&mut self, cx: &Context, name: &str) {
+        if let Some(suspicion) = self.suspicions.by_name.get_mut(name) {
+            suspicion.add_witness(cx.now, self.rings.age(cx));
+        }
+    }
+
+    /// Sets when a suspect is declared dead, if it does not refute.
+    pub(crate) fn schedule_suspicion(&self, cx: &mut Context, name: &Name) {
+        let Some(suspicion) = self.suspicions.get(name) else { return };
+        if bug!(cx, NeverBuries) {
+            return;
+        }
+        let mut at = suspicion.first_look().max(cx.now);
+        if bug!(cx, DoubtsForLong) {
+            at = cx.now + 20 * suspicion.deadline().max(cx.now).since(cx.now);
+        }
+        cx.timers.set(Key::Suspicion(name.clone()), at);
+    }
+
+    /// Extends a suspicion for which fast detection has ceased to apply: the suspect restarts, a member without fast detection
+    /// has joined, or this node has stalled and may have missed the refutation. Returns the earliest time at which it may end.
+    fn review_suspicion(&mut self, cx: &mut Context, name: &Name) -> Option<Time> {
+        let is_fast = self.has_fast_detection();
+        let suspicion = self.suspicions.by_name.get_mut(name)?;
+        let resumed = self.stall.last_stalled(cx.now).filter(|at| is_fast && *at >= suspicion.start());
+        let restart = is_restarting(cx, name).then_some(cx.config.suspicion.restart);
+        let is_exempt = !is_fast || resumed.is_some() || restart.is_some();
+        if is_exempt && suspicion.extend(&cx.config, restart.unwrap_or_default()) {
+            let remaining = suspicion.deadline().since(cx.now);
+            cx.trace(|| Decision::SuspicionExtended { member: name.clone(), remaining });
+        }
+        let (listen_time, _) = bounds(&cx.config, 1);
+        resumed.map(|at| at + listen_time).max(Some(suspicion.first_look()))
+    }
+
+    /// A suspicion has lasted for its shortest time at least: it is over, or is looked at again.
+    pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, name: &Name) {
+        if let Some(earliest) = self.review_suspicion(cx, name).filter(|earliest| *earliest > cx.now) {
+            return cx.timers.set(Key::Suspicion(name.clone()), earliest);
+        }
+        if let Some(suspicion) = self.suspicions.get(name).filter(|suspicion| suspicion.deadline() > cx.now) {
+            // Who is suspect by one member's word alone may well speak: a slow member suspects many, and must not
+            // take that for a reason to be quick.
+            let there =
+                self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
+            if !suspicion.lacks_confirmers(&cx.config.suspicion, there) {
+                let next = (cx.now + cx.config.gossip.interval).min(suspicion.deadline());
+                return cx.timers.set(Key::Suspicion(name.clone()), next);
+            }
+        }
+        self.on_suspicion_over(cx, name);
+    }
+}

@@ -1,0 +1,172 @@
+//! Opening, accepting and closing streams.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::ToString;
+use core::net::SocketAddr;
+
+use crate::context::Context;
+use crate::diagnosis::StreamTrial;
+use crate::error::Refusal;
+use crate::event::Event;
+use crate::input::StreamId;
+use crate::output::StreamAction;
+use crate::swim::joining::streams::{Purpose, Stream};
+use crate::swim::table::member::{Identity, Member, State};
+use crate::swim::{Notice, Swim};
+use crate::time::Time;
+use crate::timers::Key;
+use crate::wire::frame::{FrameDecoder, Side};
+
+impl Swim {
+    /// Opens a stream; says why if it may not.
+    pub(crate) fn dial(
+        &mut self,
+        cx: &mut Context,
+        to: SocketAddr,
+        purpose: Purpose,
+    ) -> Result<StreamId, &'static str> {
+        self.dial_until(cx, to, purpose, cx.now + cx.config.stream.timeout)
+    }
+
+    fn dial_until(
+        &mut self,
+        cx: &mut Context,
+        to: SocketAddr,
+        purpose: Purpose,
+        until: Time,
+    ) -> Result<StreamId, &'static str> {
+        if self.streams.gossiping() >= cx.config.stream.open_max {
+            return Err("too many open streams");
+        }
+        Ok(self.open_stream(cx, to, purpose, until))
+    }
+
+    fn open_stream(&mut self, cx: &mut Context, to: SocketAddr, purpose: Purpose, until: Time) -> StreamId {
+        let id = StreamId::dialled(self.streams.next);
+        self.streams.next += 1;
+        self.streams
+            .open
+            .insert(id, Stream { peer: to, purpose, decoder: Box::new(FrameDecoder::new(Side::Dialled)) });
+        cx.timers.set(Key::Stream(id), until);
+        cx.metrics.streams_dialled += 1;
+        cx.stream(id, StreamAction::Connect { to });
+        id
+    }
+
+    /// Opens the stream of a request. How many there may be is for the caller to know.
+    pub(crate) fn dial_request(&mut self, cx: &mut Context, to: SocketAddr, until: Time) -> StreamId {
+        self.streams.requests += 1;
+        self.open_stream(cx, to, Purpose::Request, until)
+    }
+
+    /// Opens the stream of a probe whose ack is late.
+    pub(crate) fn dial_ping(
+        &mut self,
+        cx: &mut Context,
+        target: &Identity,
+        seq: u32,
+        until: Time,
+    ) -> Option<StreamId> {
+        let purpose = Purpose::Ping { seq, node: target.name.to_string() };
+        self.dial_until(cx, target.addr, purpose, until).ok()
+    }
+
+    /// Opens a stream to a failed member.
+    pub(crate) fn dial_reconnect(&mut self, cx: &mut Context, member: &Member) {
+        let _ = self.dial(cx, member.addr(), Purpose::Reconnect);
+    }
+
+    /// A peer opened a stream; whether there is room for it.
+    pub(crate) fn accept(&mut self, cx: &mut Context, id: StreamId, from: SocketAddr) {
+        cx.metrics.streams_accepted += 1;
+        let full = self.streams.gossiping() >= cx.config.stream.open_max
+            || self.streams.accepted >= cx.config.push_pull.concurrent_max
+            || rare!(cx, StreamsRefused);
+        if full {
+            cx.refuse(from, Refusal::Full("the table of streams"));
+            cx.stream(id, StreamAction::Close);
+            return;
+        }
+        self.streams.accepted += 1;
+        let decoder = Box::new(FrameDecoder::new(Side::Accepted));
+        self.streams.open.insert(id, Stream { peer: from, purpose: Purpose::Accepted, decoder });
+        cx.timers.set(Key::Stream(id), cx.now + cx.config.stream.timeout);
+    }
+
+    /// Takes a stream out of the table and has it closed.
+    pub(crate) fn close_stream(&mut self, cx: &mut Context, id: StreamId) -> Option<Stream> {
+        let stream = self.streams.remove(id)?;
+        cx.timers.cancel(&Key::Stream(id));
+        cx.stream(id, StreamAction::Close);
+        Some(stream)
+    }
+
+    /// Closes a stream whose outcome no longer matters.
+    pub(crate) fn drop_stream(&mut self, cx: &mut Context, id: StreamId) {
+        self.close_stream(cx, id);
+    }
+
+    /// A stream did what it was for. `itself`: this node was at the other end, too.
+    pub(crate) fn stream_done(&mut self, cx: &mut Context, id: StreamId, itself: bool) {
+        match self.close_stream(cx, id) {
+            Some(Stream { purpose: Purpose::Join { id }, .. }) if itself => self.joined_itself(cx, id),
+            Some(Stream { purpose: Purpose::Join { id }, .. }) => self.join_worked(cx, id),
+            _ => {}
+        }
+    }
+
+    /// A stream failed, for this reason.
+    pub(crate) fn stream_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
+        let Some(stream) = self.close_stream(cx, id) else { return };
+        match stream.purpose {
+            Purpose::Join { id } => self.join_failed(cx, id, stream.peer.to_string(), reason.into()),
+            Purpose::Sync | Purpose::Reconnect | Purpose::Return => {
+                cx.event(Event::SyncFailed { peer: stream.peer, reason: reason.into() });
+            }
+            Purpose::Registry => {
+                self.notices.push(Notice::SessionFailed { id, peer: stream.peer, reason: reason.into() });
+            }
+            Purpose::Request => self.notices.push(Notice::RequestFailed { id, reason: reason.into() }),
+            Purpose::Transfer => self.notices.push(Notice::TransferFailed(id)),
+            Purpose::Ping { seq, .. } => {
+                let refused = reason.ends_with("refused") || reason.contains("Connection refused");
+                if refused {
+                    self.on_ping_refused(cx, seq);
+                }
+                let outcome = if refused { StreamTrial::Refused } else { StreamTrial::Silent };
+                self.on_stream_trial(cx, seq, outcome);
+            }
+            Purpose::Accepted => {}
+        }
+    }
+
+    /// What arrived on a stream of the registry cannot be taken.
+    pub(crate) fn refuse_stream(&mut self, cx: &mut Context, id: StreamId, refusal: Refusal) {
+        let Some(stream) = self.streams.open.get(&id) else { return };
+        let reason = refusal.to_string();
+        cx.refuse(stream.peer, refusal);
+        self.stream_failed(cx, id, &reason);
+    }
+
+    /// A stream's time is over.
+    pub(crate) fn on_stream_over(&mut self, cx: &mut Context, id: StreamId) {
+        let stream = self.streams.open.get(&id);
+        debug_assert!(stream.is_some(), "the deadline of a stream is cancelled when it closes");
+        let Some(stream) = stream else { return };
+        if matches!(stream.purpose, Purpose::Request) {
+            return self.stream_failed(cx, id, "there was no sign of life");
+        }
+        let (peer, accepted) = (stream.peer, id.is_accepted());
+        if accepted {
+            cx.refuse(peer, Refusal::StreamTimedOut);
+        }
+        let mut reason = format!("dial tcp {peer}: i/o timeout");
+        let there = |member: &&Member| member.state == State::Alive && member.addr() == peer;
+        if matches!(stream.purpose, Purpose::Sync) && self.members.trie().iter().any(|member| there(&member))
+        {
+            reason.push_str(", though it answers datagrams: something may block TCP to that port");
+        }
+        self.stream_failed(cx, id, &reason);
+    }
+}

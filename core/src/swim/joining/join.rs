@@ -1,0 +1,269 @@
+//! Entering a cluster: each given address is looked up, dialled, and its state merged
+//! (`core/docs/gossip.md#joining`).
+
+use alloc::collections::VecDeque;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use crate::command::{CommandError, JoinFailure};
+use crate::context::Context;
+use crate::input::ResolveId;
+use crate::output::Output;
+use crate::swim::joining::join_table::{JOINS_MAX, Join, JoinId, JoinOutcome, JoinRequest, JoinStep};
+use crate::swim::joining::streams::Purpose;
+use crate::swim::{Notice, Swim};
+use crate::timers::Key;
+
+/// Addresses one host name may stand for, at most.
+const ADDRESSES_MAX: usize = 256;
+
+impl Swim {
+    /// Whether this node knows nobody yet and joins without wanting what was said before.
+    pub(crate) fn awaits_first_state(&self) -> bool {
+        self.joins.joins.values().any(|join| !join.replay) && self.members.trie().live() <= 1
+    }
+
+    /// Begins a join through `addresses`.
+    pub(crate) fn join(
+        &mut self,
+        cx: &mut Context,
+        wish: JoinRequest,
+        addresses: &[String],
+    ) -> Result<(), CommandError> {
+        if self.joins.joins.len() >= JOINS_MAX {
+            return Err(CommandError::TooManyJoins);
+        }
+        let mut join = Join {
+            token: wish.token,
+            replay: wish.replay,
+            first_only: wish.first_only,
+            announce: wish.announce,
+            seeds: wish.seeds,
+            todo: VecDeque::new(),
+            running: 0,
+            contacted: 0,
+            itself: false,
+            failures: Vec::new(),
+        };
+        let mut dialled = Vec::new();
+        for address in addresses {
+            match parse(address, cx.config.default_port()) {
+                Ok(JoinStep::Dial(addr)) if wish.seeds => dialled.push(addr),
+                Ok(todo) => join.todo.push_back(todo),
+                Err(reason) => join.failures.push(JoinFailure { address: address.clone(), reason }),
+            }
+        }
+        self.add_strangers(&mut join, dialled);
+        let id = JoinId(self.joins.next);
+        self.joins.next += 1;
+        self.joins.joins.insert(id, join);
+        self.join_on(cx, id);
+        Ok(())
+    }
+
+    /// Whether the join wants old events.
+    pub(crate) fn join_replays(&self, id: JoinId) -> bool {
+        self.joins.joins.get(&id).is_some_and(|join| join.replay)
+    }
+
+    /// Starts what may run now; ends the join when nothing is left.
+    fn join_on(&mut self, cx: &mut Context, id: JoinId) {
+        loop {
+            let Some(join) = self.joins.running(id) else { return };
+            let most = if join.first_only { 1 } else { cx.config.stream.joins_max.max(1) };
+            if join.first_only && join.contacted > 0 {
+                join.todo.clear();
+            }
+            if join.running >= most {
+                return;
+            }
+            let Some(todo) = join.todo.pop_front() else { break };
+            join.running += 1;
+            match todo {
+                JoinStep::Dial(addr) => {
+                    if let Err(reason) = self.dial(cx, addr, Purpose::Join { id }) {
+                        self.join_failed(cx, id, addr.to_string(), reason.into());
+                        return;
+                    }
+                }
+                JoinStep::Resolve { host, port } => self.resolve(cx, id, host, port),
+            }
+        }
+        if self.joins.joins.get(&id).is_some_and(|join| join.running == 0)
+            && let Some(join) = self.joins.joins.remove(&id)
+        {
+            let Join { token, announce, seeds, contacted, itself, failures, .. } = join;
+            self.notices.push(Notice::JoinEnded(JoinOutcome {
+                token,
+                announce,
+                seeds,
+                contacted,
+                itself,
+                failures,
+            }));
+        }
+    }
+
+    fn resolve(&mut self, cx: &mut Context, join: JoinId, host: String, port: u16) {
+        let id = ResolveId(self.joins.next_resolve);
+        self.joins.next_resolve += 1;
+        self.joins.resolving.insert(id, (join, host.clone()));
+        cx.timers.set(Key::Resolve(id), cx.now + cx.config.stream.timeout);
+        cx.outputs.push_back(Output::Resolve { id, host, port });
+    }
+
+    /// A host name was looked up, or could not be.
+    pub(crate) fn on_resolved(
+        &mut self,
+        cx: &mut Context,
+        id: ResolveId,
+        result: Result<Vec<SocketAddr>, String>,
+    ) {
+        cx.timers.cancel(&Key::Resolve(id));
+        // The answer may come after the look-up timed out.
+        let Some((join_id, host)) = self.joins.resolving.remove(&id) else { return };
+        let Some(mut join) = self.joins.joins.remove(&join_id) else { return };
+        join.running -= 1;
+        match result {
+            Ok(addrs) if join.seeds => self.add_strangers(&mut join, addrs),
+            Ok(addrs) => join.todo.extend(addrs.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial)),
+            Err(reason) => {
+                let reason = format!("Failed to resolve {host}: {reason}");
+                join.failures.push(JoinFailure { address: host, reason });
+            }
+        }
+        self.joins.joins.insert(join_id, join);
+        self.join_on(cx, join_id);
+    }
+
+    /// In a round of the search for the cluster, only those are asked who are not known.
+    fn add_strangers(&self, join: &mut Join, addrs: Vec<SocketAddr>) {
+        let (strangers, itself) = self.unknown_addresses(addrs);
+        join.itself |= itself;
+        join.todo.extend(strangers.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
+    }
+
+    /// A look-up took too long.
+    pub(crate) fn on_resolve_over(&mut self, cx: &mut Context, id: ResolveId) {
+        self.on_resolved(cx, id, Err("the look-up timed out".into()));
+    }
+
+    /// One address worked.
+    pub(crate) fn join_worked(&mut self, cx: &mut Context, id: JoinId) {
+        if let Some(join) = self.joins.running(id) {
+            join.running -= 1;
+            join.contacted += 1;
+        }
+        self.join_on(cx, id);
+    }
+
+    /// One address is this node's own: that it answers means nothing.
+    pub(crate) fn joined_itself(&mut self, cx: &mut Context, id: JoinId) {
+        if let Some(join) = self.joins.running(id) {
+            join.running -= 1;
+            join.itself = true;
+        }
+        self.join_on(cx, id);
+    }
+
+    /// One address did not work.
+    pub(crate) fn join_failed(&mut self, cx: &mut Context, id: JoinId, address: String, reason: String) {
+        if let Some(join) = self.joins.running(id) {
+            join.running -= 1;
+            let reason = format!("Failed to join {address}: {reason}");
+            join.failures.push(JoinFailure { address, reason });
+        }
+        self.join_on(cx, id);
+    }
+}
+
+/// Reads an IPv6 address whose zone is an interface: only the system knows its number.
+fn with_zone(host_port: &str, bare: &str, default_port: u16) -> Option<JoinStep> {
+    let (host, port) = match host_port.strip_prefix('[').and_then(|rest| rest.rsplit_once("]:")) {
+        Some((host, port)) => (host, port.parse().ok()?),
+        None => (bare, default_port),
+    };
+    let (ip, zone) = host.split_once('%')?;
+    let named = !zone.is_empty() && !zone.contains([':', '[', ']', ' ', '/']);
+    (named && ip.parse::<Ipv6Addr>().is_ok()).then(|| JoinStep::Resolve { host: host.to_string(), port })
+}
+
+/// Reads `[node-name/]host[:port]`; IPv6 addresses with a port stand in brackets. The name is a
+/// remark: whoever answers at the address is joined, as in the original.
+fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
+    let host_port = address.split_once('/').map_or(address, |(_, rest)| rest);
+    if let Ok(addr) = host_port.parse::<SocketAddr>() {
+        return Ok(JoinStep::Dial(addr));
+    }
+    let bare = host_port.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host_port);
+    if let Ok(ip) = bare.parse::<IpAddr>() {
+        return Ok(JoinStep::Dial(SocketAddr::new(ip, default_port)));
+    }
+    if let Some(todo) = with_zone(host_port, bare, default_port) {
+        return Ok(todo);
+    }
+    let (host, port) = match host_port.rsplit_once(':') {
+        Some((host, port)) => {
+            (host, port.parse().map_err(|_| format!("address {address}: '{port}' is no port number"))?)
+        }
+        None => (host_port, default_port),
+    };
+    if host.is_empty() || host.len() > 253 || host.contains([':', '[', ']', ' ']) {
+        return Err(format!(
+            "address {address}: '{host}' is no host name; give host, host:port or [v6]:port"
+        ));
+    }
+    // Systems read `010` in such a number as eight, and some numbers as whole addresses.
+    if host
+        .rsplit('.')
+        .next()
+        .is_some_and(|last| !last.is_empty() && last.bytes().all(|byte| byte.is_ascii_digit()))
+    {
+        return Err(format!(
+            "address {address}: '{host}' is no IP address; its numbers are decimal, from 0 to 255"
+        ));
+    }
+    Ok(JoinStep::Resolve { host: host.to_string(), port })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::format;
+
+    use super::parse;
+
+    #[test]
+    fn addresses_in_all_their_forms() {
+        for (text, expected) in [
+            ("10.0.0.1", "10.0.0.1:7000"),
+            ("10.0.0.1:99", "10.0.0.1:99"),
+            ("web/10.0.0.1", "10.0.0.1:7000"),
+            ("::1", "[::1]:7000"),
+            ("[::1]", "[::1]:7000"),
+            ("[::1]:99", "[::1]:99"),
+            ("[fe80::1%2]:99", "[fe80::1%2]:99"),
+        ] {
+            let dialled = format!("Dial({expected})");
+            assert_eq!(format!("{:?}", parse(text, 7000).unwrap()), dialled, "{text}");
+        }
+        for (text, host, port) in [
+            ("db.example", "db.example", 7000),
+            ("web/db.example:99", "db.example", 99),
+            ("fe80::1%eth0", "fe80::1%eth0", 7000),
+            ("[fe80::1%eth0]", "fe80::1%eth0", 7000),
+            ("[fe80::1%eth0]:99", "fe80::1%eth0", 99),
+            ("web/[fe80::1%eth0.7]:99", "fe80::1%eth0.7", 99),
+        ] {
+            let looked_up = format!("Resolve {{ host: {host:?}, port: {port} }}");
+            assert_eq!(format!("{:?}", parse(text, 7000).unwrap()), looked_up, "{text}");
+        }
+        for text in ["127.0.0.011", "300.1.1.1:99", "web/2130706433"] {
+            assert!(parse(text, 7000).unwrap_err().contains("is no IP address"), "{text}");
+        }
+        for text in ["", ":99", "a b", "[fe80::1%]:99", "[db%eth0]:99", "db:99999", "[fe80::1%eth0]:port"] {
+            assert!(parse(text, 7000).is_err(), "{text}");
+        }
+    }
+}

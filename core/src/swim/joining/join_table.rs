@@ -1,0 +1,92 @@
+//! The table of joins under way, and what is still to be tried for each.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use crate::command::{JoinFailure, Token};
+use crate::context::give_back;
+use crate::input::ResolveId;
+
+/// Joins under way at the same time, at most.
+pub(crate) const JOINS_MAX: usize = 64;
+
+/// Names one join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct JoinId(pub(crate) u64);
+
+/// What is still to be tried.
+#[derive(Clone, Debug)]
+pub(crate) enum JoinStep {
+    Dial(SocketAddr),
+    Resolve { host: String, port: u16 },
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Join {
+    pub(crate) token: Token,
+    /// Deliver user events from before the join.
+    pub(crate) replay: bool,
+    /// Stop at the first success (re-entering through remembered members).
+    pub(crate) first_only: bool,
+    /// Announce the join to the cluster when it worked.
+    pub(crate) announce: bool,
+    /// It is a round of the search for the cluster: only where no member is known to be anybody is asked.
+    pub(crate) seeds: bool,
+    pub(crate) todo: VecDeque<JoinStep>,
+    pub(crate) running: usize,
+    pub(crate) contacted: usize,
+    /// This node itself has answered.
+    pub(crate) itself: bool,
+    pub(crate) failures: Vec<JoinFailure>,
+}
+
+/// How a join went.
+#[derive(Clone, Debug)]
+pub(crate) struct JoinOutcome {
+    pub(crate) token: Token,
+    pub(crate) announce: bool,
+    pub(crate) seeds: bool,
+    pub(crate) contacted: usize,
+    pub(crate) itself: bool,
+    pub(crate) failures: Vec<JoinFailure>,
+}
+
+/// The joins under way.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Joins {
+    pub(crate) joins: BTreeMap<JoinId, Join>,
+    pub(crate) next: u64,
+    pub(crate) resolving: BTreeMap<ResolveId, (JoinId, String)>,
+    pub(crate) next_resolve: u64,
+}
+
+impl Joins {
+    pub(crate) fn len(&self) -> usize {
+        self.joins.len()
+    }
+
+    /// The join that one of its addresses belongs to.
+    pub(crate) fn running(&mut self, id: JoinId) -> Option<&mut Join> {
+        let join = self.joins.get_mut(&id);
+        debug_assert!(join.is_some(), "a join ends after its last address");
+        join
+    }
+
+    /// Gives back memory that busier times needed.
+    pub(crate) fn release_memory(&mut self) {
+        give_back(&mut self.joins);
+        give_back(&mut self.resolving);
+    }
+}
+
+/// What a join asks for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct JoinRequest {
+    pub(crate) token: Token,
+    pub(crate) replay: bool,
+    pub(crate) first_only: bool,
+    pub(crate) announce: bool,
+    pub(crate) seeds: bool,
+}

@@ -1,0 +1,237 @@
+//! Full-state exchange: when it happens, what is sent, how it is merged
+//! (`core/docs/gossip.md#pushpull`).
+
+use alloc::string::ToString;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use crate::context::Context;
+use crate::error::Refusal;
+use crate::swim::Swim;
+use crate::swim::joining::streams::Purpose;
+use crate::swim::table::claim::{Accusation, AliveClaim};
+use crate::swim::table::member::{Member, State, Versions};
+use crate::swim::table::members::Name;
+use crate::timers::Tick;
+use crate::wire::message::PushNode;
+
+/// Clusters up to this size exchange state at the configured interval.
+const SMALL: usize = 32;
+
+/// So many gossip intervals after a join, or up to twice as many, state is exchanged once more.
+const AFTER_JOIN: u32 = 10;
+
+/// How much rarer exchanges are in a cluster of `members`.
+fn scale(members: usize) -> u32 {
+    if members <= SMALL {
+        return 1;
+    }
+    // ceil(log2(members) - log2(32)) + 1, in whole numbers.
+    (members - 1).ilog2() + 1 - SMALL.ilog2() + 1
+}
+
+impl Swim {
+    /// Plans the first exchange: at any time within the interval that fits the cluster.
+    pub(crate) fn plan_push_pull(&self, cx: &mut Context) {
+        let Some(interval) = self.exchange_interval(cx) else { return };
+        let first = cx.now + cx.rng.part_of(interval);
+        cx.timers.set_tick(Tick::PushPull, first);
+    }
+
+    /// Time between exchanges by turn, which grows with the cluster; `None`: there are none.
+    pub(crate) fn exchange_interval(&self, cx: &Context) -> Option<Duration> {
+        cx.config.push_pull.interval.map(|interval| interval.saturating_mul(scale(self.members.known_len())))
+    }
+
+    /// This node has joined. Those who joined elsewhere at the same moment, as after a power cut, have
+    /// not heard of it, nor it of them: it asks somebody again once that is known to all others. Exchanges
+    /// by turn stay as they are planned, so that those who came together do not all have them together.
+    pub(crate) fn exchange_after_join(&self, cx: &mut Context) {
+        if cx.config.push_pull.interval.is_none() {
+            return;
+        }
+        let wait = cx.config.gossip.interval.saturating_mul(AFTER_JOIN);
+        let at = cx.now + wait + cx.rng.part_of(wait);
+        cx.timers.set_tick(Tick::AfterJoin, at);
+    }
+
+    /// Time to exchange state with somebody.
+    pub(crate) fn on_push_pull_tick(&mut self, cx: &mut Context) {
+        let Some(interval) = self.exchange_interval(cx) else { return };
+        cx.timers.set_tick(Tick::PushPull, cx.now + interval);
+        self.exchange(cx);
+    }
+
+    /// Exchanges state with somebody.
+    pub(crate) fn exchange(&mut self, cx: &mut Context) {
+        if self.leaving {
+            return;
+        }
+        let me = self.me.clone();
+        let peer = self
+            .members
+            .random(&mut cx.rng, 1, |member| member.state == State::Alive && *member.name() != *me);
+        if let Some(peer) = peer.first() {
+            // A full table of streams skips this turn; the next comes by itself.
+            let _ = self.dial(cx, peer.identity.addr, Purpose::Sync);
+        }
+    }
+
+    /// Has a member that hides this one take it back.
+    ///
+    /// An agent of the original that has pruned a living member shows it again only when it sees it go and come back.
+    /// So this node tells it both, in one state, where nobody else hears of the first.
+    pub(crate) fn return_to(&mut self, cx: &mut Context, peer: SocketAddr) {
+        // Without a free stream, it is tried again.
+        let _ = self.dial(cx, peer, Purpose::Return);
+    }
+
+    /// Raises the own incarnation, so that the state to be sent says that this node is back; what it was before that:
+    /// gone.
+    pub(crate) fn come_back(&mut self) -> Option<Member> {
+        let own = self.own_record().filter(|_| !self.leaving)?;
+        let gone =
+            Member { incarnation: self.incarnation.saturating_add(1), state: State::Left, ..own.clone() };
+        self.incarnation = self.incarnation.saturating_add(2);
+        self.members.put(Member { incarnation: self.incarnation, ..own });
+        Some(gone)
+    }
+
+    /// Whether all members that are there keep a registry, so that none is an agent of the original.
+    pub(crate) fn all_keep_registry(&self) -> bool {
+        self.others_with_registry() + 1 >= self.members.trie().live()
+    }
+
+    /// The members of this node's state, in the order of the view.
+    pub(crate) fn state_nodes(&self) -> impl Iterator<Item = PushNode<'_>> + Clone {
+        self.members.trie().iter().filter_map(PushNode::of)
+    }
+
+    /// Whether everybody on both sides speaks a version that everybody alive understands.
+    pub(crate) fn verify_versions<'a>(
+        &self,
+        remote: impl Iterator<Item = PushNode<'a>> + Clone,
+    ) -> Result<(), Refusal> {
+        let mut common = Common::default();
+        for node in remote.clone() {
+            if node.state == State::Alive
+                && let Some(versions) = node.versions
+            {
+                common.narrow(versions);
+            }
+        }
+        let census = self.members.view().census();
+        for (versions, _) in census.kinds().filter(|(_, alive)| *alive) {
+            common.narrow(versions);
+        }
+        let misfit = remote
+            .map(|node| (node.name, node.versions.unwrap_or_default()))
+            .find(|(_, versions)| !common.admits(*versions));
+        if let Some((node, _)) = misfit {
+            return Err(Refusal::Version { node: node.to_string() });
+        }
+        if census.kinds().all(|(versions, _)| common.admits(versions)) {
+            return Ok(());
+        }
+        let known = self.members.trie().iter().filter(|member| member.state != State::Forgotten);
+        match known.into_iter().find(|member| !common.admits(member.identity.versions)) {
+            Some(member) => Err(Refusal::Version { node: member.name().to_string() }),
+            None => Ok(()),
+        }
+    }
+
+    /// Merges the members of a peer's state.
+    pub(crate) fn merge_nodes<'a>(
+        &mut self,
+        cx: &mut Context,
+        source: SocketAddr,
+        nodes: impl Iterator<Item = PushNode<'a>>,
+    ) {
+        let me: Name = self.me.clone();
+        for node in nodes {
+            match node.state {
+                State::Alive => {
+                    let port = if node.port == 0 { cx.config.default_port() } else { node.port };
+                    let Some(versions) = node.versions else {
+                        cx.refuse(source, Refusal::Version { node: node.name.to_string() });
+                        continue;
+                    };
+                    let claim = AliveClaim {
+                        name: node.name,
+                        addr: SocketAddr::new(node.addr, port),
+                        incarnation: node.incarnation,
+                        meta: node.meta,
+                        versions,
+                        is_restarting: false,
+                    };
+                    self.apply_alive(cx, source, &claim);
+                }
+                State::Left => {
+                    let said = Accusation::new(node.name, node.name, node.incarnation);
+                    self.apply_dead(cx, &said, None);
+                }
+                // A state is hearsay: it only raises suspicion, so that the member can refute.
+                State::Suspect | State::Dead | State::Forgotten => {
+                    let said = Accusation::new(node.name, &me, node.incarnation);
+                    self.apply_suspect(cx, &said);
+                }
+            }
+        }
+    }
+}
+
+impl<'a> PushNode<'a> {
+    /// What a state says of a member; `None`: nothing, since SWIM has forgotten it.
+    pub(crate) fn of(member: &'a Member) -> Option<Self> {
+        let identity = member.identity();
+        (member.state != State::Forgotten).then(|| PushNode {
+            name: &identity.name,
+            addr: identity.addr.ip(),
+            port: identity.addr.port(),
+            meta: &identity.meta,
+            incarnation: member.incarnation,
+            state: member.state,
+            versions: Some(identity.versions),
+        })
+    }
+}
+
+/// The range of versions that everybody alive understands.
+#[derive(Clone, Copy, Debug)]
+struct Common {
+    protocol: (u8, u8),
+    delegate: (u8, u8),
+}
+
+impl Default for Common {
+    fn default() -> Self {
+        Common { protocol: (0, u8::MAX), delegate: (0, u8::MAX) }
+    }
+}
+
+impl Common {
+    fn narrow(&mut self, versions: Versions) {
+        self.protocol =
+            (self.protocol.0.max(versions.protocol_min), self.protocol.1.min(versions.protocol_max));
+        self.delegate =
+            (self.delegate.0.max(versions.delegate_min), self.delegate.1.min(versions.delegate_max));
+    }
+
+    fn admits(&self, versions: Versions) -> bool {
+        (self.protocol.0..=self.protocol.1).contains(&versions.protocol_cur)
+            && (self.delegate.0..=self.delegate.1).contains(&versions.delegate_cur)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::scale;
+
+    #[test]
+    fn exchanges_get_rarer_with_each_doubling() {
+        for (members, expected) in [(1, 1), (32, 1), (33, 2), (64, 2), (65, 3), (128, 3), (129, 4), (256, 4)]
+        {
+            assert_eq!(scale(members), expected, "{members} members");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! How an update leaves: on the rings to members that are told so, by the queue to all others.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::context::Context;
+use crate::swim::Swim;
+use crate::swim::detection::suspicion::Suspicion;
+use crate::swim::spreading::gossip::{Class, Waiter};
+use crate::swim::spreading::rings::{
+    GossipUpdate, Id, Priority, id_of_member, id_of_message, id_of_suspicion,
+};
+use crate::swim::table::member::{Incarnation, Member, State};
+use crate::swim::table::members::Name;
+use crate::timers::Tick;
+use crate::trace::Cause;
+
+/// A confirmation that ends a suspicion within this time is told at once.
+const SOON: Duration = Duration::from_secs(2);
+
+impl Swim {
+    /// How many updates of a class wait to be told.
+    pub(crate) fn waiting(&self, class: Class) -> usize {
+        self.gossip.len(class).max(self.rings.waiting(class))
+    }
+
+    /// Whether all updates of these classes have been sent at least once.
+    pub(crate) fn has_sent(&self, classes: &[Class]) -> bool {
+        classes.iter().all(|class| self.rings.waiting(*class) == 0 && !self.gossip.has_unsent(*class))
+    }
+
+    /// Waiters whose updates have been told to everybody, in both ways if there are members of either kind.
+    pub(crate) fn take_done(&mut self) -> Vec<Waiter> {
+        let mut done = self.gossip.take_done();
+        done.retain(|waiter| !self.rings.awaits(*waiter));
+        done
+    }
+
+    /// Whether everybody who is there is told on the rings.
+    pub(crate) fn all_on_rings(&self, cx: &Context) -> bool {
+        cx.config.gossip.rings && self.members.view().on_rings() == self.members.trie().live()
+    }
+
+    /// Whether the queue is needed: somebody is there who is not told on the rings, or nobody is there yet.
+    fn needs_queue(&self, cx: &Context) -> bool {
+        !self.all_on_rings(cx) || !self.others_alive()
+    }
+
+    /// Tells everybody what `from` says about a member, given as it stands in the table by now.
+    pub(crate) fn broadcast_member(
+        &mut self,
+        cx: &mut Context,
+        member: &Member,
+        from: &str,
+        bytes: Bytes,
+        waiter: Option<Waiter>,
+    ) {
+        let Member { ref identity, state, incarnation, .. } = *member;
+        let name = &identity.name;
+        let queued = !self.retire_queue(cx);
+        if cx.config.gossip.rings {
+            self.supersede(cx, name, state, incarnation);
+            let id = match state {
+                State::Suspect => id_of_suspicion(name, incarnation, from),
+                _ => id_of_member(name, state, incarnation),
+            };
+            let (topic, depth_max) = (Some(identity.place), cx.config.members.max);
+            let since = self.suspicions.get(name).map(Suspicion::start);
+            let (first, haste) = (self.is_origin(cx, member), self.priority(cx, member));
+            let news = GossipUpdate {
+                id,
+                class: Class::Member,
+                topic,
+                bytes: bytes.clone(),
+                is_origin: first,
+                priority: haste,
+                since,
+                depth_max,
+            };
+            self.rings.add(cx, &news, waiter);
+        }
+        if queued {
+            self.gossip.push_member(cx, name.clone(), bytes, waiter);
+        }
+    }
+
+    /// How long an update about a member may wait.
+    fn priority(&self, cx: &Context, member: &Member) -> Priority {
+        let ends_soon = |suspicion: &Suspicion| suspicion.deadline() < cx.now + SOON;
+        match member.state {
+            // A suspicion runs out everywhere at the same time.
+            State::Dead => Priority::DigestOnly,
+            State::Left => Priority::Immediate,
+            State::Suspect if self.suspicions.get(member.name()).is_some_and(ends_soon) => {
+                Priority::Immediate
+            }
+            State::Alive | State::Suspect | State::Forgotten => Priority::Deferred,
+        }
+    }
+
+    /// Whether this node is the first to say it: of itself, or of a member that did not answer it.
+    fn is_origin(&self, cx: &Context, member: &Member) -> bool {
+        *member.name() == *self.me || member.state == State::Suspect && cx.cause == Cause::Timer
+    }
+
+    /// What need not be asked for any more: who learns of a death knows the suspicions as well; who learns that a
+    /// member lives, what it refutes; and enough confirmations are enough.
+    fn supersede(&mut self, cx: &mut Context, name: &Name, state: State, incarnation: Incarnation) {
+        let (states, incarnation) = match state {
+            State::Alive => (&[State::Suspect, State::Dead][..], incarnation.saturating_sub(1)),
+            State::Dead | State::Left => (&[State::Suspect][..], incarnation),
+            State::Suspect if self.suspicions.get(name).is_some_and(Suspicion::is_confirmed) => {
+                (&[State::Suspect][..], incarnation)
+            }
+            State::Suspect | State::Forgotten => return,
+        };
+        for state in states {
+            self.rings.mark_seen(cx, id_of_member(name, *state, incarnation));
+        }
+    }
+
+    /// Tells everybody a message of the Serf layer.
+    pub(crate) fn broadcast(
+        &mut self,
+        cx: &mut Context,
+        class: Class,
+        bytes: Bytes,
+        waiter: Option<Waiter>,
+        depth_max: usize,
+    ) {
+        let queued = !self.retire_queue(cx);
+        if cx.config.gossip.rings {
+            let first = !matches!(cx.cause, Cause::Packet(_));
+            let (id, haste) = (id_of_message(&bytes), Priority::Immediate);
+            let (topic, since) = (None, None);
+            let news = GossipUpdate {
+                id,
+                class,
+                topic,
+                bytes: bytes.clone(),
+                is_origin: first,
+                priority: haste,
+                since,
+                depth_max,
+            };
+            self.rings.add(cx, &news, waiter);
+        }
+        if queued {
+            self.gossip.push(cx, class, bytes, waiter, depth_max);
+        }
+    }
+
+    /// Tells all members with a registry a change of it; `first`: it is this node's own. Returns how many changes
+    /// were dropped because the queue is full.
+    pub(crate) fn spread_change(
+        &mut self,
+        cx: &mut Context,
+        topic: u64,
+        id: Id,
+        bytes: Bytes,
+        first: bool,
+    ) -> usize {
+        if cx.config.gossip.rings {
+            let (class, topic, haste) = (Class::Registry, Some(topic), Priority::Immediate);
+            let (since, depth_max) = (None, cx.config.queues.depth_max);
+            let news = GossipUpdate {
+                id,
+                class,
+                topic,
+                bytes: bytes.clone(),
+                is_origin: first,
+                priority: haste,
+                since,
+                depth_max,
+            };
+            self.rings.add(cx, &news, None);
+        }
+        if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) }
+    }
+
+    /// Whether everybody is told on the rings. What is queued is dropped then: it has been told there, too, and must
+    /// not come after what is newer.
+    pub(crate) fn retire_queue(&mut self, cx: &mut Context) -> bool {
+        let leaves = !self.needs_queue(cx);
+        if leaves && !self.gossip.is_empty() {
+            self.gossip.clear(cx);
+            cx.timers.clear_tick(Tick::Gossip);
+        }
+        leaves
+    }
+}

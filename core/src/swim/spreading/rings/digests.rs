@@ -1,0 +1,158 @@
+//! Digests: who has which updates, and who lacks them.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use bytes::Bytes;
+
+use super::age::Age;
+use super::recent::Id;
+use super::round::{PACKETS_MAX, UPDATE_OVERHEAD, packed};
+use super::{State, on_rings};
+use crate::context::Context;
+use crate::error::Refusal;
+use crate::swim::Swim;
+use crate::swim::detection::probe_state::CRC_SINCE;
+use crate::swim::spreading::gossip::{Class, MESSAGE_OVERHEAD};
+use crate::swim::table::member::Identity;
+use crate::wire::digest::{self, Digest, ID_LEN};
+use crate::wire::limits::CRC_OVERHEAD;
+use crate::wire::message::malformed;
+
+/// IDs in one digest at most.
+const IDS_MAX: usize = 160;
+/// IDs in a digest that rides on a ping or an ack.
+const RIDING_MAX: usize = 64;
+/// Bytes of the messages with what is given and its ages, beside IDs and ages.
+const GIVEN_OVERHEAD: usize = 2 * (MESSAGE_OVERHEAD + 3);
+
+impl Swim {
+    /// Names what was learned lately to the next member in turn.
+    pub(super) fn remind_next(&mut self, cx: &mut Context, state: &mut State) {
+        state.store.expire(cx.now);
+        let named = state.store.digest(cx.now, state.pace.young(cx.now), PACKETS_MAX * IDS_MAX);
+        let more = state.store.has_unadvertised();
+        let turn = state.pace.on_digest(cx.now, more);
+        for (successors, classes) in self.rings_of(named.iter().map(|(_, class)| *class)) {
+            if let Some(target) = successors.digest_target(turn) {
+                let named = named.iter().filter(|(_, class)| classes.contains(class));
+                let wrong = u64::from(bug!(cx, NamesAnything)) << 32;
+                self.send_digest(cx, target, named.map(|(id, _)| *id ^ wrong));
+            }
+        }
+    }
+
+    fn send_digest(&mut self, cx: &mut Context, to: &Identity, ids: impl Iterator<Item = Id>) {
+        let ids: Vec<Id> = ids.collect();
+        let me = self.me.clone();
+        for ids in ids.chunks(self.ids_max(cx)) {
+            cx.metrics.digests += 1;
+            self.packets.begin().push_with(|out| digest::encode_have(&me, ids.iter().copied(), out));
+            self.finish_ring_packet(cx, to);
+        }
+    }
+
+    /// Sends what was put together for a member on the rings. A flipped bit would make another update of one that is
+    /// given, and all would tell it on: hence a checksum.
+    pub(in crate::swim) fn finish_ring_packet(&mut self, cx: &mut Context, to: &Identity) {
+        self.packets.finish(cx, to.addr, to.versions.protocol_max >= CRC_SINCE);
+    }
+
+    /// IDs that fit a packet.
+    fn ids_max(&self, cx: &Context) -> usize {
+        let room = self.message_max(cx).saturating_sub(digest::overhead(&self.me));
+        (room / ID_LEN).clamp(1, IDS_MAX)
+    }
+
+    /// Puts a digest behind a ping or an ack that has `free` bytes left, to a member on the rings that understands
+    /// these classes.
+    pub(in crate::swim) fn piggyback_digest(&mut self, cx: &Context, classes: &[Class], free: usize) {
+        let Some(state) = &mut self.rings.state else { return };
+        let room = free.saturating_sub(MESSAGE_OVERHEAD + digest::overhead(&self.me));
+        let ids = state.store.piggybacked(cx.now, RIDING_MAX.min(room / ID_LEN), classes);
+        if !ids.is_empty() {
+            let me = &self.me;
+            self.packets.parts().push_with(|out| digest::encode_have(me, ids.into_iter(), out));
+        }
+    }
+
+    /// A member says what it has or lacks, or how old its updates are.
+    pub(crate) fn on_digest(&mut self, cx: &mut Context, from: SocketAddr, body: &[u8]) {
+        if !cx.config.gossip.rings {
+            return cx.refuse(from, Refusal::UnknownSerfType(digest::TYPE));
+        }
+        match Digest::decode(body) {
+            Ok(Digest::Have { from: name, ids }) => self.on_have(cx, name, ids.iter()),
+            Ok(Digest::Want { from: name, ids }) => self.on_want(cx, name, ids.iter().take(IDS_MAX)),
+            Ok(Digest::Given(ids)) => ids.iter().for_each(|id| self.rings.mark_seen(cx, id)),
+            Ok(Digest::Ages(ages)) => {
+                let state = self.rings.state(cx);
+                state.ages = ages.iter().map(|(millis, hops)| Age::heard(millis, hops)).collect();
+            }
+            Err(error) => cx.refuse(from, malformed("digest", error)),
+        }
+    }
+
+    /// A live member on the rings: only at its own address digests are believed and requests answered, so that a
+    /// forged sender makes nobody a target.
+    fn on_the_rings(&self, name: &str) -> Option<Arc<Identity>> {
+        self.members.known(name).filter(|member| on_rings(member)).map(|member| member.identity.clone())
+    }
+
+    fn on_have(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
+        // Before this node knows old events from new ones it takes none: then it will be reminded again.
+        if self.awaits_first_state() || *name == *self.me || bug!(cx, NeverAsks) {
+            return;
+        }
+        let Some(member) = self.on_the_rings(name) else { return };
+        let state = self.rings.state(cx);
+        let missing: Vec<Id> =
+            ids.filter(|id| !state.store.has(*id) && state.wants.add(cx.now, *id, &member.name)).collect();
+        state.plan(cx);
+        self.request_updates(cx, &member, &missing);
+    }
+
+    fn request_updates(&mut self, cx: &mut Context, from: &Identity, missing: &[Id]) {
+        let me = self.me.clone();
+        for ids in missing.chunks(self.ids_max(cx)) {
+            cx.metrics.updates_missed += ids.len() as u64;
+            self.packets.begin().push_with(|out| digest::encode_want(&me, ids.iter().copied(), out));
+            self.finish_ring_packet(cx, from);
+        }
+    }
+
+    /// Asks once more for what has not come.
+    pub(super) fn retry_requests(&mut self, cx: &mut Context, state: &mut State) {
+        for (name, missing) in state.wants.due(cx.now) {
+            if let Some(member) = self.on_the_rings(&name) {
+                self.request_updates(cx, &member, &missing);
+            }
+        }
+    }
+
+    /// A member lacks updates.
+    fn on_want(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
+        let (Some(member), Some(state)) = (self.on_the_rings(name), &self.rings.state) else { return };
+        // Of one that was replaced there is nothing to say: other digests name the newer one.
+        let update = |id| {
+            let entry = state.store.get(id);
+            let age = entry.map_or_else(Age::default, |entry| entry.age(cx.now));
+            (id, age, entry.map_or_else(Bytes::new, |entry| entry.bytes.clone()))
+        };
+        let given: Vec<(Id, Age, Bytes)> = ids.filter(|id| state.store.has(*id)).map(update).collect();
+        let room = self.room(cx, CRC_OVERHEAD) - GIVEN_OVERHEAD;
+        let size = |(_, _, bytes): &(Id, Age, Bytes)| ID_LEN + UPDATE_OVERHEAD + bytes.len();
+        for given in packed(&given, room, size).take(PACKETS_MAX) {
+            let updates = || given.iter().filter(|(_, _, bytes)| !bytes.is_empty());
+            let parts = self.packets.begin();
+            parts.push_with(|out| digest::encode_ages(updates().map(|(_, age, _)| age.said()), out));
+            for (_, _, bytes) in updates() {
+                parts.push(bytes);
+                cx.metrics.updates_given += 1;
+            }
+            parts.push_with(|out| digest::encode_given(given.iter().map(|(id, ..)| *id), out));
+            self.finish_ring_packet(cx, &member);
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Gossip on rings: everybody gets three copies of an update, and short digests find what was lost
+//! (`core/docs/gossip.md#rings`).
+//!
+//! Targets are not drawn but follow from the members' names. Random ones leave out `e^-c` of the members with `c`
+//! copies, whenever one stops.
+
+mod age;
+mod digests;
+mod missing;
+mod recent;
+mod round;
+mod schedule;
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use self::age::Age;
+use self::missing::MissingUpdates;
+use self::recent::{Origin, RecentUpdates};
+use self::schedule::RingSchedule;
+use crate::context::Context;
+use crate::swim::spreading::gossip::{Class, Waiter};
+use crate::time::Time;
+use crate::timers::Tick;
+use crate::trace::Cause;
+
+pub(crate) use self::missing::WANTED_MAX;
+pub(crate) use self::recent::{Id, STORED_MAX, id_of_member, id_of_message, id_of_suspicion};
+pub(crate) use self::schedule::Priority;
+pub(crate) use crate::swim::table::ring_order::RingOrder;
+pub(crate) use crate::swim::table::successors::{Successors, on_rings};
+
+/// Something to be told on the rings.
+#[derive(Clone, Debug)]
+pub(crate) struct GossipUpdate {
+    pub(crate) id: Id,
+    pub(crate) class: Class,
+    /// What it is about, if a newer update takes its place.
+    pub(crate) topic: Option<u64>,
+    pub(crate) bytes: Bytes,
+    /// This node is the first to say it: a few more are told.
+    pub(crate) is_origin: bool,
+    pub(crate) priority: Priority,
+    /// Since when it is known, if that is not now.
+    pub(crate) since: Option<Time>,
+    /// How many updates of its class may wait.
+    pub(crate) depth_max: usize,
+}
+
+/// What a node has to do with the rings; nothing while it has heard nothing new for some seconds.
+#[derive(Clone, Debug)]
+pub(crate) struct Rings {
+    state: Option<Box<State>>,
+    hash_seed: u64,
+}
+
+#[derive(Clone, Debug)]
+struct State {
+    store: RecentUpdates,
+    /// What the next rounds tell, by class.
+    waiting: [VecDeque<Id>; Class::ALL.len()],
+    /// Who waits until an update is told, and has had time to reach everybody.
+    waiters: VecDeque<(Time, Waiter)>,
+    wants: MissingUpdates,
+    pace: RingSchedule,
+    /// How old the next messages of the packet being read are.
+    ages: VecDeque<Age>,
+    /// How old the one being read is.
+    age: Age,
+}
+
+impl State {
+    fn new(cx: &Context, hash_seed: u64) -> Self {
+        State {
+            store: RecentUpdates::new(hash_seed),
+            waiting: Default::default(),
+            waiters: VecDeque::new(),
+            wants: MissingUpdates::new(),
+            pace: RingSchedule::new(&cx.config.gossip),
+            ages: VecDeque::new(),
+            age: Age::default(),
+        }
+    }
+
+    /// Whether nothing is left to be told, named or asked for.
+    fn is_over(&mut self, now: Time) -> bool {
+        self.store.expire(now);
+        self.store.is_empty() && !self.is_waiting() && self.wants.is_empty() && self.waiters.is_empty()
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.waiting.iter().any(|queue| !queue.is_empty())
+    }
+
+    /// Has the node come back when the next thing is to be done.
+    fn plan(&self, cx: &mut Context) {
+        let waited = self.waiters.front().map_or(Time::MAX, |(until, _)| *until);
+        cx.timers.set_tick(Tick::Rings, self.pace.next().min(self.wants.next).min(waited));
+    }
+}
+
+impl Rings {
+    pub(crate) const fn new(hash_seed: u64) -> Self {
+        Rings { state: None, hash_seed }
+    }
+
+    fn state(&mut self, cx: &Context) -> &mut State {
+        self.state.get_or_insert_with(|| Box::new(State::new(cx, self.hash_seed)))
+    }
+
+    /// Gives back memory that busier times needed.
+    pub(crate) fn release_memory(&mut self, now: Time) {
+        self.state.take_if(|state| state.is_over(now));
+    }
+
+    /// Whether anything was learned lately.
+    pub(crate) fn has_news(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| !state.store.is_empty())
+    }
+
+    /// Whether what somebody waits for may still be under way.
+    pub(crate) fn awaits(&self, waiter: Waiter) -> bool {
+        self.state.as_ref().is_some_and(|state| state.waiters.iter().any(|(_, awaited)| *awaited == waiter))
+    }
+
+    /// How many updates of a class wait for the next round.
+    pub(crate) fn waiting(&self, class: Class) -> usize {
+        self.state.as_ref().map_or(0, |state| state.waiting[class as usize].len())
+    }
+
+    /// How many updates are kept, and how many are missing.
+    pub(crate) fn holdings(&self) -> (usize, usize) {
+        self.state.as_ref().map_or((0, 0), |state| (state.store.len(), state.wants.len()))
+    }
+
+    /// Whether an update is known, or nothing that it could say counts any more.
+    pub(crate) fn knows(&self, id: Id) -> bool {
+        self.state.as_ref().is_some_and(|state| state.store.has(id))
+    }
+
+    /// A packet begins. It has not said yet how old its updates are.
+    pub(crate) fn begin_packet(&mut self) {
+        if let Some(state) = &mut self.state {
+            state.ages.clear();
+        }
+    }
+
+    /// The next message of a packet begins.
+    pub(crate) fn begin_message(&mut self) {
+        if let Some(state) = &mut self.state {
+            state.age = state.ages.pop_front().unwrap_or_default();
+        }
+    }
+
+    /// How long ago somebody first said what is being read.
+    pub(crate) fn age(&self, cx: &Context) -> Duration {
+        let state = self.state.as_ref().filter(|_| matches!(cx.cause, Cause::Packet(_)));
+        state.map_or(Duration::ZERO, |state| state.age.time)
+    }
+
+    /// Takes in something to be told. A newer update about the same takes the place of an older one.
+    pub(crate) fn add(&mut self, cx: &mut Context, news: &GossipUpdate, waiter: Option<Waiter>) {
+        let state = self.state(cx);
+        if state.is_over(cx.now) {
+            // As if its memory had been given back meanwhile.
+            state.pace = RingSchedule::new(&cx.config.gossip);
+        }
+        // Whoever accuses this node is told that it lives.
+        let from =
+            if let (Cause::Packet(from), false) = (&cx.cause, news.is_origin) { Some(*from) } else { None };
+        let mut age = if from.is_some() { state.age } else { Age::default() };
+        age.time = age.time.max(news.since.map_or(Duration::ZERO, |since| cx.now.since(since)));
+        if from.is_some() {
+            cx.metrics.news += 1;
+            cx.metrics.news_millis += age.time.as_millis() as u64;
+            cx.metrics.news_hops += u64::from(age.hops);
+        }
+        state.wants.settle(news.id);
+        let untold = state.store.add(cx.now, news, Origin { from, first: news.is_origin, age });
+        if untold && news.priority != Priority::DigestOnly {
+            let queue = &mut state.waiting[news.class as usize];
+            queue.push_back(news.id);
+            if queue.len() > news.depth_max {
+                // Digests name it all the same.
+                queue.pop_front();
+                cx.metrics.broadcasts_dropped += 1;
+            }
+        }
+        state.waiters.extend(waiter.map(|waiter| (cx.now + cx.config.gossip.interval, waiter)));
+        state.pace.on_news(cx.now, news.priority);
+        state.plan(cx);
+    }
+
+    /// An update is known, though there is nothing to tell of it.
+    pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {
+        let state = self.state(cx);
+        state.wants.settle(id);
+        state.store.see(cx.now, id);
+    }
+}

@@ -1,0 +1,379 @@
+//! What was learned lately, by ID: for digests, and for those who ask.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use bytes::Bytes;
+use hashbrown::HashMap;
+use smallvec::SmallVec;
+
+use super::GossipUpdate;
+use super::age::Age;
+use super::schedule::Priority;
+use crate::hash;
+use crate::swim::spreading::gossip::Class;
+use crate::swim::table::member::{Incarnation, State};
+use crate::time::Time;
+
+/// How long an update is kept after it was learned.
+const KEPT: Duration = Duration::from_secs(9);
+/// Updates kept at most; the oldest go first.
+pub(crate) const STORED_MAX: usize = 8192;
+/// Bytes of them at most.
+const BYTES_MAX: usize = 4 << 20;
+/// Digests that name an update, beside those on pings and acks.
+const NAMED: u8 = 4;
+/// The age of the updates that digests on pings and acks name: younger ones are under way.
+const RIDING: core::ops::Range<Duration> = Duration::from_millis(60)..Duration::from_secs(3);
+
+/// Stands for an update, the same at all members. Its last bits say what it may be about.
+pub(crate) type Id = u64;
+
+const KIND: Id = 0b111;
+const ALIVE: Id = 0;
+const SUSPECT: Id = 1;
+const MESSAGE: Id = 2;
+const DEAD: Id = 3;
+/// The bits that stand for who suspects; none: whoever does.
+const ACCUSER: Id = 0xff << 3;
+
+/// The ID of a message that all members pass on as it is.
+pub(crate) fn id_of_message(message: &[u8]) -> Id {
+    hash::bytes(3, message) & !KIND | MESSAGE
+}
+
+/// The ID of an update about a member, whoever says it.
+pub(crate) fn id_of_member(name: &str, state: State, incarnation: Incarnation) -> Id {
+    let id = hash::mix(hash::bytes(4, name.as_bytes()), incarnation.into()) & !(KIND | ACCUSER);
+    id | match state {
+        State::Alive | State::Forgotten => ALIVE,
+        State::Suspect => SUSPECT,
+        State::Dead | State::Left => DEAD,
+    }
+}
+
+/// The ID of one member's suspicion of another: each counts.
+pub(crate) fn id_of_suspicion(name: &str, incarnation: Incarnation, from: &str) -> Id {
+    let accuser = hash::bytes(5, from.as_bytes()) % 255 + 1;
+    id_of_member(name, State::Suspect, incarnation) | accuser << ACCUSER.trailing_zeros()
+}
+
+/// Whether an update says that a member is dead: nearly all find that out by themselves.
+pub(super) const fn is_death(id: Id) -> bool {
+    id & KIND == DEAD
+}
+
+/// An update as it is kept.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) class: Class,
+    /// Empty: it is known, but not kept, or a newer one took its place.
+    pub(super) bytes: Bytes,
+    /// What it is about, if a newer update takes its place.
+    topic: Option<u64>,
+    learned: Time,
+    pub(super) origin: Origin,
+    /// It waits for the next round.
+    waits: bool,
+    /// Digests that have named it.
+    advertised: u8,
+}
+
+impl Entry {
+    /// Whether digests name it. What came with another member's whole state is no news to most, and those that are
+    /// told of it name it; a death is told to nobody.
+    fn is_named(&self, id: Id) -> bool {
+        !self.bytes.is_empty() && (self.origin.from.is_some() || self.origin.first || is_death(id))
+    }
+
+    /// How old it is now.
+    pub(super) fn age(&self, now: Time) -> Age {
+        self.origin.age.after(now.since(self.learned))
+    }
+}
+
+/// Where an update comes from.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin {
+    /// Whose packet brought it; `None`: this node says it, or it came otherwise.
+    pub(super) from: Option<SocketAddr>,
+    /// This node is the first to say it.
+    pub(super) first: bool,
+    /// Its age when it was learned.
+    pub(super) age: Age,
+}
+
+type Hashed<V> = HashMap<u64, V, foldhash::fast::FixedState>;
+
+/// Updates by ID.
+#[derive(Clone, Debug)]
+pub(super) struct RecentUpdates {
+    entries: Hashed<Entry>,
+    /// In the order in which they were learned.
+    order: VecDeque<(Time, Id)>,
+    /// The latest updates about a member or a key of the registry.
+    topics: Hashed<SmallVec<[Id; 2]>>,
+    bytes: usize,
+    /// So many of the oldest were named by digests often enough.
+    settled: usize,
+    /// Where the next digest on a ping or an ack begins.
+    turn: usize,
+}
+
+impl RecentUpdates {
+    pub(super) fn new(hash_seed: u64) -> Self {
+        let hasher = foldhash::fast::FixedState::with_seed(hash_seed);
+        RecentUpdates {
+            entries: HashMap::with_hasher(hasher.clone()),
+            order: VecDeque::new(),
+            topics: HashMap::with_hasher(hasher),
+            bytes: 0,
+            settled: 0,
+            turn: 0,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.order.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.order.len()
+    }
+
+    /// Whether an update is known, or nothing that it could say counts any more.
+    pub(super) fn has(&self, id: Id) -> bool {
+        self.entries.contains_key(&id) || id & KIND == SUSPECT && self.entries.contains_key(&(id & !ACCUSER))
+    }
+
+    /// Keeps an update; of a topic only the latest. Returns whether it has to be put into the next round.
+    pub(super) fn add(&mut self, now: Time, news: &GossipUpdate, origin: Origin) -> bool {
+        let GossipUpdate { id, class, topic, .. } = *news;
+        self.expire(now);
+        if let Some(topic) = topic {
+            let latest = self.topics.entry(topic).or_default();
+            let adds = id & KIND == SUSPECT && latest.iter().all(|known| (known ^ id) & !ACCUSER == 0);
+            let older = if adds { SmallVec::new() } else { core::mem::take(latest) };
+            if !latest.contains(&id) {
+                latest.push(id);
+            }
+            older.into_iter().filter(|older| *older != id).for_each(|older| self.empty(older));
+        }
+        let bytes = news.bytes.clone();
+        let len = bytes.len();
+        let waits = news.priority != Priority::DigestOnly;
+        let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
+        let waited = match self.entries.get_mut(&id) {
+            // It was forgotten in between, by this node alone.
+            Some(known) if !origin.first && len > 0 && known.bytes == entry.bytes => return false,
+            // Another member says the same.
+            Some(known) => {
+                self.bytes -= known.bytes.len();
+                let (waited, named) = (known.waits, known.advertised);
+                *known = Entry { advertised: named, waits: waited || waits, ..entry };
+                waited
+            }
+            None => {
+                self.entries.insert(id, entry);
+                self.order.push_back((now, id));
+                false
+            }
+        };
+        self.bytes += len;
+        while self.order.len() > STORED_MAX || self.bytes > BYTES_MAX {
+            self.drop_oldest();
+        }
+        !waited
+    }
+
+    /// Remembers that an update is known, though it is not kept.
+    pub(super) fn see(&mut self, now: Time, id: Id) {
+        self.expire(now);
+        if !self.entries.contains_key(&id) {
+            let origin = Origin { from: None, first: false, age: Age::default() };
+            let (class, bytes) = (Class::Member, Bytes::new());
+            let entry =
+                Entry { class, bytes, topic: None, learned: now, origin, waits: false, advertised: 0 };
+            self.entries.insert(id, entry);
+            self.order.push_back((now, id));
+            if self.order.len() > STORED_MAX {
+                self.drop_oldest();
+            }
+        }
+    }
+
+    /// An update was told in a round.
+    pub(super) fn mark_sent(&mut self, id: Id) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.waits = false;
+        }
+    }
+
+    /// Lets go of what a newer update has replaced, but not of its ID.
+    fn empty(&mut self, id: Id) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            self.bytes -= entry.bytes.len();
+            entry.bytes = Bytes::new();
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        let Some((_, id)) = self.order.pop_front() else { return };
+        self.settled = self.settled.saturating_sub(1);
+        let Some(entry) = self.entries.remove(&id) else { return };
+        self.bytes -= entry.bytes.len();
+        if let Some(topic) = entry.topic
+            && let Some(latest) = self.topics.get_mut(&topic)
+        {
+            latest.retain(|known| *known != id);
+            if latest.is_empty() {
+                self.topics.remove(&topic);
+            }
+        }
+    }
+
+    /// Forgets what is too old.
+    pub(super) fn expire(&mut self, now: Time) {
+        while self.order.front().is_some_and(|(learned, _)| *learned + KEPT <= now) {
+            self.drop_oldest();
+        }
+        if self.order.is_empty() {
+            self.turn = 0;
+        }
+    }
+
+    /// An update, if it is kept.
+    pub(super) fn get(&self, id: Id) -> Option<&Entry> {
+        self.entries.get(&id).filter(|entry| !entry.bytes.is_empty())
+    }
+
+    /// The next digest: updates older than `young` that were not named often enough, `max` at most. Each of them
+    /// counts as named.
+    pub(super) fn digest(&mut self, now: Time, young: Duration, max: usize) -> Vec<(Id, Class)> {
+        let end = self.order.partition_point(|(learned, _)| now.since(*learned) >= young);
+        // They are named in the order in which they were learned: those named often enough stand first.
+        let is_settled =
+            |(_, id): &(Time, Id)| self.entries.get(id).is_none_or(|entry| entry.advertised >= NAMED);
+        self.settled += self.order.range(self.settled.min(end)..end).take_while(|it| is_settled(it)).count();
+        let start = self.settled.min(end);
+        let mut named = Vec::new();
+        for (_, id) in self.order.range(start..end) {
+            let Some(entry) = self.entries.get_mut(id) else { continue };
+            entry.advertised += 1;
+            if entry.is_named(*id) {
+                named.push((*id, entry.class));
+            }
+            if named.len() == max {
+                break;
+            }
+        }
+        named
+    }
+
+    /// Whether there is anything that digests have to name.
+    pub(super) fn has_unadvertised(&self) -> bool {
+        let last = self.order.back().and_then(|(_, id)| self.entries.get(id));
+        last.is_some_and(|entry| entry.advertised < NAMED)
+    }
+
+    /// What rides on a ping or an ack: updates that everybody should have, `max` at most, in turn.
+    pub(super) fn piggybacked(&mut self, now: Time, max: usize, classes: &[Class]) -> Vec<Id> {
+        let older = |age| self.order.partition_point(|(learned, _)| now.since(*learned) >= age);
+        let (start, end) = (older(RIDING.end), older(RIDING.start));
+        let len = end - start;
+        // Many may have been replaced: a packet is not worth a look at all of them.
+        let looked = len.min(2 * max);
+        let turn = if len > looked { self.turn % len } else { 0 };
+        self.turn = turn + looked;
+        let ids = (0..looked).map(|i| self.order[start + (turn + i) % len].1);
+        let fits = |id: &Id| {
+            self.entries.get(id).is_some_and(|entry| entry.is_named(*id) && classes.contains(&entry.class))
+        };
+        ids.filter(fits).take(max).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const YOUNG: Duration = Duration::from_millis(10);
+
+    fn at(millis: u64) -> Time {
+        Time::ZERO + Duration::from_millis(millis)
+    }
+
+    fn news(id: Id, topic: Option<u64>, len: usize) -> GossipUpdate {
+        let bytes = Bytes::from(alloc::vec![1; len]);
+        let (class, haste) = (Class::Event, Priority::Immediate);
+        GossipUpdate {
+            id,
+            class,
+            topic,
+            bytes,
+            is_origin: false,
+            priority: haste,
+            since: None,
+            depth_max: 10,
+        }
+    }
+
+    fn add(store: &mut RecentUpdates, now: Time, news: &GossipUpdate) -> bool {
+        store.add(now, news, Origin { from: None, first: true, age: Age::default() })
+    }
+
+    fn named(store: &mut RecentUpdates, now: Time) -> Vec<Id> {
+        store.digest(now, YOUNG, 100).into_iter().map(|(id, _)| id).collect()
+    }
+
+    #[test]
+    fn each_update_is_named_four_times_once_it_is_not_young_any_more() {
+        let mut store = RecentUpdates::new(1);
+        assert!(add(&mut store, at(0), &news(2, None, 5)) && store.has_unadvertised());
+        assert!(named(&mut store, at(5)).is_empty());
+        add(&mut store, at(15), &news(10, None, 5));
+        assert_eq!(named(&mut store, at(20)), [2]);
+        for _ in 0..3 {
+            assert_eq!(named(&mut store, at(30)), [2, 10]);
+        }
+        assert_eq!(named(&mut store, at(40)), [10]);
+        assert!(named(&mut store, at(50)).is_empty() && !store.has_unadvertised());
+        // From another member's whole state.
+        let origin = Origin { from: None, first: false, age: Age::default() };
+        assert!(store.add(at(50), &news(18, None, 5), origin) && named(&mut store, at(100)).is_empty());
+        store.expire(at(9_010));
+        assert!(!store.has(2) && store.has(10));
+    }
+
+    #[test]
+    fn a_newer_update_takes_the_place_of_an_older_one_and_suspicions_add_up() {
+        let mut store = RecentUpdates::new(1);
+        let suspicions = ["a", "b"].map(|from| id_of_suspicion("n1", 3, from));
+        let alive = id_of_member("n1", State::Alive, 4);
+        for id in suspicions {
+            add(&mut store, at(0), &news(id, Some(1), 5));
+        }
+        assert!(suspicions.iter().all(|id| store.get(*id).is_some()));
+        add(&mut store, at(1), &news(alive, Some(1), 5));
+        assert!(suspicions.iter().all(|id| store.has(*id) && store.get(*id).is_none()));
+        assert!(store.get(alive).is_some());
+        // A suspicion by whomever need not be asked for once it is settled.
+        store.see(at(2), id_of_member("n2", State::Suspect, 1));
+        assert!(store.has(id_of_suspicion("n2", 1, "c")) && !store.has(id_of_suspicion("n2", 2, "c")));
+    }
+
+    #[test]
+    fn it_keeps_its_bounds() {
+        let mut store = RecentUpdates::new(1);
+        for i in 0..10_000 {
+            add(&mut store, at(i), &news(i * 8 + MESSAGE, Some(i), 1000));
+            assert!(
+                store.len() <= STORED_MAX && store.bytes <= BYTES_MAX && store.topics.len() <= STORED_MAX
+            );
+        }
+        store.expire(at(30_000));
+        assert!(store.is_empty() && store.bytes == 0 && store.topics.is_empty());
+    }
+}

@@ -1,0 +1,210 @@
+//! A round: what is new goes once to the next member on each ring.
+
+use alloc::sync::Arc;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::age::Age;
+use super::recent::Origin;
+use super::{State, Successors, on_rings};
+use crate::context::Context;
+use crate::swim::Swim;
+use crate::swim::spreading::gossip::{Class, MESSAGE_OVERHEAD};
+use crate::swim::table::member::{Identity, Member};
+use crate::wire::digest::{AGE_LEN, AGES_OVERHEAD, encode_ages};
+use crate::wire::limits::{COMPOUND_PARTS_MAX, CRC_OVERHEAD};
+
+/// Packets of a round to one member at most; the rest waits for the next one.
+pub(super) const PACKETS_MAX: usize = 4;
+/// Members that are told beside the next ones on the rings by who is the first to say something.
+const ORIGIN_FANOUT: usize = 4;
+
+/// Updates in a packet at most: one part is for their ages.
+const UPDATES_MAX: usize = COMPOUND_PARTS_MAX - 1;
+/// Bytes that an update costs in a packet beside its own.
+pub(super) const UPDATE_OVERHEAD: usize = MESSAGE_OVERHEAD + AGE_LEN;
+
+/// An update on its way out.
+#[derive(Clone, Debug)]
+pub(super) struct OutgoingUpdate {
+    pub(super) class: Class,
+    pub(super) bytes: Bytes,
+    pub(super) origin: Origin,
+    /// Its age now.
+    pub(super) age: Age,
+}
+
+impl Swim {
+    /// A round, a digest or a request on the rings is due.
+    pub(crate) fn on_rings_tick(&mut self, cx: &mut Context) {
+        let Some(mut state) = self.rings.state.take() else { return };
+        if state.pace.round <= cx.now {
+            self.send_round(cx, &mut state);
+        }
+        if state.pace.digest <= cx.now {
+            self.remind_next(cx, &mut state);
+        }
+        if state.wants.next <= cx.now {
+            self.retry_requests(cx, &mut state);
+        }
+        let over = state.waiters.partition_point(|(until, _)| *until <= cx.now);
+        for (_, waiter) in state.waiters.drain(..over) {
+            if !self.gossip.awaits(waiter) {
+                self.gossip.done([waiter]);
+            }
+        }
+        state.plan(cx);
+        self.rings.state = Some(state);
+    }
+
+    /// Tells the next members what is new.
+    fn send_round(&mut self, cx: &mut Context, state: &mut State) {
+        let successors = self.members.successors();
+        if successors.is_empty() {
+            if self.others_alive() {
+                // Those who are there are told in the other way.
+                state.waiting.iter_mut().for_each(|queue| queue.clear());
+            }
+            // Otherwise a newcomer, which is news itself, will hear all of it.
+            return state.pace.on_round(cx.now, false);
+        }
+        let news = self.take_round(cx, state);
+        for (successors, classes) in self.rings_of(news.iter().map(|news| news.class)) {
+            for target in successors.targets() {
+                self.send_updates_to(cx, target, classes, news.iter());
+                if bug!(cx, RepeatsItself) {
+                    self.send_updates_to(cx, target, classes, news.iter());
+                }
+            }
+        }
+        if news.iter().any(|news| news.origin.first) {
+            let others = self.members.random(&mut cx.rng, ORIGIN_FANOUT, |member| {
+                on_rings(member)
+                    && *member.name() != *self.me
+                    && !successors.targets().any(|told| told.place == member.identity.place)
+            });
+            for Member { identity, .. } in &others {
+                let classes = Class::understood(identity.keeps_registry());
+                self.send_updates_to(cx, identity, classes, news.iter().filter(|news| news.origin.first));
+            }
+        }
+        for Member { identity, .. } in self.members.dead_targets(&mut cx.rng, successors.targets().count()) {
+            if identity.on_rings() {
+                self.send_updates_to(
+                    cx,
+                    &identity,
+                    Class::understood(identity.keeps_registry()),
+                    news.iter(),
+                );
+            }
+        }
+        state.pace.on_round(cx.now, state.is_waiting());
+    }
+
+    /// The next members for updates of these classes. Where only some members keep a registry, its changes have
+    /// rings of their own.
+    pub(super) fn rings_of(
+        &mut self,
+        mut classes: impl Iterator<Item = Class>,
+    ) -> SmallVec<[(Arc<Successors>, &'static [Class]); 2]> {
+        let mut rings = SmallVec::new();
+        let all = self.members.successors();
+        if all.keep_registries() {
+            rings.push((all, Class::ALL));
+            return rings;
+        }
+        rings.push((all, Class::COMMON));
+        if classes.any(|class| class == Class::Registry) {
+            rings.push((self.members.successors_with_registry(), Class::REGISTRY));
+        }
+        rings
+    }
+
+    /// Takes what fits the packets of a round, in the order of the classes.
+    fn take_round(&self, cx: &Context, state: &mut State) -> SmallVec<[OutgoingUpdate; 4]> {
+        let mut news = SmallVec::new();
+        let room = self.room_for_news(cx);
+        let (mut packets, mut free, mut parts) = (0, 0, 0);
+        let [members, intents, others @ ..] = &mut state.waiting;
+        // Who is about to leave has said so before it leaves.
+        for queue in [intents, members].into_iter().chain(others) {
+            while let Some(id) = queue.front() {
+                if let Some(entry) = state.store.get(*id) {
+                    let size = entry.bytes.len() + UPDATE_OVERHEAD;
+                    if size > free || parts == UPDATES_MAX {
+                        if packets == PACKETS_MAX {
+                            return news;
+                        }
+                        (packets, free, parts) = (packets + 1, room, 0);
+                    }
+                    free = free.saturating_sub(size);
+                    parts += 1;
+                    news.push(OutgoingUpdate {
+                        class: entry.class,
+                        bytes: entry.bytes.clone(),
+                        origin: entry.origin,
+                        age: entry.age(cx.now),
+                    });
+                }
+                state.store.mark_sent(*id);
+                queue.pop_front();
+            }
+        }
+        news
+    }
+
+    /// Bytes for updates in a packet.
+    pub(super) fn room_for_news(&self, cx: &Context) -> usize {
+        let room = self.room(cx, CRC_OVERHEAD) - MESSAGE_OVERHEAD - AGES_OVERHEAD;
+        if bug!(cx, DoublesLimits) { 2 * room } else { room }
+    }
+
+    /// Sends a member what it does not know yet of these classes, in as many packets as that takes.
+    fn send_updates_to<'n>(
+        &mut self,
+        cx: &mut Context,
+        to: &Identity,
+        classes: &[Class],
+        news: impl Iterator<Item = &'n OutgoingUpdate>,
+    ) {
+        let is_news =
+            |news: &&OutgoingUpdate| classes.contains(&news.class) && news.origin.from != Some(to.addr);
+        let news: SmallVec<[&OutgoingUpdate; 8]> = news.filter(is_news).collect();
+        for news in packed(&news, self.room_for_news(cx), |news| news.bytes.len() + UPDATE_OVERHEAD) {
+            self.send_news(cx, to, news);
+        }
+    }
+
+    fn send_news(&mut self, cx: &mut Context, to: &Identity, news: &[&OutgoingUpdate]) {
+        let parts = self.packets.begin();
+        parts.push_with(|out| encode_ages(news.iter().map(|news| news.age.said()), out));
+        for news in news {
+            parts.push(&news.bytes);
+        }
+        cx.metrics.gossip_packets += 1;
+        cx.metrics.updates_told += news.len() as u64;
+        self.finish_ring_packet(cx, to);
+    }
+}
+
+/// Deals messages out to packets that have `room` bytes each.
+pub(super) fn packed<T>(
+    mut messages: &[T],
+    room: usize,
+    size: impl Fn(&T) -> usize,
+) -> impl Iterator<Item = &[T]> {
+    core::iter::from_fn(move || {
+        let mut free = room;
+        let fits = |message: &&T| {
+            let rest = free.checked_sub(size(message));
+            free = rest.unwrap_or(0);
+            rest.is_some()
+        };
+        // One that fits no packet goes alone.
+        let count = messages.iter().take(UPDATES_MAX).take_while(fits).count().max(1);
+        let (packet, rest) = messages.split_at_checked(count)?;
+        messages = rest;
+        Some(packet)
+    })
+}

@@ -1,0 +1,408 @@
+//! The table of members: one persistent view, and beside it what only a few members have.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use smallvec::SmallVec;
+
+use crate::context::give_back;
+use crate::rng::Rng;
+use crate::swim::spreading::rings::{RingOrder, Successors, on_rings};
+use crate::swim::table::member::{Identity, Member, State, Status};
+use crate::time::Time;
+use crate::trie::{Pool, Record as _, Trie};
+use crate::view::View;
+
+/// Up to so many members are drawn from one by one.
+const FEW: usize = 32;
+
+/// A member's name, shared by everything that speaks of it.
+pub(crate) type Name = Arc<str>;
+
+/// What is remembered of a member that is dead, left or forgotten by SWIM.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Departed {
+    /// Since when.
+    pub(crate) since: Time,
+    /// Its place among those still told (the recently dead), if it is one of them.
+    told: Option<usize>,
+}
+
+/// All members this node knows.
+#[derive(Clone, Debug)]
+pub(crate) struct Members {
+    view: View,
+    /// Members SWIM knows: every state but forgotten.
+    known: usize,
+    /// Members by status.
+    statuses: [usize; 5],
+    departed: BTreeMap<Name, Departed>,
+    /// The recently dead, who are still told what is new.
+    recently_dead: Vec<Name>,
+    /// The next members on the rings: of all, and of those with a registry. `None` until somebody asks.
+    successors: [Option<Arc<Successors>>; 2],
+    /// The last result of [`ring_neighbour`](Self::ring_neighbour): all that an idle node needs of its successors.
+    neighbour: Option<Arc<Identity>>,
+    /// Lent by the caller for the length of one input.
+    pub(crate) lent: Option<Box<Lent>>,
+}
+
+/// What the nodes of a simulator share.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Lent {
+    /// So that equal views share their memory.
+    pub(crate) pool: Pool<Member>,
+    /// So that not each node looks for its place among all others.
+    order: RingOrder,
+}
+
+impl Members {
+    pub(crate) fn new(hash_seed: u64, me: Name) -> Self {
+        Members {
+            view: View::new(hash_seed, me),
+            known: 0,
+            statuses: [0; 5],
+            departed: BTreeMap::new(),
+            recently_dead: Vec::new(),
+            successors: [None, None],
+            neighbour: None,
+            lent: None,
+        }
+    }
+
+    /// Gives back memory that busier times needed.
+    pub(crate) fn release_memory(&mut self) {
+        self.successors = [None, None];
+        give_back(&mut self.departed);
+        self.recently_dead.shrink_to(0);
+    }
+
+    /// A table that starts from a view in which everybody is alive.
+    pub(crate) fn converged(view: &View, me: Name) -> Self {
+        let mut statuses = [0; 5];
+        statuses[Status::Alive as usize] = view.len();
+        Members { view: view.seen_by(me.clone()), known: view.len(), statuses, ..Self::new(0, me) }
+    }
+
+    pub(crate) const fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// Everything in the table.
+    pub(crate) fn trie(&self) -> &Trie<Member> {
+        self.view.all()
+    }
+
+    pub(crate) fn hash(&self, name: &str) -> u64 {
+        self.view.hash_of(name)
+    }
+
+    /// A member of any state and status.
+    pub(crate) fn get(&self, name: &str) -> Option<&Member> {
+        self.view.find(name)
+    }
+
+    /// A member SWIM knows.
+    pub(crate) fn known(&self, name: &str) -> Option<&Member> {
+        self.get(name).filter(|member| member.state != State::Forgotten)
+    }
+
+    /// How many members SWIM knows.
+    pub(crate) fn known_len(&self) -> usize {
+        self.known
+    }
+
+    /// How many members there are of a status.
+    pub(crate) fn with_status(&self, status: Status) -> usize {
+        self.statuses[status as usize]
+    }
+
+    /// How many members the Serf layer knows.
+    pub(crate) fn serf_len(&self) -> usize {
+        self.view.len()
+    }
+
+    /// Records in the table, of whatever state and status.
+    pub(crate) fn len(&self) -> usize {
+        self.trie().len()
+    }
+
+    /// Puts a member in, or in place of what was known of it. The only writer of the table.
+    pub(crate) fn put(&mut self, member: Member) {
+        self.known += usize::from(member.state != State::Forgotten);
+        self.statuses[member.status as usize] += 1;
+        self.neighbour = None;
+        self.shift_successors(&member);
+        if let Some(old) = self.view.upsert(member, self.lent.as_mut().map(|lent| &mut lent.pool)) {
+            self.uncount(&old);
+        }
+    }
+
+    /// Takes a member out.
+    pub(crate) fn remove(&mut self, name: &str) {
+        if let Some(old) = self.view.remove(name, self.lent.as_mut().map(|lent| &mut lent.pool)) {
+            self.neighbour = None;
+            self.forget_successors(|known| known.has(&old));
+            self.uncount(&old);
+        }
+        self.clear_departed(name);
+    }
+
+    fn uncount(&mut self, old: &Member) {
+        self.known -= usize::from(old.state != State::Forgotten);
+        self.statuses[old.status as usize] -= 1;
+    }
+
+    /// Remembers that a member is gone; a dead one is still told what is new for a while.
+    pub(crate) fn mark_departed(&mut self, name: &Name, now: Time, tell: bool) {
+        self.clear_departed(name);
+        let told = tell.then(|| {
+            self.recently_dead.push(name.clone());
+            self.recently_dead.len() - 1
+        });
+        self.departed.insert(name.clone(), Departed { since: now, told });
+    }
+
+    /// Forgets that a member was gone.
+    pub(crate) fn clear_departed(&mut self, name: &str) {
+        self.stop_gossip_to(name);
+        self.departed.remove(name);
+    }
+
+    /// The member is dead for so long that it is told nothing more.
+    pub(crate) fn stop_gossip_to(&mut self, name: &str) {
+        let Some(place) = self.departed.get_mut(name).and_then(|gone| gone.told.take()) else { return };
+        self.recently_dead.swap_remove(place);
+        let moved = self.recently_dead.get(place).and_then(|moved| self.departed.get_mut(moved));
+        if let Some(gone) = moved {
+            gone.told = Some(place);
+        }
+        if self.recently_dead.is_empty() {
+            self.recently_dead = Vec::new();
+        }
+    }
+
+    /// Since when a member is gone.
+    pub(crate) fn departed(&self, name: &str) -> Option<Departed> {
+        self.departed.get(name).copied()
+    }
+
+    /// Everyone who is gone, by name.
+    pub(crate) fn all_gone(&self) -> impl ExactSizeIterator<Item = (&Name, &Departed)> {
+        self.departed.iter()
+    }
+
+    /// The next members on the rings.
+    pub(crate) fn successors(&mut self) -> Arc<Successors> {
+        self.find_successors(false)
+    }
+
+    /// The same among the members that keep a registry.
+    pub(crate) fn successors_with_registry(&mut self) -> Arc<Successors> {
+        self.find_successors(true)
+    }
+
+    /// The successor on the first ring; while that is suspect, the one on the next ring.
+    pub(crate) fn ring_neighbour(&mut self) -> Option<Member> {
+        if self.neighbour.is_none() {
+            let successors = self.successors();
+            let is_alive = |name: &str| self.get(name).is_some_and(|member| member.state == State::Alive);
+            self.neighbour = successors.targets().find(|next| is_alive(&next.name)).cloned();
+        }
+        self.get(&self.neighbour.as_ref()?.name).cloned()
+    }
+
+    fn find_successors(&mut self, with_registry: bool) -> Arc<Successors> {
+        let (view, lent) = (&self.view, &mut self.lent);
+        let find = || {
+            let place = view.find(view.local_name()).map_or(0, |me| me.identity.place);
+            if let (Some(lent), false) = (lent, with_registry) {
+                return Arc::new(lent.order.successors(place, view.all()));
+            }
+            let counts = |member: &&Member| on_rings(member) && (!with_registry || member.marked());
+            Arc::new(Successors::find(place, view.all().iter().filter(counts)))
+        };
+        self.successors[usize::from(with_registry)].get_or_insert_with(find).clone()
+    }
+
+    /// A member is about to be put in: it may be one of the next ones, or have been.
+    fn shift_successors(&mut self, member: &Member) {
+        if self.successors.iter().all(Option::is_none) {
+            return;
+        }
+        let known = self.view.find(member.name());
+        let same = |known: &Member| {
+            on_rings(known) == on_rings(member) && Arc::ptr_eq(&known.identity, &member.identity)
+        };
+        if known.is_some_and(same) {
+            return;
+        }
+        self.forget_successors(|known| known.has(member) || on_rings(member) && known.change_with(member));
+    }
+
+    fn forget_successors(&mut self, changed: impl Fn(&Successors) -> bool) {
+        for successors in &mut self.successors {
+            successors.take_if(|known| changed(known));
+        }
+    }
+
+    /// The members that a round of `count` tells: live ones, and at most one that died recently, with a
+    /// chance equal to the share of the dead. Drawn one by one like the living, the dead of a mass failure
+    /// would take the copies that the survivors need.
+    pub(crate) fn gossip_targets(
+        &self,
+        rng: &mut Rng,
+        count: usize,
+        accept: impl FnMut(&Member) -> bool,
+    ) -> SmallVec<[Member; 4]> {
+        let live = self.trie().live();
+        let drawn = rng.index(live + self.recently_dead.len()).checked_sub(live);
+        let few = live.saturating_sub(1) < count;
+        let place = if few { Some(rng.index(self.recently_dead.len())) } else { drawn };
+        let dead =
+            place.and_then(|place| self.recently_dead.get(place)).and_then(|name| self.known(name)).cloned();
+        let count = count - usize::from(dead.is_some() && !few);
+        let mut audience = self.random(rng, count, accept);
+        audience.extend(dead);
+        audience
+    }
+
+    /// Members that died recently, drawn so that each gets as many copies as a living one gets by rounds that tell
+    /// `count`: if one lives after all, it hears of its death.
+    pub(crate) fn dead_targets(&self, rng: &mut Rng, count: usize) -> SmallVec<[Member; 2]> {
+        let mut dead: SmallVec<[Member; 2]> = SmallVec::new();
+        if self.recently_dead.is_empty() {
+            return dead;
+        }
+        let live = self.trie().live();
+        for _ in 0..count {
+            let place = rng.index(live + self.recently_dead.len()).checked_sub(live);
+            let drawn =
+                place.and_then(|place| self.recently_dead.get(place)).and_then(|name| self.known(name));
+            dead.extend(drawn.filter(|drawn| !dead.iter().any(|known| known.hash == drawn.hash)).cloned());
+        }
+        dead
+    }
+
+    /// Up to `count` different members, uniformly among those alive or suspect that `accept` takes.
+    pub(crate) fn random(
+        &self,
+        rng: &mut Rng,
+        count: usize,
+        accept: impl FnMut(&Member) -> bool,
+    ) -> SmallVec<[Member; 4]> {
+        self.draw(rng, count, self.trie().live(), |rank| self.trie().nth_live(rank), accept)
+    }
+
+    /// As [`random`](Self::random), of the members that keep a registry.
+    pub(crate) fn random_marked(
+        &self,
+        rng: &mut Rng,
+        count: usize,
+        accept: impl FnMut(&Member) -> bool,
+    ) -> SmallVec<[Member; 4]> {
+        self.draw(rng, count, self.trie().marked(), |rank| self.trie().nth_marked(rank), accept)
+    }
+
+    /// Up to `count` different members of the `total` that `nth` numbers.
+    fn draw<'m>(
+        &self,
+        rng: &mut Rng,
+        count: usize,
+        total: usize,
+        nth: impl Fn(usize) -> Option<&'m Member>,
+        mut accept: impl FnMut(&Member) -> bool,
+    ) -> SmallVec<[Member; 4]> {
+        let mut chosen: SmallVec<[Member; 4]> = SmallVec::new();
+        // Few members: all of them in random order, so that none is missed by chance. A dozen may be those
+        // told lately, whom a round of gossip does not take.
+        let mut ranks: SmallVec<[usize; FEW]> = SmallVec::new();
+        let few = total <= FEW;
+        if few {
+            ranks.extend(0..total);
+            rng.shuffle(&mut ranks);
+        }
+        // Many: draw; what is drawn twice or not accepted costs a draw.
+        for draw in 0..if few { total } else { 3 * count + 16 } {
+            if chosen.len() == count {
+                break;
+            }
+            let rank = if few { ranks[draw] } else { rng.index(total) };
+            let member = nth(rank);
+            debug_assert!(member.is_some(), "there is no number {rank} of {total}");
+            let Some(member) = member else { continue };
+            if accept(member)
+                && !chosen.iter().any(|known| known.hash == member.hash && known.name() == member.name())
+            {
+                chosen.push(member.clone());
+            }
+        }
+        chosen
+    }
+}
+
+/// The order in which members are probed: a walk through the view in the order of `hash XOR mask`.
+///
+/// Each pass draws a mask and starts at a uniformly random member. Every member present throughout
+/// a pass is visited exactly once, whoever joins or leaves meanwhile; two visits are at most
+/// `2n - 1` steps apart. Nothing is stored but the cursor.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProbeOrder {
+    pass: Option<Pass>,
+}
+
+#[derive(Clone, Debug)]
+struct Pass {
+    mask: u64,
+    /// Where the pass began: it ends before coming here again.
+    start: (u64, Name),
+    at: (u64, Name),
+    wrapped: bool,
+}
+
+impl ProbeOrder {
+    /// The next live member that is not `me`; `None` when there is no other.
+    pub(crate) fn next(&mut self, members: &Members, rng: &mut Rng, me: &str) -> Option<Member> {
+        // Oneself is one step; with somebody else alive a pass has another.
+        for _ in 0..4 {
+            let member = match self.step(members) {
+                Some(member) => member,
+                None => self.begin(members, rng)?,
+            };
+            if member.name() != me {
+                return Some(member);
+            }
+        }
+        None
+    }
+
+    fn begin(&mut self, members: &Members, rng: &mut Rng) -> Option<Member> {
+        let mask = rng.u64();
+        let rank = rng.index(members.trie().live());
+        let first = members.trie().walk_first(mask, rank)?.clone();
+        let start = (first.hash ^ mask, first.identity.name.clone());
+        let at = (first.hash, first.identity.name.clone());
+        self.pass = Some(Pass { mask, start, at, wrapped: false });
+        Some(first)
+    }
+
+    fn step(&mut self, members: &Members) -> Option<Member> {
+        let pass = self.pass.as_mut()?;
+        let mut next = members.trie().walk_next_live(pass.mask, pass.at.0, &pass.at.1);
+        if next.is_none() && !pass.wrapped {
+            pass.wrapped = true;
+            next = members.trie().walk_first(pass.mask, 0);
+        }
+        let over = |member: &&Member| {
+            pass.wrapped && (member.hash ^ pass.mask, member.name()) >= (pass.start.0, &*pass.start.1)
+        };
+        let Some(next) = next.filter(|member| !over(member)) else {
+            self.pass = None;
+            return None;
+        };
+        pass.at = (next.hash, next.identity.name.clone());
+        Some(next.clone())
+    }
+}

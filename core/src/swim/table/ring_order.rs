@@ -1,0 +1,78 @@
+//! Where everybody stands on the rings, sorted once for all nodes of a simulator.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::successors::{RINGS, on_ring};
+use crate::swim::spreading::rings::{Successors, on_rings};
+use crate::swim::table::member::{Identity, Member};
+use crate::trie::Trie;
+
+/// A view with more differences does without the order.
+const CHANGES_MAX: usize = 64;
+/// After so many of them it is made anew: sorting takes as long as some dozen looks at all members.
+const STRANGE_MAX: u32 = 16;
+
+/// The members of one view in the order of each ring. What other views have otherwise is taken into account, so that
+/// it serves all nodes of a cluster: a hundred thousand of them cannot each look at all others.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RingOrder {
+    members: Trie<Member>,
+    identities: Vec<Arc<Identity>>,
+    /// By ring: where each stands, and its place among the identities.
+    rings: [Vec<(u64, u32)>; RINGS],
+    /// Views since then that had too many differences.
+    strange: u32,
+}
+
+impl RingOrder {
+    fn of(members: &Trie<Member>) -> Self {
+        let all = members.iter().filter(|member| on_rings(member));
+        let identities: Vec<_> = all.map(|member| member.identity.clone()).collect();
+        let rings = core::array::from_fn(|ring| {
+            let places = identities.iter().map(|identity| on_ring(identity.place, ring));
+            let mut order: Vec<(u64, u32)> = places.zip(0..).collect();
+            order.sort_unstable();
+            order
+        });
+        RingOrder { members: members.clone(), identities, rings, strange: 0 }
+    }
+
+    /// The same as [`Successors::find`] finds among these members.
+    pub(crate) fn successors(&mut self, me: u64, members: &Trie<Member>) -> Successors {
+        let (mut gone, mut new) = self.changes(members);
+        if gone.len() + new.len() > CHANGES_MAX {
+            self.strange += 1;
+            if self.strange < STRANGE_MAX {
+                return Successors::find(me, members.iter().filter(|member| on_rings(member)));
+            }
+            *self = Self::of(members);
+            (gone, new) = Default::default();
+        }
+        Successors::by(me, |ring, taken| {
+            let (order, at) = (&self.rings[ring], on_ring(me, ring));
+            let (before, after) = order.split_at(order.partition_point(|(place, _)| *place <= at));
+            let mut next = after.iter().chain(before).map(|(_, index)| &self.identities[*index as usize]);
+            let known = next.find(|next| !taken(next.place) && !gone.contains(&next.place));
+            let new = new.iter().filter(|new| !taken(new.place));
+            new.chain(known).min_by_key(|next| on_ring(next.place, ring).wrapping_sub(at)).cloned()
+        })
+    }
+
+    /// Who is not, or not as before, on the rings of these members, and who is new there.
+    fn changes(&self, members: &Trie<Member>) -> (Vec<u64>, Vec<Arc<Identity>>) {
+        let (mut gone, mut new) = (Vec::new(), Vec::new());
+        self.members.diff(members, |old, now| {
+            let identity = |member: Option<&Member>| {
+                member.filter(|member| on_rings(member)).map(|member| member.identity.clone())
+            };
+            let (old, now) = (identity(old), identity(now));
+            let same = matches!((&old, &now), (Some(old), Some(now)) if Arc::ptr_eq(old, now));
+            if !same {
+                gone.extend(old.map(|old| old.place));
+                new.extend(now);
+            }
+        });
+        (gone, new)
+    }
+}

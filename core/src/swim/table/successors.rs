@@ -1,0 +1,207 @@
+//! Whom a member tells: the next members on rings that all members order alike.
+
+use alloc::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::hash;
+use crate::swim::table::member::{Identity, Member};
+use crate::trie::Record as _;
+
+/// Rings on which the next member is told what is new: so many copies reach everybody.
+pub(crate) const FANOUT: usize = 3;
+/// All rings: on those behind the first [`FANOUT`] the next member gets digests.
+pub(crate) const RINGS: usize = 7;
+
+/// The next member on a ring.
+#[derive(Clone, Debug)]
+struct Successor {
+    /// How far ahead on the ring.
+    ahead: u64,
+    identity: Arc<Identity>,
+}
+
+/// The next member on each ring, all of them different; fewer in small clusters.
+///
+/// Found by one pass over the view, and again only when one of them is gone or a newcomer stands closer.
+#[derive(Clone, Debug)]
+pub(crate) struct Successors {
+    me: u64,
+    found: SmallVec<[Successor; RINGS]>,
+}
+
+/// Where the member of a place ([`Identity::place`]) stands on a ring.
+pub(crate) fn on_ring(place: u64, ring: usize) -> u64 {
+    hash::mix(place, ring as u64 + 1)
+}
+
+/// How far `to` is ahead of `from` on a ring, where both are places of members.
+fn ahead(from: u64, to: u64, ring: usize) -> u64 {
+    on_ring(to, ring).wrapping_sub(on_ring(from, ring))
+}
+
+impl Successors {
+    /// Those of the member at the place `me` among `members`, which may hold that member itself.
+    pub(crate) fn find<'m>(me: u64, members: impl Iterator<Item = &'m Member>) -> Self {
+        // Of the nearest on a ring as many may be taken already as there are rings before it.
+        let mut nearest: [SmallVec<[(u64, &Member); RINGS]>; RINGS] = Default::default();
+        for member in members.filter(|member| member.identity.place != me) {
+            for (ring, nearest) in nearest.iter_mut().enumerate() {
+                let ahead = ahead(me, member.identity.place, ring);
+                if nearest.len() > ring && nearest.last().is_some_and(|(last, _)| *last <= ahead) {
+                    continue;
+                }
+                nearest.truncate(ring);
+                let place = nearest.partition_point(|(before, _)| *before <= ahead);
+                nearest.insert(place, (ahead, member));
+            }
+        }
+        Self::by(me, |ring, taken| {
+            let (_, member) = nearest[ring].iter().find(|(_, member)| !taken(member.identity.place))?;
+            Some(member.identity.clone())
+        })
+    }
+
+    /// Those of the member at the place `me`, if `next` finds the nearest on a ring that is none of those given.
+    pub(crate) fn by(me: u64, next: impl Fn(usize, &dyn Fn(u64) -> bool) -> Option<Arc<Identity>>) -> Self {
+        let mut found: SmallVec<[Successor; RINGS]> = SmallVec::new();
+        for ring in 0..RINGS {
+            let taken = |place| place == me || found.iter().any(|taken| taken.identity.place == place);
+            if let Some(identity) = next(ring, &taken) {
+                found.push(Successor { ahead: ahead(me, identity.place, ring), identity });
+            }
+        }
+        Successors { me, found }
+    }
+
+    /// Whether they would be others once this member is there, or says something else of itself.
+    pub(crate) fn change_with(&self, member: &Member) -> bool {
+        let place = member.identity.place;
+        let closer = |(ring, held): (usize, &Successor)| ahead(self.me, place, ring) <= held.ahead;
+        place != self.me && (self.found.len() < RINGS || self.found.iter().enumerate().any(closer))
+    }
+
+    /// Whether this member is one of them.
+    pub(crate) fn has(&self, member: &Member) -> bool {
+        self.found.iter().any(|held| held.identity.place == member.identity.place)
+    }
+
+    /// Those who are told what is new.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &Arc<Identity>> {
+        self.found.iter().take(FANOUT).map(|held| &held.identity)
+    }
+
+    /// Who gets a digest when it is this turn. In a small cluster, where all are told, these get them as well.
+    pub(crate) fn digest_target(&self, turn: usize) -> Option<&Arc<Identity>> {
+        let (told, others) = self.found.split_at(self.found.len().min(FANOUT));
+        let turns = self.found.len().clamp(1, RINGS - FANOUT);
+        others.iter().chain(told).nth(turn % turns).map(|held| &held.identity)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.found.is_empty()
+    }
+
+    /// Whether all of them keep a registry: then they are those among the members that keep one, too.
+    pub(crate) fn keep_registries(&self) -> bool {
+        self.found.iter().all(|held| held.identity.keeps_registry())
+    }
+}
+
+/// Whether a member has its place on the rings.
+pub(crate) fn on_rings(member: &Member) -> bool {
+    member.live() && member.identity.on_rings()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::format;
+    use std::string::{String, ToString};
+    use std::vec::Vec;
+
+    use bytes::Bytes;
+    use quickcheck_macros::quickcheck;
+
+    use super::*;
+    use crate::lamport::LamportTime;
+    use crate::swim::spreading::rings::RingOrder;
+    use crate::swim::table::member::{State, Status, Versions};
+    use crate::swim::table::members::Members;
+
+    /// A member; without the marker it is on no ring.
+    fn member(members: &Members, name: &str, state: State, marked: bool) -> Member {
+        let meta = if marked { &b"\xff\x80\xc1E\x01"[..] } else { b"\xff\x80" };
+        let addr = "127.0.0.1:1".parse().unwrap();
+        Member {
+            identity: Arc::new(Identity::new(name.into(), addr, Bytes::from_static(meta), Versions::ours(5))),
+            hash: members.hash(name),
+            status_ltime: LamportTime(0),
+            incarnation: 1,
+            state,
+            status: Status::Alive,
+        }
+    }
+
+    fn names(members: &mut Members) -> Vec<String> {
+        members.successors().found.iter().map(|held| held.identity.name.to_string()).collect()
+    }
+
+    /// Whoever comes, goes or changes: those remembered are those that a look at all members finds.
+    #[quickcheck]
+    fn they_are_remembered_as_long_as_they_are_right(steps: Vec<(u8, u8, bool)>) {
+        let mut members = Members::new(7, "me".into());
+        members.put(member(&members, "me", State::Alive, true));
+        for (name, state, marked) in steps {
+            let state = [State::Alive, State::Alive, State::Suspect, State::Dead][usize::from(state % 4)];
+            members.put(member(&members, &format!("n{}", name % 24), state, marked));
+            let remembered = names(&mut members);
+            members.release_memory();
+            assert_eq!(remembered, names(&mut members));
+        }
+    }
+
+    /// Whoever came, went or changed since the order was made, and also when it is made anew.
+    #[quickcheck]
+    fn the_order_of_all_leads_to_the_same(steps: Vec<(u8, u8, bool)>) {
+        let mut members = Members::new(7, "me".into());
+        let mut order = RingOrder::default();
+        for i in 0..100 {
+            members.put(member(&members, &format!("n{i}"), State::Alive, true));
+        }
+        let found = |found: &Successors| -> Vec<_> {
+            found.found.iter().map(|held| (held.ahead, held.identity.name.clone())).collect()
+        };
+        let mut check = |members: &Members| {
+            for me in ["n1", "n50", "somebody else"] {
+                let me = members.get(me).map_or(9, |me| me.identity.place);
+                let all = members.trie().iter().filter(|member| on_rings(member));
+                assert_eq!(found(&order.successors(me, members.trie())), found(&Successors::find(me, all)));
+            }
+        };
+        for _ in 0..8 {
+            check(&members);
+        }
+        for (name, state, marked) in steps {
+            let state = [State::Alive, State::Alive, State::Suspect, State::Dead][usize::from(state % 4)];
+            members.put(member(&members, &format!("n{name}"), state, marked));
+            check(&members);
+        }
+    }
+
+    #[test]
+    fn everybody_is_told_by_about_three() {
+        let mut all = Members::new(7, "".into());
+        for i in 0..200 {
+            all.put(member(&all, &format!("n{i}"), State::Alive, true));
+        }
+        let mut told: BTreeMap<String, usize> = BTreeMap::new();
+        for member in all.trie().iter() {
+            let found = Successors::find(member.identity.place, all.trie().iter());
+            assert_eq!((found.found.len(), found.targets().count()), (RINGS, FANOUT));
+            found.targets().for_each(|to| *told.entry(to.name.to_string()).or_default() += 1);
+        }
+        assert_eq!(told.values().sum::<usize>(), 3 * 200);
+        assert!(told.len() == 200 && told.values().all(|by| (2..=4).contains(by)), "{told:?}");
+    }
+}

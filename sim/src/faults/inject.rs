@@ -1,0 +1,377 @@
+//! Faults begin, go on, and end.
+//!
+//! An [`Injector`] changes machines and the network itself. Whatever reaches a node or the schedule it
+//! leaves to the world, as [`Effect`]s in their order.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::{StreamId, Time};
+
+use super::plan::{Faults, Planned, Undo};
+use super::sort::sort;
+use super::{FaultKind, LinkPick, Pick};
+use crate::host::{Host, HostInput};
+use crate::net::condition::Change;
+use crate::net::stream::Part;
+use crate::net::{ConditionId, HostId, Latency, LinkFault, Links, Net};
+use crate::rng::SeededRng;
+
+/// Part of a fault's stream: what its conditions do.
+const PACKETS: u64 = 1;
+/// Part of it: how late timers are, by host.
+const TIMERS: u64 = 1 << 34;
+
+/// What a fault has the world do.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    /// A process ends. `powered`: its machine goes on, and resets its streams.
+    Stop { host: HostId, powered: bool },
+    /// A process takes something in.
+    Input(HostId, HostInput),
+    /// What a process sent while it was blocked goes out.
+    Flush(HostId),
+    /// A process handles what has waited.
+    Resume(HostId),
+    /// A host's wake-ups are set anew.
+    Rearm(HostId),
+    /// A host that does not run starts again, and joins through `contacts`.
+    Restart { host: HostId, contacts: Vec<HostId> },
+    /// The open streams of a host are reset.
+    ResetStreams(HostId),
+    /// A condition of the network is over, and what it held goes on its way.
+    Lift(ConditionId),
+    /// What a condition held goes on its way between these hosts, though it is not over.
+    Release(ConditionId, Rc<BTreeSet<HostId>>),
+    /// A forged datagram arrives after this time.
+    Datagram { from: HostId, to: HostId, after: Duration, payload: Bytes },
+    /// A forged stream brings these parts, each at its time.
+    Stream { from: HostId, to: HostId, id: StreamId, parts: [(Time, Part); 3] },
+    /// The fault does its next step after this time.
+    Step(Duration, u32),
+}
+
+/// A fault at work.
+pub(crate) struct Injector<'a, R> {
+    pub(super) faults: &'a mut Faults,
+    pub(super) number: usize,
+    pub(super) now: Time,
+    pub(super) hosts: &'a mut [Host<R>],
+    pub(super) net: &'a mut Net,
+    pub(super) effects: Vec<Effect>,
+}
+
+impl<'a, R> Injector<'a, R> {
+    pub(crate) const fn new(
+        faults: &'a mut Faults,
+        number: usize,
+        now: Time,
+        hosts: &'a mut [Host<R>],
+        net: &'a mut Net,
+    ) -> Self {
+        Injector { faults, number, now, hosts, net, effects: Vec::new() }
+    }
+
+    /// What the world has to do, in this order.
+    pub(crate) fn into_effects(self) -> Vec<Effect> {
+        self.effects
+    }
+
+    pub(super) fn planned(&mut self) -> &mut Planned {
+        &mut self.faults.planned[self.number]
+    }
+
+    /// The stream of the fault.
+    pub(super) fn draw(&self) -> SeededRng {
+        self.faults.draw(self.number)
+    }
+
+    /// The hosts that the fault picks; the same each time it is asked.
+    pub(super) fn pick(&self, pick: &Pick) -> Vec<HostId> {
+        pick.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number))
+    }
+
+    pub(crate) fn start(&mut self) {
+        let what = self.planned().fault.what.clone();
+        if let Some((links, change)) = self.change(&what) {
+            return self.impose(links, change);
+        }
+        match &what {
+            FaultKind::Partition { shape } | FaultKind::Flap { shape, .. } => {
+                let links = shape.links(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
+                self.impose(links, Change::Block { datagrams: true, streams: true });
+                if let FaultKind::Flap { every, .. } = what {
+                    self.step_later(every, 1);
+                }
+            }
+            FaultKind::Mend { .. } => self.step(0),
+            FaultKind::ResetStreams { members, rate } => {
+                let hosts = self.pick(members);
+                self.impose(Links::Touching(hosts.iter().copied().collect()), Change::Reset(*rate));
+                self.effects.extend(hosts.into_iter().map(Effect::ResetStreams));
+            }
+            FaultKind::SwizzleClog { members, .. }
+            | FaultKind::Pauses { members, .. }
+            | FaultKind::Hostile { members, .. }
+            | FaultKind::Crash { members, rolling: true, .. } => {
+                self.planned().hosts = self.pick(members);
+                self.step(0);
+            }
+            FaultKind::Naps { members, .. } => self.start_naps(members),
+            FaultKind::CrashAt { members, moment, .. } | FaultKind::FreezeAt { members, moment } => {
+                let hosts = self.pick(members);
+                self.faults.doom(self.number, &hosts, *moment);
+                self.planned().hosts = hosts;
+            }
+            FaultKind::Crash { members, comes_back, .. } => {
+                for host in self.pick(members) {
+                    self.crash(host, *comes_back, true);
+                }
+            }
+            FaultKind::PowerLoss { members, comes_back } => {
+                for host in self.pick(members) {
+                    self.crash(host, *comes_back, false);
+                }
+            }
+            other => self.hamper(other),
+        }
+    }
+
+    /// Faults that make machines worse without ending their processes.
+    fn hamper(&mut self, trouble: &FaultKind) {
+        let now = self.now;
+        let (FaultKind::Freeze { members }
+        | FaultKind::BlockIo { members }
+        | FaultKind::SlowCpu { members, .. }
+        | FaultKind::ClockJump { members, .. }
+        | FaultKind::ClockBack { members, .. }
+        | FaultKind::ClockDrift { members, .. }
+        | FaultKind::CoarseTimers { members, .. }
+        | FaultKind::LateTimers { members, .. }
+        | FaultKind::Suspend { members }
+        | FaultKind::FullDisk { members }) = trouble
+        else {
+            return;
+        };
+        let timers = self.draw().part(TIMERS);
+        for host in self.pick(members) {
+            let machine = &mut self.hosts[host];
+            let undo = match trouble {
+                FaultKind::Freeze { .. } => {
+                    machine.frozen += 1;
+                    Undo::Thaw(host)
+                }
+                FaultKind::BlockIo { .. } => {
+                    machine.blocked += 1;
+                    self.effects.push(Effect::Input(host, HostInput::Stalled(true)));
+                    Undo::UnblockIo(host)
+                }
+                FaultKind::SlowCpu { service, queue_bytes, .. } => {
+                    if let Some(bytes) = queue_bytes {
+                        machine.cramped.push(*bytes);
+                        self.faults.planned[self.number].undo.push(Undo::Queue(host, *bytes));
+                    }
+                    machine.machine.service += *service;
+                    Undo::Service(host, *service)
+                }
+                FaultKind::ClockDrift { ppm, .. } => {
+                    machine.clock.drift(now, *ppm);
+                    machine.clock_wrong_until = Some(Time::MAX);
+                    Undo::Drift(host, *ppm)
+                }
+                FaultKind::CoarseTimers { grain, .. } => {
+                    machine.clock.coarsen(*grain);
+                    machine.clock_wrong_until = Some(Time::MAX);
+                    Undo::Grain(host, *grain)
+                }
+                FaultKind::LateTimers { by, .. } => {
+                    let late = (timers.part(host as u64), *by);
+                    machine.clock.delay_timers(Some(late.clone()));
+                    machine.clock_wrong_until = Some(Time::MAX);
+                    Undo::Lateness(host, late)
+                }
+                FaultKind::ClockBack { by, .. } => {
+                    machine.clock.set_back(now, *by);
+                    machine.clock_wrong_until = Some(Time::MAX);
+                    Undo::SetBack(host)
+                }
+                FaultKind::Suspend { .. } => {
+                    machine.frozen += 1;
+                    machine.clock.stop(now, true);
+                    Undo::ResumeClock(host)
+                }
+                FaultKind::FullDisk { .. } => {
+                    machine.disk.set_full(true);
+                    Undo::DiskSpace(host)
+                }
+                FaultKind::ClockJump { by, .. } => {
+                    machine.clock.jump(now, *by);
+                    machine.clock_wrong_until = machine.clock_wrong_until.max(Some(now));
+                    self.effects.push(Effect::Rearm(host));
+                    continue;
+                }
+                _ => continue,
+            };
+            self.planned().undo.push(undo);
+            self.effects.push(Effect::Rearm(host));
+        }
+    }
+
+    /// The links and the change of a fault that is about packets and links.
+    fn change(&self, trouble: &FaultKind) -> Option<(Links, Change)> {
+        let (links, change): (&LinkPick, Change) = match trouble {
+            FaultKind::Loss { rate, links } => (links, Change::Loss(*rate)),
+            FaultKind::Burst { enter, leave, rate, links } => {
+                (links, Change::Burst { enter: *enter, leave: *leave, loss: *rate })
+            }
+            FaultKind::Duplicate { rate, later, links } => (links, Change::Duplicate(*rate, *later)),
+            FaultKind::Reorder { rate, later, links } => (links, Change::Reorder(*rate, *later)),
+            FaultKind::Replay { rate, after, until, links } => (links, Change::Replay(*rate, *after, *until)),
+            FaultKind::Corrupt { rate, links } => (links, Change::Corrupt(*rate)),
+            FaultKind::Truncate { rate, links } => (links, Change::Truncate(*rate)),
+            FaultKind::DropType { message, links } => (links, Change::Drop(sort(message)?)),
+            FaultKind::DropNth { nth, links } => (links, Change::DropNth(*nth)),
+            FaultKind::Delay { min, mean, links } => {
+                (links, Change::Delay(Latency::Exponential { min: *min, mean: *mean }))
+            }
+            FaultKind::Rate { bytes_per_second, queue_bytes, links } => {
+                (links, Change::Rate { bytes_per_second: *bytes_per_second, queue_bytes: *queue_bytes })
+            }
+            FaultKind::Mtu { bytes, links } => (links, Change::Mtu(*bytes)),
+            FaultKind::Block { datagrams, streams, links } => {
+                (links, Change::Block { datagrams: *datagrams, streams: *streams })
+            }
+            FaultKind::SlowStreams { bytes_per_second, links } => {
+                (links, Change::StreamRate(*bytes_per_second))
+            }
+            FaultKind::Clog { links } => (links, Change::Hold),
+            _ => return None,
+        };
+        let mut draw = self.faults.picks(self.number);
+        Some((links.of(self.hosts.len(), self.net, &mut draw), change))
+    }
+
+    pub(super) fn impose(&mut self, links: Links, change: Change) {
+        let draw = self.draw().part(PACKETS);
+        let condition = self.net.impose(LinkFault::new(links, change, draw));
+        self.planned().undo.push(Undo::Lift(condition));
+    }
+
+    pub(super) fn step_later(&mut self, after: Duration, step: u32) {
+        self.effects.push(Effect::Step(after, step));
+    }
+
+    /// What the fault did is undone.
+    pub(crate) fn undo_all(&mut self) {
+        for undo in std::mem::take(&mut self.planned().undo) {
+            self.undo(undo);
+        }
+    }
+
+    /// What the fault did to these hosts is undone; to the others it goes on doing what it does now.
+    pub(crate) fn undo_within(&mut self, core: &Rc<BTreeSet<HostId>>) {
+        self.planned().over = true;
+        for undo in std::mem::take(&mut self.planned().undo) {
+            let within = match &undo {
+                Undo::Lift(condition) => {
+                    self.effects.push(Effect::Release(*condition, Rc::clone(core)));
+                    false
+                }
+                undo => undo.host().is_some_and(|host| core.contains(&host)),
+            };
+            if within {
+                self.undo(undo);
+            } else {
+                self.planned().undo.push(undo);
+            }
+        }
+    }
+
+    pub(super) fn undo(&mut self, undo: Undo) {
+        let now = self.now;
+        match undo {
+            Undo::Lift(condition) => self.effects.push(Effect::Lift(condition)),
+            Undo::Restart { host, comes_back, contacts } => self.bring_back(host, comes_back, contacts),
+            Undo::Thaw(host) => {
+                self.hosts[host].frozen -= 1;
+                self.hosts[host].eased = Some(now);
+                self.effects.push(Effect::Resume(host));
+            }
+            Undo::UnblockIo(host) => {
+                self.hosts[host].blocked -= 1;
+                self.hosts[host].eased = Some(now);
+                if self.hosts[host].blocked == 0 {
+                    self.effects.push(Effect::Flush(host));
+                    self.effects.push(Effect::Input(host, HostInput::Stalled(false)));
+                    self.effects.push(Effect::Resume(host));
+                }
+            }
+            Undo::Service(host, added) => {
+                self.hosts[host].machine.service -= added;
+                self.hosts[host].eased = Some(now);
+            }
+            Undo::Queue(host, bytes) => {
+                let cramped = &mut self.hosts[host].cramped;
+                if let Some(place) = cramped.iter().position(|known| *known == bytes) {
+                    cramped.swap_remove(place);
+                }
+            }
+            Undo::Drift(host, _) => {
+                let other = self.faults.still(|undo| match undo {
+                    Undo::Drift(of, ppm) if *of == host => Some(*ppm),
+                    _ => None,
+                });
+                self.hosts[host].clock.drift(now, other.unwrap_or_default());
+                self.clock_eased(host);
+            }
+            Undo::Grain(host, _) => {
+                let other = self.faults.still(|undo| match undo {
+                    Undo::Grain(of, grain) if *of == host => Some(*grain),
+                    _ => None,
+                });
+                self.hosts[host].clock.coarsen(other.unwrap_or_default());
+                self.clock_eased(host);
+            }
+            Undo::Lateness(host, _) => {
+                let other = self.faults.still(|undo| match undo {
+                    Undo::Lateness(of, late) if *of == host => Some(late.clone()),
+                    _ => None,
+                });
+                self.hosts[host].clock.delay_timers(other);
+                self.clock_eased(host);
+            }
+            Undo::SetBack(host) => {
+                if !self.faults.still_does(&Undo::SetBack(host)) {
+                    self.hosts[host].clock.go_on(now);
+                }
+                self.clock_eased(host);
+            }
+            Undo::ResumeClock(host) => {
+                if !self.faults.still_does(&Undo::ResumeClock(host)) {
+                    self.hosts[host].clock.stop(now, false);
+                }
+                self.hosts[host].frozen -= 1;
+                self.hosts[host].eased = Some(now);
+                self.effects.push(Effect::Resume(host));
+            }
+            Undo::DiskSpace(host) => {
+                let full = self.faults.still_does(&Undo::DiskSpace(host));
+                self.hosts[host].disk.set_full(full);
+            }
+        }
+    }
+
+    /// A fault of a host's clock is over; others may not be.
+    fn clock_eased(&mut self, host: HostId) {
+        let wrong = self.faults.still(|undo| match undo {
+            Undo::Drift(of, _) | Undo::Grain(of, _) | Undo::Lateness(of, _) | Undo::SetBack(of) => {
+                (*of == host).then_some(Time::MAX)
+            }
+            _ => None,
+        });
+        self.hosts[host].clock_wrong_until = Some(wrong.unwrap_or(self.now));
+        self.effects.push(Effect::Rearm(host));
+    }
+}

@@ -1,0 +1,97 @@
+//! Whom a fault strikes, by number: what a script leaves to chance tells nobody who froze.
+
+use super::{FaultKind, LinkPick, Pick, Shape};
+use crate::net::{HostId, Links, Net};
+use crate::rng::SeededRng;
+
+impl FaultKind {
+    pub(crate) fn picks(&mut self) -> Vec<&mut Pick> {
+        match self {
+            Self::Loss { links, .. }
+            | Self::Burst { links, .. }
+            | Self::Duplicate { links, .. }
+            | Self::Reorder { links, .. }
+            | Self::Replay { links, .. }
+            | Self::Corrupt { links, .. }
+            | Self::Truncate { links, .. }
+            | Self::DropType { links, .. }
+            | Self::DropNth { links, .. }
+            | Self::Delay { links, .. }
+            | Self::Rate { links, .. }
+            | Self::Mtu { links, .. }
+            | Self::Block { links, .. }
+            | Self::SlowStreams { links, .. }
+            | Self::Clog { links } => {
+                let LinkPick { from, to, .. } = links;
+                vec![from, to]
+            }
+            Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } => match shape {
+                Shape::Apart(members) | Shape::OneWay(members) => vec![members],
+                _ => Vec::new(),
+            },
+            Self::SwizzleClog { members, .. }
+            | Self::ResetStreams { members, .. }
+            | Self::Crash { members, .. }
+            | Self::CrashAt { members, .. }
+            | Self::PowerLoss { members, .. }
+            | Self::Freeze { members }
+            | Self::FreezeAt { members, .. }
+            | Self::BlockIo { members }
+            | Self::Pauses { members, .. }
+            | Self::Naps { members, .. }
+            | Self::SlowCpu { members, .. }
+            | Self::ClockJump { members, .. }
+            | Self::ClockBack { members, .. }
+            | Self::ClockDrift { members, .. }
+            | Self::CoarseTimers { members, .. }
+            | Self::LateTimers { members, .. }
+            | Self::Suspend { members }
+            | Self::FullDisk { members }
+            | Self::Hostile { members, .. } => vec![members],
+        }
+    }
+
+    /// The members that it is about, where whoever is picked is named; empty: all of them.
+    #[must_use]
+    pub fn members(&self) -> Vec<HostId> {
+        // A partition concerns both sides, and a lie whoever hears it.
+        if let Self::Partition { .. } | Self::Flap { .. } | Self::Mend { .. } | Self::Hostile { .. } = self {
+            return Vec::new();
+        }
+        let mut of = self.clone();
+        let named = of.picks().into_iter().map(|pick| match pick {
+            Pick::These(hosts) => Some(std::mem::take(hosts)),
+            // To all, or from all: all are concerned.
+            _ => None,
+        });
+        named.collect::<Option<Vec<_>>>().unwrap_or_default().concat()
+    }
+
+    /// What it does at this moment among `n` hosts, in the words of a script that leaves nobody to chance:
+    /// `picks` says whom chance picks.
+    pub(super) fn struck(&self, n: usize, net: &Net, picks: &mut SeededRng) -> FaultKind {
+        let mut trouble = self.clone();
+        if let Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } = &mut trouble
+        {
+            match shape.links(n, net, picks) {
+                // Two sides are told by one of them.
+                Links::Across(side) if !side.is_empty() && side.values().all(|group| *group == 1) => {
+                    *shape = Shape::Apart(Pick::These(side.into_keys().collect()));
+                }
+                Links::Between { to: deaf, .. } => {
+                    *shape = Shape::OneWay(Pick::These(deaf.into_iter().collect()));
+                }
+                _ => {}
+            }
+            return trouble;
+        }
+        for pick in trouble.picks() {
+            if let Pick::Random(_) | Pick::Share(_) | Pick::Zone(_) = pick {
+                let mut hosts = pick.of(n, net, picks);
+                hosts.sort_unstable();
+                *pick = Pick::These(hosts);
+            }
+        }
+        trouble
+    }
+}
