@@ -1,7 +1,16 @@
-//! What Serf adds to membership: intents, events, queries, tags, coordinates.
+//! The Serf layer on top of SWIM: member status, user events, queries, coordinates and snapshots.
 //!
-//! The layer is fed by the node with what SWIM noticed and with the Serf messages that arrived; it
-//! speaks through SWIM's broadcast queue.
+//! The node passes it SWIM's notices and the received Serf messages. It sends through SWIM's gossip.
+//!
+//! | source | contents |
+//! |---|---|
+//! | `events/` | user events; `delivery.rs` hands them to the application |
+//! | `queries/` | queries (`send.rs`, `respond.rs`), key rotation, event receipts, large messages |
+//! | `members/` | member status and member events, intents, leaving, removal, reaping |
+//! | `restart/` | writing and reading the snapshot |
+//! | `coordinates/` | network coordinates (Vivaldi) |
+//! | `push_pull.rs` | Serf's part of a push/pull |
+//! | `usage.rs` | the size and limit of each table |
 
 #[doc(hidden)]
 #[deprecated(note = "use `tidings_core::{LamportClock, LamportTime}`")]
@@ -17,21 +26,18 @@ pub mod tags {
 pub(crate) mod coordinates;
 pub(crate) mod events;
 pub(crate) mod members;
-mod missing;
 mod push_pull;
 pub(crate) mod queries;
 pub(crate) mod restart;
 mod usage;
-pub use crate::serf::coordinates::coordinate;
-pub use crate::serf::coordinates::vivaldi;
-pub use crate::serf::events::coalesce;
-pub use crate::serf::events::dedup;
-pub use crate::serf::events::delivered as told;
-pub use crate::serf::members::intent;
-pub use crate::serf::queries::filter;
-pub use crate::serf::queries::keys;
-pub use crate::serf::restart::restore;
-pub use crate::serf::restart::snapshot;
+
+pub use self::coordinates::{coordinate, vivaldi};
+#[doc(hidden)]
+pub use self::events::dedup;
+pub use self::events::{coalesce, delivered as told};
+pub use self::members::intent;
+pub use self::queries::{filter, keys};
+pub use self::restart::{restore, snapshot};
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -54,7 +60,7 @@ use crate::serf::members::non_members::NonMembers;
 use crate::serf::queries::large_messages::LargeMessages;
 #[cfg(feature = "testing")]
 pub(crate) use crate::serf::queries::large_messages::{OFFER, Offer, WANT};
-use crate::serf::queries::open_queries::{KeyAnswer, OpenQuery, PendingQuery};
+use crate::serf::queries::open_queries::{OpenQuery, PendingQuery, ReturnAddress};
 use crate::serf::restart::restore::Restored;
 use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
@@ -121,7 +127,7 @@ pub(crate) struct Serf {
     /// Queries this node may answer.
     pending: BTreeMap<QueryId, PendingQuery>,
     /// Key operations done here that wait for the keyring to be written.
-    key_answers: BTreeMap<PersistId, KeyAnswer>,
+    key_answers: BTreeMap<PersistId, ReturnAddress>,
     next_persist: u64,
     member_events: Option<Box<MemberCoalescer>>,
     /// `None`: user events are told as they come.

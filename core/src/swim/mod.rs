@@ -1,7 +1,18 @@
-//! SWIM with Lifeguard: who is there, and who is alive.
+//! Membership and failure detection: SWIM with Lifeguard.
 //!
-//! The layer is fed by the node with decoded messages and passed deadlines; what it notices about
-//! members it leaves for the Serf layer to make sense of.
+//! The node passes this layer decoded messages (from `../datagram.rs` and `../exchange.rs`) and expired timers.
+//! It reports changes of members to the Serf layer as notices.
+//!
+//! | source | contents |
+//! |---|---|
+//! | `table/` | the member table, a member, its tags and meta |
+//! | `detection/` | probes (`probe.rs`), suspicions, local health |
+//! | `claims/` | applying alive, suspect and dead messages (`merge.rs`), address conflicts |
+//! | `spreading/` | gossip of updates, random or on rings |
+//! | `joining/` | joins, seed addresses, push/pull, TCP streams |
+//! | `packets.rs` | assembling and encrypting outgoing datagrams |
+//! | `encrypting_peers.rs` | the peers that encrypt before this node does |
+//! | `usage.rs` | the size and limit of each table |
 
 pub(crate) mod claims;
 pub(crate) mod detection;
@@ -31,14 +42,14 @@ use crate::lamport::LamportTime;
 use crate::swim::claims::address_conflict::AddressConflicts;
 use crate::swim::detection::awareness::Awareness;
 use crate::swim::detection::diagnostic_probe::DiagnosticProbe;
-use crate::swim::detection::probe_state::{CRC_SINCE, ProbeState};
+use crate::swim::detection::probe_state::ProbeState;
 use crate::swim::detection::stall::Stall;
 use crate::swim::detection::suspicion_table::Suspicions;
 use crate::swim::joining::join_table::{JoinOutcome, Joins};
 use crate::swim::joining::seeds::SeedSearch;
 use crate::swim::joining::streams::Streams;
 use crate::swim::packets::Packets;
-use crate::swim::spreading::gossip::{BroadcastQueues, Class, Limits, MESSAGE_OVERHEAD, Waiter};
+use crate::swim::spreading::gossip::{BroadcastQueues, Class, Limits, Waiter};
 use crate::swim::spreading::retransmit_limit::{change_limit, transmit_limit};
 use crate::swim::spreading::rings::Rings;
 use crate::swim::table::claim::Accusation;
@@ -49,7 +60,8 @@ use crate::swim::table::tags::Tags;
 use crate::time::Time;
 use crate::timers::Tick;
 use crate::trie::Record as _;
-use crate::wire::limits::CRC_OVERHEAD;
+use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
+use crate::wire::member::CRC_SINCE;
 
 /// Members gossiped to last that the next round leaves out, at most.
 const RECENT_TARGETS_MAX: usize = 12;
@@ -263,12 +275,12 @@ impl Swim {
 
     /// Bytes for messages in a packet with such a checksum.
     fn room(&self, cx: &Context, checksum: usize) -> usize {
-        cx.config.packet.size - MESSAGE_OVERHEAD - checksum - self.packets.overhead()
+        cx.config.packet.size - COMPOUND_PART_OVERHEAD - checksum - self.packets.overhead()
     }
 
     /// Bytes of the largest message that can be gossiped.
     pub(crate) fn message_max(&self, cx: &Context) -> usize {
-        self.room(cx, CRC_OVERHEAD) - MESSAGE_OVERHEAD
+        self.room(cx, CRC_OVERHEAD) - COMPOUND_PART_OVERHEAD
     }
 
     fn limits(&self, cx: &Context) -> Limits {
@@ -376,7 +388,7 @@ impl Swim {
     /// Puts what is new behind a message of `len` bytes to a member: digests if it is told on the rings, otherwise
     /// the updates themselves.
     fn piggyback(&mut self, cx: &mut Context, len: usize, name: &str) {
-        let taken = len + 2 * MESSAGE_OVERHEAD + self.packets.overhead();
+        let taken = len + 2 * COMPOUND_PART_OVERHEAD + self.packets.overhead();
         let free = cx.config.packet.size.saturating_sub(taken);
         let known = self.members.known(name);
         let (on_rings, keeps_registry) = known.map_or((false, false), |member| {

@@ -57,6 +57,11 @@ impl fmt::Display for Status {
     }
 }
 
+/// Lowest [`Versions::protocol_max`] at which a member understands a ping over TCP, a nack, a checksum.
+pub(crate) const STREAM_PING_SINCE: u8 = 3;
+pub(crate) const NACK_SINCE: u8 = 4;
+pub(crate) const CRC_SINCE: u8 = 5;
+
 /// The six version bytes of an alive message: ranges and current versions of both layers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Versions {

@@ -1,4 +1,10 @@
-//! FOLDER
+//! Network coordinates, which estimate round-trip times (`core/docs/serf.md#coordinates`).
+//!
+//! | source | contents |
+//! |---|---|
+//! | `coordinate.rs` | a coordinate, distances, the wire format |
+//! | `vivaldi.rs` | updating the local coordinate from a round trip |
+//! | `peers.rs` | the coordinates and round trips of other nodes |
 
 pub mod coordinate;
 pub(crate) mod peers;

@@ -1,4 +1,14 @@
-//! FOLDER
+//! Member status as the application sees it (`core/docs/serf.md#status`).
+//!
+//! | source | contents |
+//! |---|---|
+//! | `status.rs` | status changes, join and leave intents, member events |
+//! | `leave.rs` | this node's graceful leave |
+//! | `removal.rs` | force-leave and prune of another member |
+//! | `stuck_leaving.rs` | repair of a `leaving` status that does not end |
+//! | `reap.rs` | reconnecting to failed members, and reaping |
+//! | `non_members.rs` | state about names outside the member table, such as pruned ones |
+//! | `intent.rs` | the buffer for intents about unknown members |
 
 pub mod intent;
 pub(crate) mod leave;

@@ -19,7 +19,8 @@ use crate::context::{Context, reply};
 use crate::serf::queries::expected_replies::QUERIES_SINCE;
 use crate::serf::queries::internal::CONFLICT_QUERY;
 use crate::serf::queries::open_queries::QueryPurpose;
-use crate::serf::queries::tallies::known_as;
+use crate::serf::queries::send::retry_filter;
+use crate::serf::queries::tallies::RemovalTally;
 use crate::serf::{Serf, Wait, user_message};
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::{Class, Waiter};
@@ -38,8 +39,6 @@ const WAITING_MAX: usize = 64;
 const ASKING_MAX: usize = 4;
 /// Members that are told one by one; more of them are told by gossip.
 const TOLD_MAX: usize = 16;
-/// Bytes of names in a question to some members; with more of them, all are asked.
-const NAMES_BYTES_MAX: usize = 512;
 /// Time from one question to the next: it doubles from the first to the last.
 const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
 /// After so long the application is told how things stand: longer than it takes to find out that a member that was
@@ -65,29 +64,7 @@ pub(crate) struct Removal {
     since: Option<Time>,
     gap: Duration,
     /// Members that still have to agree, if these are few enough to be asked alone.
-    open: Vec<Name>,
-}
-
-/// What the members say of the one that is removed, while it is counted.
-#[derive(Clone, Debug)]
-pub(crate) struct RemovalTally {
-    name: Name,
-    /// How many are to answer.
-    awaited: usize,
-    /// How each of them knows it.
-    answers: BTreeMap<Name, Status>,
-}
-
-impl RemovalTally {
-    pub(crate) fn count(&mut self, from: &Name, payload: &[u8]) {
-        if let Some(status) = known_as(payload) {
-            self.answers.insert(from.clone(), status);
-        }
-    }
-
-    pub(crate) fn is_complete(&self) -> bool {
-        self.answers.len() >= self.awaited
-    }
+    open: Vec<String>,
 }
 
 /// Whether this is how a member is to be known after its removal.
@@ -106,12 +83,12 @@ const fn is_there(member: &Member) -> bool {
 
 /// The members that are asked about one, in the order of the view: all that live and understand queries, or those of
 /// them in `open`. The one in question has no say.
-fn asked<'s>(swim: &'s Swim, name: &'s str, open: &'s [Name]) -> impl Iterator<Item = &'s Member> {
+fn asked<'s>(swim: &'s Swim, name: &'s str, open: &'s [String]) -> impl Iterator<Item = &'s Member> {
     swim.members.view().iter().filter(move |member| {
         member.status == Status::Alive
             && member.identity.versions.delegate_cur >= QUERIES_SINCE
             && member.name() != name
-            && (open.is_empty() || open.contains(&member.identity.name))
+            && (open.is_empty() || open.iter().any(|name| name == member.name()))
     })
 }
 
@@ -296,18 +273,20 @@ impl Serf {
         }
         removal.next = None;
         removal.since.get_or_insert(cx.now);
-        let awaited = asked(swim, name, &removal.open).count();
-        let tally = RemovalTally { name: name.clone(), awaited, answers: BTreeMap::new() };
-        if awaited == 0 {
-            return self.on_removal_told(cx, swim, tally);
+        let expected = asked(swim, name, &removal.open).count();
+        let tally = RemovalTally { name: name.clone(), expected, answers: BTreeMap::new() };
+        if expected == 0 {
+            return self.on_removal_tally(cx, swim, tally);
         }
         let params = QueryParams {
             name: CONFLICT_QUERY.into(),
             payload: Bytes::copy_from_slice(name.as_bytes()),
-            nodes: removal.open.iter().map(|name| String::from(&**name)).collect(),
+            nodes: removal.open.clone(),
             ..QueryParams::default()
         };
-        let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Removal(tally), None) else { return };
+        let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) else {
+            return;
+        };
         let Some(removal) = self.absent().removals.get_mut(name) else { return };
         if error == CommandError::TooManyQueries || !removal.open.is_empty() {
             removal.open = Vec::new();
@@ -322,7 +301,7 @@ impl Serf {
     }
 
     /// All have said how they know the member, or their time is over.
-    pub(crate) fn on_removal_told(&mut self, cx: &mut Context, swim: &mut Swim, tally: RemovalTally) {
+    pub(crate) fn on_removal_tally(&mut self, cx: &mut Context, swim: &mut Swim, tally: RemovalTally) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
         }
@@ -357,12 +336,8 @@ impl Serf {
         }
         if !is_over && cx.now < since + GIVE_UP_AFTER {
             self.resend_removal(cx, swim, &name, &removal, &differ);
-            let open = differ.into_iter().map(|(member, _)| member).chain(silent);
-            removal.open = open.filter(|member| swim.members.view().get(member).is_some()).collect();
-            let bytes: usize = removal.open.iter().map(|member| member.len()).sum();
-            if bytes > NAMES_BYTES_MAX {
-                removal.open = Vec::new();
-            }
+            let open = differ.iter().map(|(member, _)| member).chain(&silent);
+            removal.open = retry_filter(open.filter(|member| swim.members.view().get(member).is_some()));
             let next = cx.now + removal.gap;
             // Who waits is not kept waiting by the last gap.
             let end = since + PATIENCE;

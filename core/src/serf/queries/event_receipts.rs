@@ -6,8 +6,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +15,7 @@ use crate::context::{Context, reply};
 use crate::lamport::LamportTime;
 use crate::serf::events::delivered::{EventId, fingerprint};
 use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress};
+use crate::serf::queries::send::retry_filter;
 use crate::serf::queries::tidings_only;
 use crate::serf::{Serf, Wait};
 use crate::swim::Swim;
@@ -46,8 +45,6 @@ const NOT_YET: u8 = 0;
 /// It joined later, or the event is too old for it.
 const NEVER: u8 = 1;
 const HAS: u8 = 2;
-/// Bytes of names that a ping may hold; if those that are silent take more, all members are pinged.
-const NAMES_MAX: usize = 512;
 
 /// What is known so far.
 #[derive(Clone, Debug)]
@@ -75,15 +72,6 @@ impl ReceiptTally {
             Some(answer) => *answer == NOT_YET,
             None => self.acks.get(name).is_none_or(|acks| *acks < PINGS),
         }
-    }
-
-    /// Those that have not answered, if a ping can name them.
-    fn silent(&self) -> Vec<String> {
-        let silent = || self.awaited.iter().filter(|name| !self.answers.contains_key(*name));
-        if silent().map(|name| name.len()).sum::<usize>() > NAMES_MAX {
-            return Vec::new();
-        }
-        silent().map(|name| String::from(&**name)).collect()
     }
 
     fn report(&self, swim: &Swim) -> EventReceipts {
@@ -154,14 +142,15 @@ impl Serf {
         }
         tally.awaited = awaited;
         let gap = tally.gap;
-        let mut params = QueryParams { timeout: gap.saturating_mul(LATE), ..QueryParams::default() };
-        if tally.pings && tally.awaited.iter().any(|name| !tally.answers.contains_key(name)) {
-            (params.name, params.ack, params.nodes) = (PING_QUERY.into(), true, tally.silent());
+        let silent = tally.awaited.iter().filter(|name| !tally.answers.contains_key(*name));
+        let mut params = if tally.pings && silent.clone().next().is_some() {
+            let nodes = retry_filter(silent);
+            QueryParams { name: PING_QUERY.into(), ack: true, nodes, ..QueryParams::default() }
         } else {
             let (ltime, print) = tally.event;
-            (params.name, params.tags) = (QUERY.into(), alloc::vec![tidings_only::filter()]);
-            params.payload = [ltime.0.to_be_bytes(), print.to_be_bytes()].concat().into();
-        }
+            tidings_only::params(QUERY, [ltime.0.to_be_bytes(), print.to_be_bytes()].concat().into())
+        };
+        params.timeout = gap.saturating_mul(LATE);
         if tally.pings {
             tally.gap = (2 * gap).min(GAP_MAX.max(gap));
         }
@@ -169,7 +158,7 @@ impl Serf {
         cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
         self.waits.insert(waiter, Wait::Heard(tally));
         // If it cannot be asked, as with too many queries open, the next question may be.
-        let _ = self.ask(cx, swim, &params, QueryPurpose::Heard(waiter), None);
+        let _ = self.ask(cx, swim, &params, QueryPurpose::Receipts(waiter), None);
     }
 
     /// A member has answered, or acknowledged a ping (`None`).

@@ -17,11 +17,13 @@ use crate::error::Refusal;
 use crate::holdings::ResourceUsage;
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::{PendingQuery, QueryPurpose, ReturnAddress};
+use crate::serf::queries::tallies::Tally;
 use crate::serf::queries::tidings_only;
 use crate::swim::Swim;
 use crate::swim::detection::diagnostic_probe::{DiagnosticProbe, ROUNDS};
 use crate::swim::spreading::retransmit_limit::decades;
 use crate::swim::table::member::{Member, Status};
+use crate::swim::table::members::Name;
 use crate::time::Time;
 use crate::timers::Key;
 use crate::trouble_log::{self, ProbeOutcome};
@@ -45,24 +47,39 @@ const WATCHED: [&str; 3] = ["intent queue", "event queue", "query queue"];
 
 /// The answers, while they are gathered.
 #[derive(Clone, Debug)]
-pub(crate) struct EvidenceTally {
+struct EvidenceTally {
     token: Token,
     /// Members that live, of whom all may answer.
     expected: usize,
     witnesses: Vec<Reporter>,
 }
 
-impl EvidenceTally {
-    pub(crate) fn count(&mut self, now: Time, from: &str, payload: &[u8]) {
+impl Tally for EvidenceTally {
+    fn count(&mut self, now: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
         if let Ok(said) = MemberReport::decode(payload)
             && self.witnesses.len() < WITNESSES_MAX
         {
-            self.witnesses.push(Reporter { name: from.into(), at: now, said });
+            self.witnesses.push(Reporter { name: String::from(&**from), at: now, said });
         }
+        self.witnesses.len() >= self.expected
     }
 
-    pub(crate) fn is_complete(&self) -> bool {
-        self.witnesses.len() >= self.expected
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, swim: &mut Swim) {
+        let known = |member: &Member| KnownMember {
+            name: member.name().into(),
+            addr: member.addr(),
+            status: member.status,
+            testifies: member.identity.keeps_registry(),
+        };
+        let mut members: Vec<KnownMember> = swim.members.view().iter().map(known).collect();
+        members.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        let evidence = Evidence {
+            asker: String::from(&*swim.me),
+            patience: cx.config.probe.timeout,
+            members,
+            witnesses: self.witnesses,
+        };
+        reply(cx, self.token, Ok(Reply::Examined(Box::new(evidence))));
     }
 }
 
@@ -78,28 +95,9 @@ impl Serf {
             ..tidings_only::params(QUERY, Bytes::new())
         };
         let tally = EvidenceTally { token, expected, witnesses: Vec::new() };
-        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Evidence(tally), None) {
+        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) {
             reply(cx, token, Err(error));
         }
-    }
-
-    /// All have answered, or their time is over.
-    pub(crate) fn on_evidence_told(&mut self, cx: &mut Context, swim: &mut Swim, tally: EvidenceTally) {
-        let known = |member: &Member| KnownMember {
-            name: member.name().into(),
-            addr: member.addr(),
-            status: member.status,
-            testifies: member.identity.keeps_registry(),
-        };
-        let mut members: Vec<KnownMember> = swim.members.view().iter().map(known).collect();
-        members.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        let evidence = Evidence {
-            asker: String::from(&*swim.me),
-            patience: cx.config.probe.timeout,
-            members,
-            witnesses: tally.witnesses,
-        };
-        reply(cx, tally.token, Ok(Reply::Examined(Box::new(evidence))));
     }
 
     /// Somebody asks what this node has noticed. It tries some members first.

@@ -1,6 +1,7 @@
 //! Queries that nodes answer by themselves: the vote about a name, the keyring
 //! (`core/docs/serf.md#internal-queries`).
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -13,12 +14,10 @@ use crate::error::Refusal;
 use crate::input::{PersistId, WriteId};
 use crate::output::{Output, Persist};
 use crate::serf::Serf;
-use crate::serf::queries::event_receipts;
-use crate::serf::queries::evidence;
 use crate::serf::queries::keys::{KeyListing, KeyTally, NoKeyring};
-use crate::serf::queries::large_messages;
-use crate::serf::queries::open_queries::{KeyAnswer, PING_QUERY, QueryPurpose, ReturnAddress};
+use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tallies::{KeyVote, NameVote};
+use crate::serf::queries::{event_receipts, evidence, large_messages};
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
 use crate::timers::Key;
@@ -55,8 +54,8 @@ impl Serf {
             payload: Bytes::copy_from_slice(swim.me.as_bytes()),
             ..QueryParams::default()
         };
-        let asked = self.ask(cx, swim, &params, QueryPurpose::Name(NameVote::default()), None);
-        swim.name_vote_running = asked.is_ok();
+        let vote = Box::<NameVote>::default();
+        swim.name_vote_running = self.ask(cx, swim, &params, QueryPurpose::Tally(vote), None).is_ok();
     }
 
     /// The application changes or lists the keys of the whole cluster.
@@ -77,7 +76,7 @@ impl Serf {
         serf::KeyRequest { key }.encode(&mut payload);
         let params = QueryParams { name: name.into(), payload: payload.into(), ..QueryParams::default() };
         let vote = KeyVote { token, tally: KeyTally::new(swim.members.with_status(Status::Alive)) };
-        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Keys(vote), None) {
+        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Tally(Box::new(vote)), None) {
             reply(cx, token, Err(error));
         }
     }
@@ -171,7 +170,7 @@ impl Serf {
             let id = WriteId::Keyring(self.next_persist).into();
             self.next_persist += 1;
             let keys = swim.packets.keyring().keys().map(Bytes::copy_from_slice).collect();
-            self.key_answers.insert(id, KeyAnswer { back: back.clone() });
+            self.key_answers.insert(id, back.clone());
             cx.timers.set(Key::Persist(id), cx.now + cx.config.leave.broadcast_timeout);
             cx.outputs.push_back(Output::Persist(Persist::Keyring { id, keys }));
             return;
@@ -188,7 +187,7 @@ impl Serf {
         result: Result<(), String>,
     ) {
         cx.timers.cancel(&Key::Persist(id));
-        if let Some(KeyAnswer { back }) = self.key_answers.remove(&id) {
+        if let Some(back) = self.key_answers.remove(&id) {
             self.answer_key(cx, swim, &back, result);
         }
     }

@@ -187,7 +187,8 @@ impl Serf {
         let stage = Stage::Here { frame: frame_of(message), offer: None };
         let kept = Message { size: offer.size, since: cx.now, stage, askers: BTreeMap::new() };
         self.large.get_or_insert_default().keep(cx, offer.hash, kept);
-        let asked = self.query_tidings_members(cx, swim, OFFER, offer.encode().into(), QueryPurpose::Nobody);
+        let params = tidings_only::params(OFFER, offer.encode().into());
+        let asked = self.ask(cx, swim, &params, QueryPurpose::OneWay, None);
         if asked.is_err() {
             cx.metrics.broadcasts_dropped += 1;
         }

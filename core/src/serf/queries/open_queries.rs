@@ -1,14 +1,13 @@
 //! The queries under way: those this node asked, and those it may answer.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use crate::event::QueryId;
-use crate::serf::members::removal::RemovalTally;
-use crate::serf::queries::evidence::EvidenceTally;
 use crate::serf::queries::expected_replies::ExpectedReplies;
-use crate::serf::queries::tallies::{KeyVote, NameVote};
+use crate::serf::queries::tallies::Tally;
 use crate::swim::spreading::gossip::Waiter;
 use crate::swim::table::members::Name;
 use crate::time::Time;
@@ -42,18 +41,12 @@ pub(crate) struct OpenQuery {
 pub(crate) enum QueryPurpose {
     /// The application, told by [`Event::Answer`](crate::Event::Answer).
     Application,
-    /// A key operation.
-    Keys(KeyVote),
-    /// The vote about the own name.
-    Name(NameVote),
-    /// A removal.
-    Removal(RemovalTally),
-    /// An event, of which is to be known who has it.
-    Heard(Waiter),
-    /// What the members have noticed.
-    Evidence(EvidenceTally),
-    /// Nobody: no answer is expected.
-    Nobody,
+    /// A tally, which counts the responses.
+    Tally(Box<dyn Tally>),
+    /// The receipts of an event, which are collected over several queries.
+    Receipts(Waiter),
+    /// No response is expected.
+    OneWay,
 }
 
 /// Where the answer to a query goes.
@@ -83,10 +76,4 @@ pub(crate) struct PendingQuery {
     pub(crate) back: ReturnAddress,
     pub(crate) deadline: Time,
     pub(crate) responded: bool,
-}
-
-/// A key operation done here, whose answer waits for the keyring to be written.
-#[derive(Clone, Debug)]
-pub(crate) struct KeyAnswer {
-    pub(crate) back: ReturnAddress,
 }

@@ -1,6 +1,7 @@
 //! Queries this node asks: sending them, collecting what comes back (`core/docs/serf.md#queries`).
 
 use alloc::collections::BTreeSet;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -22,6 +23,15 @@ use crate::swim::table::member::Status;
 use crate::swim::table::members::Name;
 use crate::timers::Key;
 use crate::wire::serf_message::{self as serf, Filters, encode_filters};
+
+/// Bytes of member names that the node filter of a repeated query may take.
+const NAMES_BYTES_MAX: usize = 512;
+
+/// The node filter that repeats a query to some members. Empty, which selects all members, if the names are too long.
+pub(crate) fn retry_filter<'a>(names: impl Iterator<Item = &'a Name> + Clone) -> Vec<String> {
+    let fits = names.clone().map(|name| name.len()).sum::<usize>() <= NAMES_BYTES_MAX;
+    if fits { names.map(|name| String::from(&**name)).collect() } else { Vec::new() }
+}
 
 impl Serf {
     /// The application asks the cluster.
@@ -168,30 +178,16 @@ impl Serf {
                     self.on_query_over(cx, swim, id);
                 }
             }
-            QueryPurpose::Keys(vote) if !response.is_ack() => {
-                vote.count(&from, payload);
-                if vote.is_complete() {
+            QueryPurpose::Tally(tally) => {
+                if !response.is_ack() && tally.count(cx.now, swim, &from, payload) {
                     self.on_query_over(cx, swim, id);
                 }
             }
-            QueryPurpose::Name(vote) if !response.is_ack() => vote.count(swim.addr, payload),
-            QueryPurpose::Removal(tally) if !response.is_ack() => {
-                tally.count(&from, payload);
-                if tally.is_complete() {
-                    self.on_query_over(cx, swim, id);
-                }
-            }
-            QueryPurpose::Heard(waiter) => {
+            QueryPurpose::Receipts(waiter) => {
                 let waiter = *waiter;
                 self.on_receipt(cx, swim, waiter, &from, (!response.is_ack()).then_some(payload));
             }
-            QueryPurpose::Evidence(tally) if !response.is_ack() => {
-                tally.count(cx.now, &from, payload);
-                if tally.is_complete() {
-                    self.on_query_over(cx, swim, id);
-                }
-            }
-            _ => {}
+            QueryPurpose::OneWay => {}
         }
     }
 
@@ -219,14 +215,8 @@ impl Serf {
                 let after = cx.now.min(open.deadline).since(open.started);
                 cx.event(Event::Answer(Answer { query: id, kind: AnswerKind::Done { after } }));
             }
-            QueryPurpose::Keys(vote) => vote.finish(cx),
-            QueryPurpose::Name(vote) => {
-                swim.name_vote_running = false;
-                vote.finish(cx);
-            }
-            QueryPurpose::Removal(tally) => self.on_removal_told(cx, swim, tally),
-            QueryPurpose::Evidence(tally) => self.on_evidence_told(cx, swim, tally),
-            QueryPurpose::Heard(_) | QueryPurpose::Nobody => {}
+            QueryPurpose::Tally(tally) => tally.finish(self, cx, swim),
+            QueryPurpose::Receipts(_) | QueryPurpose::OneWay => {}
         }
     }
 }

@@ -1,14 +1,49 @@
-//! Answers that are counted: a key operation in the whole cluster, and the vote about a name.
+//! Internal queries whose responses are counted: the [`Tally`] trait, and the tallies of Serf's own queries.
+//!
+//! To add such a query, implement [`Tally`], pass it to [`Serf::ask`], and answer it in
+//! [`Serf::answer_internal`].
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use core::fmt::Debug;
 use core::net::SocketAddr;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use crate::command::{CommandError, KeyReport, Reply, Token};
 use crate::context::{Context, reply};
 use crate::event::Event;
+use crate::serf::Serf;
 use crate::serf::queries::keys::{self, KeyTally};
+use crate::swim::Swim;
 use crate::swim::table::member::Status;
+use crate::swim::table::members::Name;
+use crate::time::Time;
 use crate::wire::serf_message::{self as serf, SerfType};
+
+/// Counts the responses to one internal query. The bounds preserve the auto traits of `Node`.
+pub(crate) trait Tally: CloneTally + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
+    /// Counts a member's first response. Returns `true` to close the query before its deadline.
+    fn count(&mut self, now: Time, swim: &Swim, from: &Name, payload: &[u8]) -> bool;
+
+    /// Acts on the result when the query closes.
+    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, swim: &mut Swim);
+}
+
+pub(crate) trait CloneTally {
+    fn clone_tally(&self) -> Box<dyn Tally>;
+}
+
+impl<T: Tally + Clone + 'static> CloneTally for T {
+    fn clone_tally(&self) -> Box<dyn Tally> {
+        Box::new(self.clone())
+    }
+}
+
+impl Clone for Box<dyn Tally> {
+    fn clone(&self) -> Self {
+        (**self).clone_tally()
+    }
+}
 
 /// A key operation in the whole cluster, while it is counted.
 #[derive(Clone, Debug)]
@@ -17,8 +52,8 @@ pub(crate) struct KeyVote {
     pub(crate) tally: KeyTally,
 }
 
-impl KeyVote {
-    pub(crate) fn count(&mut self, from: &str, payload: &[u8]) {
+impl Tally for KeyVote {
+    fn count(&mut self, _: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
         match body(payload, SerfType::KeyResponse).and_then(|body| serf::KeyResponse::decode(body).ok()) {
             Some(answer) => self.tally.record(
                 from,
@@ -31,13 +66,10 @@ impl KeyVote {
             ),
             None => self.tally.record_failure(from, "the answer cannot be understood"),
         }
-    }
-
-    pub(crate) fn is_complete(&self) -> bool {
         self.tally.is_complete()
     }
 
-    pub(crate) fn finish(self, cx: &mut Context) {
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, _: &mut Swim) {
         let report: Box<KeyReport> = Box::new(self.tally.into_report());
         let result = if report.failure().is_some() {
             Err(CommandError::Keys(report))
@@ -55,29 +87,47 @@ pub(crate) struct NameVote {
     matching: usize,
 }
 
-impl NameVote {
-    pub(crate) fn count(&mut self, own: SocketAddr, payload: &[u8]) {
+impl Tally for NameVote {
+    fn count(&mut self, _: Time, swim: &Swim, _: &Name, payload: &[u8]) -> bool {
         self.responses += 1;
         let known = known_member(payload).and_then(|answer| answer.member);
         self.matching +=
-            usize::from(known.is_some_and(|known| SocketAddr::new(known.addr, known.port) == own));
+            usize::from(known.is_some_and(|known| SocketAddr::new(known.addr, known.port) == swim.addr));
+        false
     }
 
-    pub(crate) fn finish(self, cx: &mut Context) {
-        let NameVote { responses, matching } = self;
+    fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, swim: &mut Swim) {
+        swim.name_vote_running = false;
+        let NameVote { responses, matching } = *self;
         if matching < responses / 2 + 1 && !bug!(cx, NeverYields) {
             cx.event(Event::NameLost { matching, responses });
         }
     }
 }
 
-fn known_member(payload: &[u8]) -> Option<serf::ConflictResponse<'_>> {
-    body(payload, SerfType::ConflictResponse).and_then(|body| serf::ConflictResponse::decode(body).ok())
+/// The status that each member reports for a member that is being removed.
+#[derive(Clone, Debug)]
+pub(crate) struct RemovalTally {
+    pub(crate) name: Name,
+    pub(crate) expected: usize,
+    pub(crate) answers: BTreeMap<Name, Status>,
 }
 
-/// The status that such an answer gives the member asked about; `None`: it cannot be understood.
-pub(crate) fn known_as(payload: &[u8]) -> Option<Status> {
-    known_member(payload).map(|answer| answer.member.map_or(Status::None, |member| member.status))
+impl Tally for RemovalTally {
+    fn count(&mut self, _: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
+        if let Some(answer) = known_member(payload) {
+            self.answers.insert(from.clone(), answer.member.map_or(Status::None, |member| member.status));
+        }
+        self.answers.len() >= self.expected
+    }
+
+    fn finish(self: Box<Self>, serf: &mut Serf, cx: &mut Context, swim: &mut Swim) {
+        serf.on_removal_tally(cx, swim, *self);
+    }
+}
+
+fn known_member(payload: &[u8]) -> Option<serf::ConflictResponse<'_>> {
+    body(payload, SerfType::ConflictResponse).and_then(|body| serf::ConflictResponse::decode(body).ok())
 }
 
 /// The body of a message that must have this type.

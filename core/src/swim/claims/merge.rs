@@ -13,7 +13,6 @@ use crate::event::Event;
 use crate::swim::claims::address_change::AddressChange;
 use crate::swim::claims::incarnation_limit;
 use crate::swim::claims::precedence::{VersionedState, overrides, refutation};
-use crate::swim::detection::probe_state::CRC_SINCE;
 use crate::swim::detection::restart::{is_restarting, set_restarting};
 use crate::swim::detection::suspicion::Suspicion;
 use crate::swim::spreading::gossip::Waiter;
@@ -24,6 +23,7 @@ use crate::swim::table::meta::foreign_datacenter;
 use crate::swim::{Notice, Swim};
 use crate::timers::Key;
 use crate::trace::{Cause, Decision};
+use crate::wire::member::CRC_SINCE;
 use crate::wire::message::{Alive, Dead, Flag, Suspect};
 
 impl Swim {

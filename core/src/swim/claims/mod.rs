@@ -1,4 +1,13 @@
-//! FOLDER
+//! Applies alive, suspect and dead messages to the member table (`core/docs/gossip.md#precedence`).
+//!
+//! | source | contents |
+//! |---|---|
+//! | `merge.rs` | every change of a member's state, and this node's refutation |
+//! | `precedence.rs` | which claim overrides which |
+//! | `incarnation_limit.rs` | the bound on forged incarnations |
+//! | `refutations.rs` | resending a refutation that an accuser has missed |
+//! | `address_change.rs` | whether a name may move to another address |
+//! | `address_conflict.rs` | pinging the old address to decide that |
 
 pub(crate) mod address_change;
 pub(crate) mod address_conflict;

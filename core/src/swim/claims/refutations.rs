@@ -5,12 +5,11 @@ use alloc::sync::Arc;
 
 use crate::context::Context;
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::MESSAGE_OVERHEAD;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::{Identity, Incarnation, State};
 use crate::trace::Cause;
 use crate::wire::compound::Compound;
-use crate::wire::limits::CRC_OVERHEAD;
+use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 
 /// What the sender of the packet being read has missed.
 #[derive(Clone, Debug, Default)]
@@ -42,7 +41,7 @@ impl Swim {
         let (alive, room) = (self.alive(cx, &accused), self.room(cx, CRC_OVERHEAD));
         let corrections = &mut self.packets.scratch().corrections;
         // What fits no more, the accuser hears when it says it again, or with a push/pull.
-        if corrections.alive.encoded_len() + 2 * MESSAGE_OVERHEAD + alive.len() <= room {
+        if corrections.alive.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + alive.len() <= room {
             corrections.alive.push(&alive);
             corrections.to = Some(accuser);
         }

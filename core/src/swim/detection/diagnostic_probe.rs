@@ -14,13 +14,12 @@ use crate::diagnosis::{HostNetwork, StreamTrial};
 use crate::event::QueryId;
 use crate::output::Output;
 use crate::swim::Swim;
-use crate::swim::detection::probe_state::{CRC_SINCE, STREAM_PING_SINCE};
-use crate::swim::spreading::gossip::MESSAGE_OVERHEAD;
 use crate::swim::table::member::{Identity, Member, Status};
 use crate::time::Time;
 use crate::timers::Key;
 use crate::trouble_log::ProbeOutcome;
-use crate::wire::limits::CRC_OVERHEAD;
+use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
+use crate::wire::member::{CRC_SINCE, STREAM_PING_SINCE};
 use crate::wire::message::{Ack, Ping, Source, Suspect};
 
 /// Members tried at a time. In a cluster that is not larger everybody tries everybody.
@@ -183,7 +182,7 @@ impl Swim {
         }
         if is_full {
             // Random, since packets are compressed where that saves bytes.
-            let taken = parts.encoded_len() + 2 * MESSAGE_OVERHEAD + ACK_OVERHEAD;
+            let taken = parts.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + ACK_OVERHEAD;
             let mut payload = alloc::vec![0; room.saturating_sub(taken)];
             cx.rng.fill(&mut payload);
             parts.push_with(|out| Ack { seq: NO_PING, payload: &payload }.encode(out));

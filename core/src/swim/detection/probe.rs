@@ -10,9 +10,7 @@ use crate::context::Context;
 use crate::diagnosis::StreamTrial;
 use crate::error::Refusal;
 use crate::swim::Swim;
-use crate::swim::detection::probe_state::{
-    CRC_SINCE, FORWARDS_MAX, ForwardedPing, NACK_SINCE, Probe, RoundTrip, STREAM_PING_SINCE,
-};
+use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;
 use crate::swim::table::claim::Accusation;
 use crate::swim::table::member::{Incarnation, Member, State};
@@ -20,6 +18,7 @@ use crate::swim::table::members::Name;
 use crate::timers::{Key, Tick};
 use crate::trace::{Decision, ProbeResult};
 use crate::trouble_log::ProbeOutcome;
+use crate::wire::member::{CRC_SINCE, NACK_SINCE, STREAM_PING_SINCE};
 use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Suspect};
 
 /// At which incarnation a member is suspect, and whether it understands checksums.

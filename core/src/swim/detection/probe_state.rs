@@ -14,10 +14,6 @@ use crate::time::Time;
 
 /// Pings sent for others and not yet answered, at most; a flood of requests beyond is refused.
 pub(crate) const FORWARDS_MAX: usize = 1024;
-/// Gossip protocol from which a peer understands a ping over a stream, a nack, a checksum.
-pub(crate) const STREAM_PING_SINCE: u8 = 3;
-pub(crate) const NACK_SINCE: u8 = 4;
-pub(crate) const CRC_SINCE: u8 = 5;
 
 /// The probe under way; a node has one at a time.
 #[derive(Clone, Debug)]

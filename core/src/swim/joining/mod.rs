@@ -1,4 +1,11 @@
-//! FOLDER
+//! Joining a cluster, and the TCP streams of all layers (`core/docs/gossip.md#joining`).
+//!
+//! | source | contents |
+//! |---|---|
+//! | `join.rs`, `join_table.rs` | a join through given addresses |
+//! | `seeds.rs` | repeated joins through seed addresses |
+//! | `push_pull.rs` | scheduling a push/pull, and merging its members |
+//! | `dial.rs`, `streams.rs` | opening, accepting and closing streams |
 
 pub(crate) mod dial;
 pub(crate) mod join;

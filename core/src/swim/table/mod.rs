@@ -1,4 +1,13 @@
-//! FOLDER
+//! The member table and its records. The rules that change a member's state are in `../claims`.
+//!
+//! | source | contents |
+//! |---|---|
+//! | `members.rs` | the table, random selection, the probe order |
+//! | `member.rs` | one member and its identity |
+//! | `tags.rs`, `meta.rs` | tags, and the feature markers after them |
+//! | `claim.rs` | decoded alive, suspect and dead messages |
+//! | `successors.rs`, `ring_order.rs` | gossip targets on the rings |
+//! | `version_counts.rs` | members by protocol version |
 
 pub(crate) mod claim;
 pub mod member;

@@ -17,7 +17,7 @@ use smallvec::SmallVec;
 use crate::context::{Context, give_back};
 use crate::trace::Decision;
 use crate::wire::compound::Compound;
-use crate::wire::limits::COMPOUND_PARTS_MAX;
+use crate::wire::limits::{COMPOUND_PART_OVERHEAD, COMPOUND_PARTS_MAX};
 
 pub(crate) use self::queue::Waiter;
 use self::queue::{Broadcast, Queue, Rank, Slot, Subject};
@@ -26,9 +26,6 @@ use self::schedule::{Next, RoundSchedule};
 /// Of a message's copies, one in this many is left to ride on pings and acks. With fewer copies than
 /// that, as below ten members, none can be spared.
 const TAIL_FRACTION: u32 = 6;
-
-/// Bytes a message costs in a packet beside its own: its length in the compound header.
-pub(crate) const MESSAGE_OVERHEAD: usize = 2;
 
 /// Bytes of changes of the registry that wait at most.
 const CHANGES_BYTES_MAX: usize = 1 << 20;
@@ -304,12 +301,12 @@ impl BroadcastQueues {
         for &class in classes {
             let mut taken: SmallVec<[Slot; 16]> = SmallVec::new();
             let mut tier = 0;
-            while added < most && free > MESSAGE_OVERHEAD {
+            while added < most && free > COMPOUND_PART_OVERHEAD {
                 let Some(queue) = self.queue_mut(class) else { break };
-                let Some((rank, slot)) = queue.fitting(free - MESSAGE_OVERHEAD, tier) else { break };
+                let Some((rank, slot)) = queue.fitting(free - COMPOUND_PART_OVERHEAD, tier) else { break };
                 queue.order.remove(&rank);
                 let Some(broadcast) = queue.get_mut(slot) else { break };
-                free -= MESSAGE_OVERHEAD + broadcast.bytes.len();
+                free -= COMPOUND_PART_OVERHEAD + broadcast.bytes.len();
                 tier = rank.transmits;
                 packet.push(&broadcast.bytes);
                 taken.push(slot);

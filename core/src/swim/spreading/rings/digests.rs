@@ -13,11 +13,11 @@ use super::{State, on_rings};
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::swim::Swim;
-use crate::swim::detection::probe_state::CRC_SINCE;
-use crate::swim::spreading::gossip::{Class, MESSAGE_OVERHEAD};
+use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::Identity;
 use crate::wire::digest::{self, Digest, ID_LEN};
-use crate::wire::limits::CRC_OVERHEAD;
+use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
+use crate::wire::member::CRC_SINCE;
 use crate::wire::message::malformed;
 
 /// IDs in one digest at most.
@@ -25,7 +25,7 @@ const IDS_MAX: usize = 160;
 /// IDs in a digest that rides on a ping or an ack.
 const RIDING_MAX: usize = 64;
 /// Bytes of the messages with what is given and its ages, beside IDs and ages.
-const GIVEN_OVERHEAD: usize = 2 * (MESSAGE_OVERHEAD + 3);
+const GIVEN_OVERHEAD: usize = 2 * (COMPOUND_PART_OVERHEAD + 3);
 
 impl Swim {
     /// Names what was learned lately to the next member in turn.
@@ -69,7 +69,7 @@ impl Swim {
     /// these classes.
     pub(in crate::swim) fn piggyback_digest(&mut self, cx: &Context, classes: &[Class], free: usize) {
         let Some(state) = &mut self.rings.state else { return };
-        let room = free.saturating_sub(MESSAGE_OVERHEAD + digest::overhead(&self.me));
+        let room = free.saturating_sub(COMPOUND_PART_OVERHEAD + digest::overhead(&self.me));
         let ids = state.store.piggybacked(cx.now, RIDING_MAX.min(room / ID_LEN), classes);
         if !ids.is_empty() {
             let me = &self.me;

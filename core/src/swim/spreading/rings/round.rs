@@ -10,10 +10,10 @@ use super::recent::Origin;
 use super::{State, Successors, on_rings};
 use crate::context::Context;
 use crate::swim::Swim;
-use crate::swim::spreading::gossip::{Class, MESSAGE_OVERHEAD};
+use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Identity, Member};
 use crate::wire::digest::{AGE_LEN, AGES_OVERHEAD, encode_ages};
-use crate::wire::limits::{COMPOUND_PARTS_MAX, CRC_OVERHEAD};
+use crate::wire::limits::{COMPOUND_PART_OVERHEAD, COMPOUND_PARTS_MAX, CRC_OVERHEAD};
 
 /// Packets of a round to one member at most; the rest waits for the next one.
 pub(super) const PACKETS_MAX: usize = 4;
@@ -23,7 +23,7 @@ const ORIGIN_FANOUT: usize = 4;
 /// Updates in a packet at most: one part is for their ages.
 const UPDATES_MAX: usize = COMPOUND_PARTS_MAX - 1;
 /// Bytes that an update costs in a packet beside its own.
-pub(super) const UPDATE_OVERHEAD: usize = MESSAGE_OVERHEAD + AGE_LEN;
+pub(super) const UPDATE_OVERHEAD: usize = COMPOUND_PART_OVERHEAD + AGE_LEN;
 
 /// An update on its way out.
 #[derive(Clone, Debug)]
@@ -156,7 +156,7 @@ impl Swim {
 
     /// Bytes for updates in a packet.
     pub(super) fn room_for_news(&self, cx: &Context) -> usize {
-        let room = self.room(cx, CRC_OVERHEAD) - MESSAGE_OVERHEAD - AGES_OVERHEAD;
+        let room = self.room(cx, CRC_OVERHEAD) - COMPOUND_PART_OVERHEAD - AGES_OVERHEAD;
         if bug!(cx, DoublesLimits) { 2 * room } else { room }
     }
 
