@@ -25,9 +25,9 @@ pub mod tags {
 
 pub(crate) mod coordinates;
 pub(crate) mod events;
-pub(crate) mod members;
+mod members;
 mod push_pull;
-pub(crate) mod queries;
+mod queries;
 pub(crate) mod restart;
 mod usage;
 

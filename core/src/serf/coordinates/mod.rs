@@ -7,5 +7,5 @@
 //! | `peers.rs` | the coordinates and round trips of other nodes |
 
 pub mod coordinate;
-pub(crate) mod peers;
+mod peers;
 pub mod vivaldi;

@@ -13,6 +13,6 @@ pub mod coalesce;
 #[doc(hidden)]
 pub mod dedup;
 pub mod delivered;
-pub(crate) mod delivery;
-pub(crate) mod reorder;
-pub(crate) mod user_event;
+pub(super) mod delivery;
+mod reorder;
+mod user_event;

@@ -11,9 +11,9 @@
 //! | `intent.rs` | the buffer for intents about unknown members |
 
 pub mod intent;
-pub(crate) mod leave;
-pub(crate) mod non_members;
-pub(crate) mod reap;
-pub(crate) mod removal;
-pub(crate) mod status;
-pub(crate) mod stuck_leaving;
+mod leave;
+pub(super) mod non_members;
+mod reap;
+pub(super) mod removal;
+mod status;
+mod stuck_leaving;

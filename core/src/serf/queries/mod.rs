@@ -13,18 +13,18 @@
 //! | `evidence.rs` | the members' reports for a diagnosis |
 //! | `large_messages.rs`, `direct_push.rs`, `transfer.rs` | events, queries and responses that exceed a datagram |
 
-pub(crate) mod direct_push;
-pub(crate) mod event_receipts;
-pub(crate) mod evidence;
-pub(crate) mod expected_replies;
+mod direct_push;
+pub(super) mod event_receipts;
+mod evidence;
+pub(super) mod expected_replies;
 pub mod filter;
-pub(crate) mod internal;
+pub(super) mod internal;
 pub mod keys;
-pub(crate) mod large_messages;
-pub(crate) mod open_queries;
-pub(crate) mod re2;
-pub(crate) mod respond;
-pub(crate) mod send;
-pub(crate) mod tallies;
-pub(crate) mod tidings_only;
-pub(crate) mod transfer;
+pub(super) mod large_messages;
+pub(super) mod open_queries;
+mod re2;
+mod respond;
+pub(super) mod send;
+pub(super) mod tallies;
+mod tidings_only;
+mod transfer;

@@ -10,4 +10,4 @@
 mod missing;
 pub mod restore;
 pub mod snapshot;
-pub(crate) mod snapshot_hooks;
+mod snapshot_hooks;

@@ -9,9 +9,9 @@
 //! | `address_change.rs` | whether a name may move to another address |
 //! | `address_conflict.rs` | pinging the old address to decide that |
 
-pub(crate) mod address_change;
-pub(crate) mod address_conflict;
-pub(crate) mod incarnation_limit;
+mod address_change;
+pub(super) mod address_conflict;
+mod incarnation_limit;
 pub(crate) mod merge;
-pub(crate) mod precedence;
-pub(crate) mod refutations;
+mod precedence;
+pub(super) mod refutations;

@@ -10,12 +10,12 @@
 //! | `restart.rs` | announced restarts |
 //! | `diagnostic_probe.rs` | extra pings for a diagnosis |
 
-pub(crate) mod awareness;
-pub(crate) mod confirmation;
+pub(super) mod awareness;
+pub(super) mod confirmation;
 pub(crate) mod diagnostic_probe;
-pub(crate) mod probe;
+mod probe;
 pub(crate) mod probe_state;
-pub(crate) mod restart;
-pub(crate) mod stall;
-pub(crate) mod suspicion;
-pub(crate) mod suspicion_table;
+pub(super) mod restart;
+pub(super) mod stall;
+pub(super) mod suspicion;
+pub(super) mod suspicion_table;

@@ -7,9 +7,9 @@
 //! | `push_pull.rs` | scheduling a push/pull, and merging its members |
 //! | `dial.rs`, `streams.rs` | opening, accepting and closing streams |
 
-pub(crate) mod dial;
-pub(crate) mod join;
+mod dial;
+mod join;
 pub(crate) mod join_table;
-pub(crate) mod push_pull;
-pub(crate) mod seeds;
+mod push_pull;
+pub(super) mod seeds;
 pub(crate) mod streams;
