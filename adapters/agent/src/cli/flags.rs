@@ -7,7 +7,7 @@
 use std::ffi::{OsStr, OsString};
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Command, Parser};
+use clap::{ArgMatches, Command, Parser};
 
 use crate::go::{self, NoInteger};
 use crate::quote::Quoted;
@@ -26,8 +26,7 @@ pub(crate) enum Order {
 }
 
 /// The flags among the words behind a command that are taken for other words, since they stand behind one.
-pub(crate) fn late<F: Parser>(words: &[OsString]) -> Vec<String> {
-    let command = command::<F>();
+pub(crate) fn late(command: Command, words: &[OsString]) -> Vec<String> {
     let Ok(normal) = normalise(&command, words, Order::First) else { return Vec::new() };
     if words.iter().any(|word| word == "--") {
         // It says that they are words.
@@ -42,24 +41,31 @@ pub(crate) fn late<F: Parser>(words: &[OsString]) -> Vec<String> {
 
 /// Parses the words behind a command.
 pub(crate) fn parse<F: Parser>(words: &[OsString], order: Order) -> Result<F, FlagError> {
-    let command = command::<F>();
+    F::from_arg_matches(&match_words(F::command(), words, order)?)
+        .map_err(|error| FlagError(Some(in_words_of_go(&error))))
+}
+
+/// Not generic, so that it is compiled once for all commands.
+fn match_words(command: Command, words: &[OsString], order: Order) -> Result<ArgMatches, FlagError> {
     let normal = normalise(&command, words, order)?;
     let name = OsString::from(command.get_name());
-    let matches = command
+    configure(command)
         .try_get_matches_from(std::iter::once(name).chain(normal))
-        .map_err(|error| FlagError(Some(in_words_of_go(&error))))?;
-    F::from_arg_matches(&matches).map_err(|error| FlagError(Some(in_words_of_go(&error))))
+        .map_err(|error| FlagError(Some(in_words_of_go(&error))))
 }
 
 pub(crate) fn usage<F: Parser>() -> String {
-    let mut command = command::<F>();
-    let mut text = command.render_help().to_string();
+    render_usage(F::command())
+}
+
+fn render_usage(command: Command) -> String {
+    let mut text = configure(command).render_help().to_string();
     text.truncate(text.trim_end().len());
     text + "\n"
 }
 
-fn command<F: Parser>() -> Command {
-    F::command()
+fn configure(command: Command) -> Command {
+    command
         .disable_help_flag(true)
         .disable_version_flag(true)
         .args_override_self(true)
@@ -189,18 +195,18 @@ pub(crate) struct FlagHelp {
 /// The flags of the agent, sorted by name.
 #[cfg(test)]
 pub(crate) fn of_agent() -> Vec<FlagHelp> {
-    let shown = |[name, value, help]: [&str; 3]| FlagHelp {
-        name: name.to_owned(),
-        value: Some(value.to_owned()).filter(|value| !value.is_empty()),
-        help: help.to_owned(),
-    };
-    crate::config::Flags::all().map(shown).collect()
+    let flags = crate::config::Flags::all().into_iter().map(|flag| FlagHelp {
+        name: flag.name.to_owned(),
+        value: Some(flag.value.to_owned()).filter(|value| !value.is_empty()),
+        help: flag.help,
+    });
+    flags.collect()
 }
 
 /// The flags of a client command, sorted by name.
 #[cfg(test)]
 pub(crate) fn shown<F: Parser>() -> Vec<FlagHelp> {
-    let mut command = command::<F>();
+    let mut command = configure(F::command());
     command.build();
     let mut flags: Vec<FlagHelp> = command.get_arguments().filter_map(shown_flag).collect();
     flags.sort_by(|a, b| a.name.cmp(&b.name));
@@ -288,7 +294,12 @@ mod tests {
 
     #[test]
     fn a_flag_that_is_taken_for_a_word_is_found() {
-        let late = |words: &[&str]| late::<Try>(&words.iter().map(OsString::from).collect::<Vec<_>>());
+        let late = |words: &[&str]| {
+            late(
+                <Try as clap::CommandFactory>::command(),
+                &words.iter().map(OsString::from).collect::<Vec<_>>(),
+            )
+        };
         assert_eq!(late(&["-count=1", "a", "-dry-run", "-nope", "--tag=b"]), ["-dry-run", "--tag=b"]);
         assert_eq!(late(&["-tag", "-dry-run", "a"]), [""; 0]);
         assert_eq!(late(&["--", "a", "-dry-run"]), [""; 0]);

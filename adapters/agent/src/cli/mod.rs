@@ -59,6 +59,7 @@ mod web;
 
 use std::ffi::OsString;
 use std::io::Write;
+use std::pin::{Pin, pin};
 
 use clap::Parser;
 
@@ -350,7 +351,7 @@ fn tell(terminal: &mut Terminal<'_>, text: &str, status: u8) -> u8 {
     status
 }
 
-/// Parses a client command's flags and runs it to its end.
+/// Parses a client command's flags and runs it. This is compiled once per command, so it stays thin.
 fn run_client<F: Parser>(
     manners: FlagStyle,
     words: &[OsString],
@@ -358,33 +359,36 @@ fn run_client<F: Parser>(
     run: impl AsyncFnOnce(F, &mut Terminal<'_>) -> Result<u8, Failure>,
 ) -> u8 {
     let order = if manners == FlagStyle::Own { Order::Any } else { Order::First };
-    let flags = match flags::parse::<F>(words, order) {
-        Ok(flags) => flags,
+    let outcome = match flags::parse::<F>(words, order) {
+        Ok(flags) => {
+            if manners == FlagStyle::Serf {
+                warn_of_late_flags(F::command(), words, terminal);
+            }
+            block_on(pin!(run(flags, terminal)))
+        }
         Err(FlagError(message)) => {
             if let Some(message) = message {
                 tell(terminal, &message, 1);
             }
-            return report::<F>(manners, Failure::Usage(None), terminal);
+            Err(Failure::Usage(None))
         }
     };
-    if manners == FlagStyle::Serf {
-        for flag in flags::late::<F>(words) {
-            terminal
-                .warn(format_args!("{flag} is taken for a word, not a flag: flags stand before all words"));
-        }
-    }
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return report::<F>(manners, Failure::because("Cannot start", error), terminal),
-    };
-    match runtime.block_on(run(flags, terminal)) {
-        Ok(status) => status,
-        Err(failure) => report::<F>(manners, failure, terminal),
+    outcome.unwrap_or_else(|failure| report(manners, failure, flags::usage::<F>, terminal))
+}
+
+fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut Terminal<'_>) {
+    for flag in flags::late(command, words) {
+        terminal.warn(format_args!("{flag} is taken for a word, not a flag: flags stand before all words"));
     }
 }
 
-/// Tells why a command failed, and gives the exit status.
-fn report<F: Parser>(manners: FlagStyle, failure: Failure, terminal: &mut Terminal<'_>) -> u8 {
+fn block_on(command: Pin<&mut dyn Future<Output = Result<u8, Failure>>>) -> Result<u8, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failure::because("Cannot start", error))?.block_on(command)
+}
+
+/// Prints why a command failed, and returns the exit status.
+fn report(manners: FlagStyle, failure: Failure, usage: fn() -> String, terminal: &mut Terminal<'_>) -> u8 {
     let mut status = 1;
     let text = match failure {
         Failure::Line(line) => line,
@@ -392,8 +396,8 @@ fn report<F: Parser>(manners: FlagStyle, failure: Failure, terminal: &mut Termin
             status = NOTHING_FOUND;
             line
         }
-        Failure::Usage(None) => flags::usage::<F>(),
-        Failure::Usage(Some(message)) => format!("{message}\n\n{}", flags::usage::<F>()),
+        Failure::Usage(None) => usage(),
+        Failure::Usage(Some(message)) => format!("{message}\n\n{}", usage()),
         Failure::Silent | Failure::Output => return 1,
     };
     match manners {

@@ -4,12 +4,9 @@ use tidings_core::Encryption;
 
 use super::error::ConfigError;
 use super::keys::decode_key;
+use super::setting;
 use super::settings::Settings;
-use super::slot::Slot;
 use crate::listen::is_off;
-
-/// Permissions of RPC's socket file: its owner alone may use it.
-const RPC_SOCKET_MODE: u32 = 0o600;
 
 /// What was given; zero, empty and `false` mean "not given".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,31 +21,13 @@ pub struct ControlSettings {
     pub encrypt_verify_outgoing: Option<bool>,
 }
 
-/// Keys of a configuration file.
-pub(super) const KEYS: &[&str] =
-    &["rpc_socket_mode", "http_control", "encrypt_verify_incoming", "encrypt_verify_outgoing"];
-
 impl ControlSettings {
-    /// Where the value of `key` belongs; `None`: there is no such key.
-    pub(super) fn slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        Some(match key {
-            "rpc_socket_mode" => Slot::Text(&mut self.rpc_socket_mode),
-            "http_control" => Slot::Switch(&mut self.http_control),
-            "encrypt_verify_incoming" => Slot::Switch(&mut self.encrypt_verify_incoming),
-            "encrypt_verify_outgoing" => Slot::Switch(&mut self.encrypt_verify_outgoing),
-            _ => return None,
-        })
-    }
-
     /// The permissions of RPC's socket file.
     ///
     /// # Errors
     /// They are none.
     pub(super) fn rpc_socket_mode(&self) -> Result<u32, ConfigError> {
-        let text = self.rpc_socket_mode.as_str();
-        if text.is_empty() {
-            return Ok(RPC_SOCKET_MODE);
-        }
+        let text = setting::text("rpc_socket_mode", &self.rpc_socket_mode);
         u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777).ok_or_else(|| ConfigError::Setting {
             key: "rpc_socket_mode",
             reason: format!(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::error::ConfigError;
 use super::net;
+use super::setting;
 use super::settings::Settings;
 use crate::duration;
 
@@ -14,15 +15,8 @@ use crate::duration;
 const DNS_PORT: u16 = 8600;
 /// The port of other name servers.
 const RECURSOR_PORT: u16 = 53;
-/// Answers in a small datagram.
-const UDP_ANSWERS: usize = 3;
 /// Characters of a domain, so that names in it stay below the 255 of DNS.
 const DOMAIN_MAX: usize = 128;
-/// Bytes of a datagram that every client takes, and that one can carry over IPv4.
-const DATAGRAM: usize = 512;
-const DATAGRAM_MAX: u32 = 65_507;
-/// How long another name server may take.
-const RECURSOR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How names are served.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,43 +147,27 @@ impl DnsConfig {
                     .map_err(ConfigError::setting("alt_domain"))?,
             ),
         };
-        let count = |key: &str, value: i64, default: i64, max: u32| match value {
-            0 => Ok(u32::try_from(default).unwrap_or(0)),
-            _ => u32::try_from(value)
-                .ok()
-                .filter(|value| *value <= max)
-                .ok_or_else(|| format!("'dns_config.{key}' is {value}, but must be from 1 to {max}"))
-                .map_err(ConfigError::setting("dns_config")),
+        let number = |key, given| {
+            setting::number(key, given).map_err(String::from).map_err(ConfigError::setting("dns_config"))
         };
-        let soa = |key: &str, value, default| count(&format!("soa.{key}"), value, default, i32::MAX as u32);
-        let a_record_limit = count("a_record_limit", dns.a_record_limit, 0, u16::MAX.into())? as usize;
-        let udp_answer_limit =
-            count("udp_answer_limit", dns.udp_answer_limit, UDP_ANSWERS as i64, u16::MAX.into())? as usize;
-        let max_udp_size = count("max_udp_size", dns.max_udp_size, 0, DATAGRAM_MAX)? as usize;
-        if (1..DATAGRAM).contains(&max_udp_size) {
-            let reason =
-                format!("'dns_config.max_udp_size' is {max_udp_size}, but every client takes {DATAGRAM}");
-            return Err(ConfigError::Setting { key: "dns_config", reason });
-        }
+        let a_record_limit = number("dns_config.a_record_limit", dns.a_record_limit)?;
+        let udp_answer_limit = number("dns_config.udp_answer_limit", dns.udp_answer_limit)?;
+        let max_udp_size = number("dns_config.max_udp_size", dns.max_udp_size)?;
         Ok(Some(DnsConfig {
             addr,
             alt_domain,
             recursors: recursors(&dns.recursors, addr).map_err(ConfigError::setting("recursors"))?,
-            recursor_timeout: if dns.recursor_timeout.is_zero() {
-                RECURSOR_TIMEOUT
-            } else {
-                dns.recursor_timeout
-            },
+            recursor_timeout: setting::time("dns_config.recursor_timeout", dns.recursor_timeout),
             node_ttl: seconds(dns.node_ttl)
                 .map_err(|what| format!("Invalid 'dns_config.node_ttl': {what}"))
                 .map_err(ConfigError::setting("dns_config.node_ttl"))?,
             service_ttl: ServiceTtl::new(&dns.service_ttl)
                 .map_err(ConfigError::setting("dns_config.service_ttl"))?,
             soa: Soa {
-                refresh: soa("refresh", dns.soa_refresh, 3600)?,
-                retry: soa("retry", dns.soa_retry, 600)?,
-                expire: soa("expire", dns.soa_expire, 86_400)?,
-                min_ttl: soa("min_ttl", dns.soa_min_ttl, 0)?,
+                refresh: number("dns_config.soa.refresh", dns.soa_refresh)? as u32,
+                retry: number("dns_config.soa.retry", dns.soa_retry)? as u32,
+                expire: number("dns_config.soa.expire", dns.soa_expire)? as u32,
+                min_ttl: number("dns_config.soa.min_ttl", dns.soa_min_ttl)? as u32,
             },
             only_passing: dns.only_passing,
             compression: !dns.disable_compression,
@@ -301,7 +279,7 @@ mod tests {
             ),
             (
                 DnsSettings { max_udp_size: 100, ..here() },
-                "'dns_config.max_udp_size' is 100, but every client takes 512",
+                "'dns_config.max_udp_size' is 100, but must be from 512 to 65507",
             ),
             (
                 DnsSettings { soa_retry: 1 << 40, ..here() },

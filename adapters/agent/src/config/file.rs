@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::definitions::{Definition, DefinitionKind};
 use super::error::ConfigError;
 use super::hcl;
-use super::settings::{self, Settings};
-use super::slot::Slot;
+use super::setting::{self, Slot};
+use super::settings::Settings;
 use super::timings::Unfit;
 use crate::duration;
 use crate::errors::FileError;
@@ -185,9 +185,8 @@ fn keys_hint(error: &str) -> Option<String> {
     let object =
         |key: &str| key.rsplit_once('.').map_or(String::new(), |(object, _)| object.to_ascii_lowercase());
     let objects: Vec<String> = rest.lines().next()?.split(", ").map(object).collect();
-    let mut settings = Settings::default();
-    let mut known: Vec<&str> = settings::all_keys().collect();
-    known.retain(|key| settings.slot(key).is_some() && objects.contains(&object(key)));
+    let mut known: Vec<&str> = setting::keys().chain(setting::groups()).collect();
+    known.retain(|key| objects.contains(&object(key)));
     known.sort_unstable();
     known.dedup();
     Some(format!("Allowed keys are {}", known.join(", ")))

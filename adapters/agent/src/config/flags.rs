@@ -6,125 +6,42 @@ use std::path::PathBuf;
 
 use super::error::ConfigError;
 use super::file::{self, Source};
+use super::setting::{self, Setting, Slot};
 use super::settings::Settings;
-use super::slot::Slot;
 use super::tags::parse_tag;
 use crate::duration;
 use crate::go;
 use crate::quote::Quoted;
 use crate::text;
 
-/// A flag, the setting it stands for, and what the help says about it.
-struct Flag {
-    name: &'static str,
-    key: &'static str,
-    /// What the value is, for the help; empty: a switch.
-    value: &'static str,
-    help: &'static str,
-}
-
-const fn flag(name: &'static str, key: &'static str, value: &'static str, help: &'static str) -> Flag {
-    Flag { name, key, value, help }
-}
-
-/// All flags, sorted by name.
-const FLAGS: &[Flag] = &[
-    flag("advertise", "advertise", "addr", "Address told to the other members, if not the bound one"),
-    flag("bind", "bind", "addr", "Address to listen on for gossip, default 0.0.0.0:7946"),
-    flag("broadcast-timeout", "broadcast_timeout", "time", "How long a broadcast may take, default 5s"),
-    flag("check-config", "", "", "Say what is wrong with the configuration, and start nothing"),
-    flag(
-        "config-dir",
-        "",
-        "dir",
-        "Directory with *.json and *.hcl files to read in the order of their names; repeatable",
-    ),
-    flag("config-file", "", "file", "File in JSON or HCL to read; repeatable, later ones win"),
-    flag("data-dir", "data_dir", "dir", "Directory in which registrations outlive the process"),
-    flag("datacenter", "datacenter", "name", "Name of the data centre, default dc1"),
-    flag("dev", "dev", "", "To try things: on the loopback, HTTP and DNS on, nothing on disk"),
-    flag("disable-compression", "disable_compression", "", "Do not compress gossip"),
-    flag(
-        "discover",
-        "discover",
-        "name",
-        "Find the members of the same name on the local network, by multicast DNS",
-    ),
-    flag("dns-addr", "dns_addr", "addr", "Serve names by DNS at this address; port 8600 if none"),
-    flag("domain", "domain", "name", "Domain of the names of services and nodes, default consul"),
-    flag(
-        "enable-local-script-checks",
-        "enable_local_script_checks",
-        "",
-        "Checks in configuration files may run programs on this host",
-    ),
-    flag(
-        "enable-script-checks",
-        "enable_script_checks",
-        "",
-        "Checks, and handlers that clients add, may run programs on this host",
-    ),
-    flag("encrypt", "encrypt_key", "key", "Base64 of the 16, 24 or 32 bytes that encrypt gossip"),
-    flag(
-        "event-handler",
-        "event_handlers",
-        "spec",
-        "Script to run on events, or URL to send them to, [FILTER=]SCRIPT; repeatable",
-    ),
-    flag("http-addr", "http_addr", "addr", "Serve the registry over HTTP at this address; port 8500 if none"),
-    flag(
-        "http-cert-file",
-        "http_cert_file",
-        "file",
-        "Serve HTTP over TLS with the certificate in this PEM file",
-    ),
-    flag(
-        "http-client-ca-file",
-        "http_client_ca_file",
-        "file",
-        "PEM file of authorities whose certificates clients may show instead of the token",
-    ),
-    flag("http-key-file", "http_key_file", "file", "PEM file with the key of that certificate"),
-    flag("http-open", "http_open", "", "Let other hosts change things over HTTP without a token"),
-    flag("http-token", "http_token", "text", "Token that clients of HTTP have to show"),
-    flag("iface", "interface", "name", "Network interface to take the address from"),
-    flag("join", "start_join", "addr", "Member to join at start, or exit; repeatable"),
-    flag("keyring-file", "keyring_file", "file", "JSON list of gossip keys, rewritten when they change"),
-    flag(
-        "log-level",
-        "log_level",
-        "level",
-        "Lowest level of the log: trace, debug, info (default), warn, err",
-    ),
-    flag("mdns-disable-ipv4", "mdns.disable_ipv4", "", "Do not look for them by IPv4"),
-    flag("mdns-disable-ipv6", "mdns.disable_ipv6", "", "Do not look for them by IPv6"),
-    flag("mdns-iface", "mdns.interface", "name", "Network interface to look for them on"),
-    flag("node", "node_name", "name", "Unique name of this member, default the host's name"),
-    flag("node-meta", "node_meta", "k=v", "What this node says of itself in the catalog; repeatable"),
-    flag("profile", "profile", "name", "Timing: lan (default), wan or local"),
-    flag("protocol", "protocol", "n", "Serf protocol to speak, 2 to 5 (default)"),
-    flag("recursor", "recursors", "addr", "Name server to ask for names of others; repeatable"),
-    flag("rejoin", "rejoin_after_leave", "", "Join the members of the snapshot even after a leave"),
-    flag("replay", "replay_on_join", "", "Deliver user events from before the join"),
-    flag("rest-addr", "rest_addr", "addr", "Let apps register by REST at this address; port 8341 if none"),
-    flag("retry-interval", "retry_interval", "time", "Time between retried joins, default 30s"),
-    flag("retry-join", "retry_join", "addr", "Member to join in the background until it works; repeatable"),
-    flag("retry-max", "retry_max_attempts", "n", "Retries before giving up, default 0: no limit"),
-    flag("role", "role", "name", "Old form of -tag role=NAME"),
-    flag(
-        "rpc-addr",
-        "rpc_addr",
-        "addr",
-        "Serve RPC there: host:port, unix:///PATH or off; default 127.0.0.1:7373",
-    ),
-    flag("service-ttl", "service_ttl", "n", "Seconds such an app lives without a word, default 60"),
-    flag("snapshot", "snapshot_path", "file", "Keep known members and clocks here, and find them again"),
-    flag("store", "store", "", "Keep keys, sessions and locks in the data directory, or in an etcd"),
-    flag("syslog", "enable_syslog", "", "Write the log to the system's, too"),
-    flag("tag", "tags", "k=v", "Tag of this member; repeatable"),
-    flag("tags-file", "tags_file", "file", "JSON object the tags are kept in; not together with -tag"),
-    flag("ui", "ui", "", "Show services and nodes on a web page, too: /ui/ where HTTP is served"),
+/// Name, value placeholder and help of the flags that are not settings. All others are in `table.rs`.
+const FILE_FLAGS: [(&str, &str, &str); 3] = [
+    ("check-config", "", "Validate the configuration and exit"),
+    ("config-dir", "dir", "Directory of *.json and *.hcl files to read in name order; repeatable"),
+    ("config-file", "file", "JSON or HCL file to read; repeatable, later ones win"),
 ];
+
+/// A flag of `agent`.
+pub(crate) struct Flag {
+    pub(crate) name: &'static str,
+    /// Placeholder of the value in the help; empty for a switch.
+    pub(crate) value: &'static str,
+    pub(crate) help: String,
+    key: &'static str,
+}
+
+impl Flag {
+    fn of(setting: &Setting) -> Option<Flag> {
+        let (name, value) = setting.flag?;
+        let Setting { key, help, default, .. } = *setting;
+        let help = match (setting.slot)(&mut Settings::default()) {
+            Slot::Texts(_) | Slot::Handlers(_) | Slot::Map(_) => format!("{help}; repeatable"),
+            _ if default.is_empty() => help.to_owned(),
+            _ => format!("{help} [default: {default}]"),
+        };
+        Some(Flag { name, value, help, key })
+    }
+}
 
 /// Parsed flags: which files to read, and what overrides them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -165,7 +82,7 @@ impl Flags {
     /// # Errors
     /// The first word that is wrong.
     pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
-        let mut flags = Flags::default();
+        let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
         // The last flag, if it was a switch without a value.
         let mut switch = None;
@@ -192,7 +109,7 @@ impl Flags {
             if name.is_empty() || name.starts_with('-') {
                 return Err(FlagError::Usage(format!("bad flag syntax: {word}")));
             }
-            let Some(flag) = FLAGS.iter().find(|flag| flag.name == name) else {
+            let Some(flag) = known.iter().find(|flag| flag.name == name) else {
                 return Err(match name {
                     "h" | "help" => FlagError::Help,
                     _ => FlagError::Usage(format!("flag provided but not defined: -{name}")),
@@ -232,6 +149,9 @@ impl Flags {
             Some(Slot::Bool(place)) => {
                 *place = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
             }
+            Some(Slot::Switch(place)) => {
+                *place = Some(go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?)
+            }
             Some(Slot::Int(place)) => *place = go::parse_int(&value).map_err(|_| wrong("", &value))?,
             Some(Slot::Duration(place)) => {
                 *place =
@@ -246,7 +166,7 @@ impl Flags {
                 })?;
                 place.insert(key, value);
             }
-            Some(Slot::Switch(_) | Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
+            Some(Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
                 unreachable!("no flag stands for such a setting")
             }
         }
@@ -288,7 +208,7 @@ impl Flags {
             "Usage: tidings agent [options]\n\n  Starts the agent: runs until an interrupt, then leaves gracefully.\n\n\
              Options:\n\n",
         );
-        for flag in FLAGS {
+        for flag in Flags::all() {
             let left = match flag.value {
                 "" => format!("-{}", flag.name),
                 value => format!("-{}={value}", flag.name),
@@ -298,10 +218,12 @@ impl Flags {
         text
     }
 
-    /// Name, value and help of each flag; a switch has no value.
-    #[cfg(test)]
-    pub(crate) fn all() -> impl Iterator<Item = [&'static str; 3]> {
-        FLAGS.iter().map(|flag| [flag.name, flag.value, flag.help])
+    /// All flags, sorted by name.
+    pub(crate) fn all() -> Vec<Flag> {
+        let own = FILE_FLAGS.map(|(name, value, help)| Flag { name, value, help: help.to_owned(), key: "" });
+        let mut all: Vec<Flag> = setting::all().filter_map(Flag::of).chain(own).collect();
+        all.sort_by_key(|flag| flag.name);
+        all
     }
 }
 
@@ -375,13 +297,13 @@ mod tests {
     }
 
     #[test]
-    fn every_flag_has_a_setting_and_stands_in_the_help() {
+    fn every_flag_is_unique_parses_and_appears_in_the_help() {
         let usage = Flags::usage();
-        for flag in FLAGS {
-            let is_source = flag.name.contains("config");
-            assert!(is_source || Settings::default().slot(flag.key).is_some(), "{}", flag.name);
+        for flag in Flags::all() {
+            let parses = |value: &&str| Flags::parse([format!("-{}={value}", flag.name)]).is_ok();
+            assert!(["1", "1s", "k=v"].iter().any(parses), "{}", flag.name);
             assert!(usage.contains(&format!("  -{}", flag.name)));
         }
-        assert!(FLAGS.is_sorted_by_key(|flag| flag.name));
+        assert!(Flags::all().is_sorted_by(|a, b| a.name < b.name));
     }
 }

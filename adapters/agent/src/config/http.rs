@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::error::ConfigError;
-use super::slot::{Slot, at_most};
+use super::setting;
 use crate::web::{Limits, Rules};
 
 /// What was given about HTTP in `http_config` and `limits`.
@@ -21,34 +21,7 @@ pub struct HttpSettings {
     pub connections_per_client: i64,
 }
 
-/// Connections of one address that may be allowed.
-const CONNECTIONS_LIMIT: usize = 1 << 16;
-
-/// Keys of a configuration file about HTTP, in objects of their own.
-pub(super) const KEYS: &[&str] = &[
-    "http_config",
-    "http_config.response_headers",
-    "http_config.block_endpoints",
-    "http_config.allow_write_http_from",
-    "http_config.unknown_check_status",
-    "limits",
-    "limits.http_max_conns_per_client",
-];
-
 impl HttpSettings {
-    /// Where the value of `key` belongs; `None`: there is no such key.
-    pub(super) fn slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        Some(match key {
-            "http_config" | "limits" => Slot::Group,
-            "http_config.response_headers" => Slot::Map(&mut self.response_headers),
-            "http_config.block_endpoints" => Slot::Texts(&mut self.block_endpoints),
-            "http_config.allow_write_http_from" => Slot::Texts(&mut self.allow_write_from),
-            "http_config.unknown_check_status" => Slot::Int(&mut self.unknown_check_status),
-            "limits.http_max_conns_per_client" => Slot::Int(&mut self.connections_per_client),
-            _ => return None,
-        })
-    }
-
     /// The checked rules.
     ///
     /// # Errors
@@ -71,11 +44,9 @@ impl HttpSettings {
     /// # Errors
     /// The first thing that is wrong.
     pub(super) fn limits(&self) -> Result<Limits, ConfigError> {
-        let usual = Limits::default();
-        let (key, given) = ("limits.http_max_conns_per_client", self.connections_per_client);
         let connections_per_client =
-            at_most(key, given, "", usual.connections_per_client, CONNECTIONS_LIMIT)?;
-        Ok(Limits { connections_per_client, ..usual })
+            setting::number("limits.http_max_conns_per_client", self.connections_per_client)?;
+        Ok(Limits { connections_per_client, ..Limits::default() })
     }
 }
 

@@ -2,8 +2,6 @@
 
 use super::error::ConfigError;
 use super::settings::Settings;
-use super::slot::Slot;
-use crate::dns::multicast::Cluster;
 
 /// What was given; zero, empty and `false` mean "not given".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,22 +30,10 @@ pub struct MdnsConfig {
     pub ipv6: bool,
 }
 
-/// Keys of a configuration file.
-pub(super) const KEYS: &[&str] =
-    &["discover", "mdns", "mdns.interface", "mdns.disable_ipv4", "mdns.disable_ipv6"];
-
-impl MdnsSettings {
-    /// Where the value of `key` belongs; `None`: there is no such key.
-    pub(super) fn slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        Some(match key {
-            "discover" => Slot::Text(&mut self.discover),
-            "mdns" => Slot::Group,
-            "mdns.interface" => Slot::Text(&mut self.interface),
-            "mdns.disable_ipv4" => Slot::Bool(&mut self.disable_ipv4),
-            "mdns.disable_ipv6" => Slot::Bool(&mut self.disable_ipv6),
-            _ => return None,
-        })
-    }
+/// Whether the cluster's mDNS service name is within the limits of DNS (RFC 1035, 2.3.4).
+fn is_valid_name(cluster: &str) -> bool {
+    let service = format!("_serf_{cluster}._tcp.local");
+    service.len() <= 253 && service.split('.').all(|label| (1..=63).contains(&label.len()))
 }
 
 /// The checked settings; `None`: members do not look for each other.
@@ -66,7 +52,7 @@ pub(super) fn config(settings: &Settings) -> Result<Option<MdnsConfig>, ConfigEr
     if *disable_ipv4 && *disable_ipv6 {
         return wrong("mdns", "Invalid mDNS configuration: both IPv4 and IPv6 are disabled".to_owned());
     }
-    if Cluster::new(discover).is_none() {
+    if !is_valid_name(discover) {
         let reason = format!(
             "Invalid mDNS cluster name: '{discover}': it must have up to 57 bytes, and no empty part between dots"
         );

@@ -1,4 +1,6 @@
 //! The agent's configuration: files and flags in, a checked [`AgentConfig`] out.
+//!
+//! Every setting is a row in `table.rs`: start there to add one.
 
 mod control;
 mod definitions;
@@ -13,12 +15,14 @@ mod http;
 mod keys;
 mod mdns;
 mod net;
+#[cfg(test)]
+mod reference;
 mod registry;
 mod resolve;
 mod salvage;
+mod setting;
 mod settings;
-mod slot;
-mod store;
+mod table;
 mod tags;
 mod timings;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings_client::socket_path;
@@ -12,8 +12,8 @@ use tidings_core::registry::node::NodeInfo;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
 use super::net;
+use super::setting;
 use super::settings::Settings;
-use super::slot::at_most;
 use crate::catalog::{Allowed, check_meta, pairs};
 use crate::go;
 use crate::store::EtcdConfig;
@@ -24,8 +24,6 @@ use crate::web::{Limits, Rules};
 const HTTP_PORT: u16 = 8500;
 /// The same for the apps' REST.
 const REST_PORT: u16 = 8341;
-/// Seconds that an app lives without a word.
-const SERVICE_TTL: u32 = 60;
 /// Letters of a data centre's name: it is a label in the DNS.
 const DATACENTER_MAX: usize = 63;
 
@@ -118,13 +116,11 @@ impl RegistryConfig {
     /// # Errors
     /// The first thing that is wrong, as one line for the user.
     pub(crate) fn new(settings: &Settings) -> Result<Self, ConfigError> {
-        let or =
-            |text: &str, default: &str| if text.is_empty() { default.to_owned() } else { text.to_owned() };
         if settings.dev && !settings.data_dir.is_empty() {
             let reason = "-dev keeps nothing on disk; leave out one of -dev and -data-dir".to_owned();
             return Err(ConfigError::Setting { key: "data_dir", reason });
         }
-        let datacenter = or(&settings.datacenter, "dc1").to_lowercase();
+        let datacenter = setting::text("datacenter", &settings.datacenter).to_lowercase();
         let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if datacenter.len() > DATACENTER_MAX || !datacenter.chars().all(fits) {
             let reason = format!(
@@ -132,7 +128,7 @@ impl RegistryConfig {
             );
             return Err(ConfigError::Setting { key: "datacenter", reason });
         }
-        let domain = domain_name(&or(&settings.domain, "consul"))
+        let domain = domain_name(setting::text("domain", &settings.domain))
             .ok_or_else(|| format!("Invalid domain: '{}': it must be a DNS name", settings.domain))
             .map_err(ConfigError::setting("domain"))?;
         let meta: Vec<(String, String)> = settings.node_meta.clone().into_iter().collect();
@@ -153,40 +149,6 @@ impl RegistryConfig {
             defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
         })
-    }
-
-    /// The keys that `later` sets otherwise, and that are read only when an agent starts.
-    pub(crate) fn only_at_start(&self, later: &Self) -> Vec<&'static str> {
-        let http = |it: &Self| {
-            it.http.clone().map(|http| HttpConfig {
-                rules: Rules::default().with_socket(http.rules.socket().map(Path::to_owned)),
-                ..http
-            })
-        };
-        let rules = |it: &Self| {
-            it.http.as_ref().map(|http| http.rules.clone().with_access(false, None).with_socket(None))
-        };
-        let access = |it: &Self| {
-            it.http.as_ref().map(|http| (http.rules.is_open(), http.rules.client_ca().map(Path::to_owned)))
-        };
-        let both = self.http.is_some() && later.http.is_some();
-        let dns = |it: &Self| it.dns.as_ref().map(|dns| dns.addr);
-        let changes = [
-            ("http_config or http_control", both && rules(self) != rules(later)),
-            ("http_open or http_client_ca_file", both && access(self) != access(later)),
-            ("http_addr, http_token, http_cert_file, http_key_file or ui", http(self) != http(later)),
-            ("rest_addr, http_token or service_ttl", self.rest != later.rest),
-            ("dns_addr", dns(self) != dns(later)),
-            ("limits", self.limits != later.limits),
-            ("data_dir", self.data_dir != later.data_dir),
-            ("store", self.store != later.store),
-            ("datacenter", self.datacenter != later.datacenter),
-            ("domain", self.domain != later.domain),
-            ("enable_script_checks or check_output_max_size", self.allowed != later.allowed),
-            ("discard_check_output", self.discard_output != later.discard_output),
-            ("node_meta", self.node_meta != later.node_meta),
-        ];
-        changes.into_iter().filter(|(_, changed)| *changed).map(|(keys, _)| keys).collect()
     }
 
     /// Tells of what was set and has no effect, because it is for something that is off.
@@ -244,9 +206,7 @@ fn is_reached_at(bound: IpAddr, addr: IpAddr) -> bool {
 }
 
 pub(super) fn allowed(settings: &Settings) -> Result<Allowed, ConfigError> {
-    let (given, usual) = (settings.check_output_max_size, Allowed::default().output_max);
-    let what = "a number of bytes ";
-    let output_max = at_most("check_output_max_size", given, what, usual, Allowed::OUTPUT_LIMIT)?;
+    let output_max = setting::number("check_output_max_size", settings.check_output_max_size)?;
     Ok(Allowed { scripts: settings.enable_script_checks, output_max })
 }
 
@@ -324,20 +284,13 @@ fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String
 }
 
 fn rest(settings: &Settings) -> Result<Option<RestConfig>, ConfigError> {
-    let ttl = match settings.service_ttl {
-        0 => SERVICE_TTL,
-        given => u32::try_from(given)
-            .map_err(|_| {
-                format!("'service_ttl' is {given}, but must be a number of seconds from 1 to {}", u32::MAX)
-            })
-            .map_err(ConfigError::setting("service_ttl"))?,
-    };
+    let ttl = setting::number("service_ttl", settings.service_ttl)?;
     if settings.rest_addr.is_empty() {
         return Ok(None);
     }
     let (addr, token) = served(settings, "REST", &settings.rest_addr, REST_PORT, false)
         .map_err(ConfigError::setting("rest_addr"))?;
-    Ok(Some(RestConfig { addr, token, ttl: Duration::from_secs(ttl.into()) }))
+    Ok(Some(RestConfig { addr, token, ttl: Duration::from_secs(ttl as u64) }))
 }
 
 /// Where something is served, and what its clients have to show.
@@ -363,7 +316,6 @@ fn served(
 
 #[cfg(test)]
 mod tests {
-    use super::super::file;
     use super::*;
 
     #[test]
@@ -455,18 +407,6 @@ mod tests {
         let (http_addr, rest_addr) = ("127.0.0.1".to_owned(), "127.0.0.1".to_owned());
         assert!(told(&Settings { http_addr, rest_addr, ..idle }).is_empty());
         assert!(told(&Settings::default()).is_empty());
-    }
-
-    #[test]
-    fn what_a_reload_cannot_change_is_named() {
-        let of = |json: &str| RegistryConfig::new(&file::decode(json).unwrap()).unwrap();
-        let before = of(r#"{"http_addr": "127.0.0.1"}"#);
-        assert!(before.only_at_start(&before).is_empty());
-        let rules = r#"{"http_addr": "127.0.0.1", "http_config": {"block_endpoints": ["/v1/acl"]}}"#;
-        assert_eq!(before.only_at_start(&of(rules)), ["http_config or http_control"]);
-        let after = of(r#"{"http_addr": "127.0.0.1:1", "datacenter": "dc2"}"#);
-        let expected = ["http_addr, http_token, http_cert_file, http_key_file or ui", "datacenter"];
-        assert_eq!(before.only_at_start(&after), expected);
     }
 
     #[test]

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::config::Coalesce;
-use tidings_core::wire::limits::LARGE_MAX;
 use tidings_core::{Config, ConfigError as CoreError};
 
 use super::control::{self, EncryptionConfig};
@@ -18,13 +17,11 @@ use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
 use super::settings::Settings;
-use super::{keys, net, tags};
+use super::{keys, net, setting, tags};
 use crate::handlers::EventScript;
 use crate::hostname::hostname;
 use crate::log::{Facility, Level};
 
-/// Bytes of an event, a query or an answer at most, unless the configuration says something else.
-const SIZE_LIMIT: usize = 64 << 10;
 /// Shortest time between retried joins, and shortest broadcast time-out.
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 
@@ -158,14 +155,10 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
         core,
         bind,
         advertise,
-        rpc_addr: if settings.rpc_addr.is_empty() {
-            "127.0.0.1:7373".into()
-        } else {
-            settings.rpc_addr.clone()
-        },
+        rpc_addr: setting::text("rpc_addr", &settings.rpc_addr).to_owned(),
         rpc_socket_mode: settings.control.rpc_socket_mode()?,
         rpc_auth: settings.rpc_auth.clone(),
-        profile: if settings.profile.is_empty() { "lan".into() } else { settings.profile.clone() },
+        profile: setting::text("profile", &settings.profile).to_owned(),
         keyring_file: path(&settings.keyring_file),
         tags_file: path(&settings.tags_file),
         snapshot: path(&settings.snapshot_path),
@@ -184,7 +177,7 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
 }
 
 fn syslog(settings: &Settings) -> Result<Option<Facility>, ConfigError> {
-    let name = if settings.syslog_facility.is_empty() { "LOCAL0" } else { &settings.syslog_facility };
+    let name = setting::text("syslog_facility", &settings.syslog_facility);
     if !settings.enable_syslog {
         return Ok(None);
     }
@@ -221,7 +214,7 @@ impl ReloadableConfig {
         if !settings.role.is_empty() {
             tags.insert("role".into(), settings.role.clone());
         }
-        let level = if settings.log_level.is_empty() { "INFO" } else { &settings.log_level };
+        let level = setting::text("log_level", &settings.log_level);
         let mut allowed = registry::allowed(settings)?;
         allowed.scripts |= settings.enable_local_script_checks;
         Ok(ReloadableConfig {
@@ -251,18 +244,16 @@ impl Waits {
         if !settings.role.is_empty() {
             notice("Deprecation warning: 'Role' has been replaced with 'Tags'");
         }
-        let mut at_least = |value: Duration, default: u64, name: &str| {
-            if value.is_zero() {
-                return Duration::from_secs(default);
-            }
+        let mut at_least = |key, given: Duration, name: &str| {
+            let value = setting::time(key, given);
             if value < SHORTEST_WAIT {
                 notice(&format!("Warning: '{name}' is too low. Setting to 1s"));
             }
             value.max(SHORTEST_WAIT)
         };
         let waits = Waits {
-            retry: at_least(settings.retry_interval, 30, "RetryInterval"),
-            broadcast: at_least(settings.broadcast_timeout, 5, "BroadcastTimeout"),
+            retry: at_least("retry_interval", settings.retry_interval, "RetryInterval"),
+            broadcast: at_least("broadcast_timeout", settings.broadcast_timeout, "BroadcastTimeout"),
         };
         if settings.rejoin_after_leave && settings.snapshot_path.is_empty() {
             notice("Warning: 'RejoinAfterLeave' enabled without snapshot file");
@@ -301,8 +292,8 @@ fn profile(settings: &Settings, bind: SocketAddr) -> Result<Config, ConfigError>
         "" => hostname(),
         name => name.to_owned(),
     };
-    match settings.profile.as_str() {
-        "" | "lan" => Ok(Config::lan(name, bind)),
+    match setting::text("profile", &settings.profile) {
+        "lan" => Ok(Config::lan(name, bind)),
         "wan" => Ok(Config::wan(name, bind)),
         "local" => Ok(Config::local(name, bind)),
         other => {
@@ -338,26 +329,10 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
     core.members.coalesce = None;
     core.events.coalesce = Some(Coalesce::default());
     core.events.order_within = EVENT_ORDER;
-    let limits = [
-        ("user_event_size_limit", settings.user_event_size_limit, &mut core.events.size_limit),
-        ("query_size_limit", settings.query_size_limit, &mut core.queries.size_limit),
-        (
-            "query_response_size_limit",
-            settings.query_response_size_limit,
-            &mut core.queries.response_size_limit,
-        ),
-    ];
-    for (key, value, place) in limits {
-        *place = match usize::try_from(value) {
-            Ok(0) => SIZE_LIMIT,
-            Ok(size @ 1..=LARGE_MAX) => size,
-            _ => {
-                let reason =
-                    format!("'{key}' is {value}, but must be a number of bytes from 1 to {LARGE_MAX}");
-                return Err(ConfigError::Setting { key, reason });
-            }
-        }
-    }
+    core.events.size_limit = setting::number("user_event_size_limit", settings.user_event_size_limit)?;
+    core.queries.size_limit = setting::number("query_size_limit", settings.query_size_limit)?;
+    core.queries.response_size_limit =
+        setting::number("query_response_size_limit", settings.query_response_size_limit)?;
     Ok(())
 }
 

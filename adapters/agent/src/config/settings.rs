@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use tidings_core::ConfigError as CoreError;
 
-use super::control::{self, ControlSettings};
+use super::control::ControlSettings;
 use super::definitions::Definition;
-use super::dns_settings::{self, DnsSettings};
+use super::dns_settings::DnsSettings;
 use super::error::ConfigError;
-use super::http::{self, HttpSettings};
-use super::mdns::{self, MdnsSettings};
-use super::slot::Slot;
-use super::store;
+use super::http::HttpSettings;
+use super::mdns::MdnsSettings;
+use super::setting::{self, Setting, Slot};
 use super::timings::{self, TimingSettings};
 use crate::store::EtcdSettings;
 
@@ -158,188 +157,16 @@ pub struct Settings {
     pub unread: Vec<PathBuf>,
 }
 
-/// Keys of a configuration file about gossip, RPC and the process itself.
-const KEYS: &[&str] = &[
-    "node_name",
-    "bind",
-    "interface",
-    "advertise",
-    "encrypt_key",
-    "keyring_file",
-    "event_handlers",
-    "start_join",
-    "replay_on_join",
-    "log_level",
-    "profile",
-    "protocol",
-    "rejoin_after_leave",
-    "retry_join",
-    "retry_interval",
-    "retry_max_attempts",
-    "disable_compression",
-    "enable_compression",
-    "role",
-    "rpc_addr",
-    "rpc_auth",
-    "tags",
-    "tags_file",
-    "broadcast_timeout",
-    "leave_on_terminate",
-    "skip_leave_on_interrupt",
-    "reconnect_interval",
-    "reconnect_timeout",
-    "tombstone_timeout",
-    "disable_name_resolution",
-    "disable_coordinates",
-    "validate_node_names",
-    "query_response_size_limit",
-    "query_size_limit",
-    "user_event_size_limit",
-    "snapshot_path",
-    "enable_syslog",
-    "syslog_facility",
-    "statsite_addr",
-    "statsd_addr",
-];
-
-/// Those of them that a reload takes over.
-const TAKEN_OVER: &[&str] = &[
-    "encrypt_key",
-    "event_handlers",
-    "log_level",
-    "role",
-    "tags",
-    "leave_on_terminate",
-    "skip_leave_on_interrupt",
-];
-
-/// Those of the registry, but for DNS, and for HTTP in an object of its own.
-const REGISTRY_KEYS: &[&str] = &[
-    "dev",
-    "http_addr",
-    "http_token",
-    "http_cert_file",
-    "http_key_file",
-    "http_client_ca_file",
-    "http_open",
-    "ui",
-    "discard_check_output",
-    "check_output_max_size",
-    "rest_addr",
-    "service_ttl",
-    "data_dir",
-    "store",
-    "datacenter",
-    "domain",
-    "enable_script_checks",
-    "enable_local_script_checks",
-    "node_meta",
-    "service",
-    "services",
-    "check",
-    "checks",
-];
-
-/// Every key of a configuration file.
-pub(super) fn all_keys() -> impl Iterator<Item = &'static str> {
-    let groups = [
-        KEYS,
-        REGISTRY_KEYS,
-        dns_settings::KEYS,
-        http::KEYS,
-        store::KEYS,
-        control::KEYS,
-        mdns::KEYS,
-        timings::KEYS,
-    ];
-    groups.into_iter().flatten().copied()
-}
-
 impl Settings {
-    /// Where the value of `key` belongs; `None`: there is no such key.
+    /// The field for `key`, or `None` if the key is unknown.
     pub(super) fn slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        Some(match key {
-            "node_name" => Slot::Text(&mut self.node_name),
-            "bind" => Slot::Text(&mut self.bind),
-            "interface" => Slot::Text(&mut self.interface),
-            "advertise" => Slot::Text(&mut self.advertise),
-            "encrypt_key" => Slot::Text(&mut self.encrypt_key),
-            "keyring_file" => Slot::Text(&mut self.keyring_file),
-            "event_handlers" => Slot::Handlers(&mut self.event_handlers),
-            "start_join" => Slot::Texts(&mut self.start_join),
-            "replay_on_join" => Slot::Bool(&mut self.replay_on_join),
-            "log_level" => Slot::Text(&mut self.log_level),
-            "profile" => Slot::Text(&mut self.profile),
-            "protocol" => Slot::Int(&mut self.protocol),
-            "rejoin_after_leave" => Slot::Bool(&mut self.rejoin_after_leave),
-            "snapshot_path" => Slot::Text(&mut self.snapshot_path),
-            "enable_syslog" => Slot::Bool(&mut self.enable_syslog),
-            "syslog_facility" => Slot::Text(&mut self.syslog_facility),
-            "statsd_addr" => Slot::Text(&mut self.statsd_addr),
-            "statsite_addr" => Slot::Text(&mut self.statsite_addr),
-            "retry_join" => Slot::Texts(&mut self.retry_join),
-            "retry_interval" => Slot::Duration(&mut self.retry_interval),
-            "retry_max_attempts" => Slot::Int(&mut self.retry_max_attempts),
-            "disable_compression" => Slot::Bool(&mut self.disable_compression),
-            "enable_compression" => Slot::Switch(&mut self.enable_compression),
-            "role" => Slot::Text(&mut self.role),
-            "rpc_addr" => Slot::Text(&mut self.rpc_addr),
-            "rpc_auth" => Slot::Text(&mut self.rpc_auth),
-            "tags" => Slot::Map(&mut self.tags),
-            "tags_file" => Slot::Text(&mut self.tags_file),
-            _ => return self.registry_slot(key),
-        })
-    }
-
-    /// The settings of the registry.
-    fn registry_slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        Some(match key {
-            "dev" => Slot::Bool(&mut self.dev),
-            "http_addr" => Slot::Text(&mut self.http_addr),
-            "http_token" => Slot::Text(&mut self.http_token),
-            "http_cert_file" => Slot::Text(&mut self.http_cert_file),
-            "http_key_file" => Slot::Text(&mut self.http_key_file),
-            "http_client_ca_file" => Slot::Text(&mut self.http_client_ca_file),
-            "http_open" => Slot::Bool(&mut self.http_open),
-            "ui" => Slot::Bool(&mut self.ui),
-            "discard_check_output" => Slot::Bool(&mut self.discard_check_output),
-            "check_output_max_size" => Slot::Int(&mut self.check_output_max_size),
-            "rest_addr" => Slot::Text(&mut self.rest_addr),
-            "service_ttl" => Slot::Int(&mut self.service_ttl),
-            "data_dir" => Slot::Text(&mut self.data_dir),
-            "store" => Slot::Choice(&mut self.store),
-            "datacenter" => Slot::Text(&mut self.datacenter),
-            "domain" => Slot::Text(&mut self.domain),
-            "enable_script_checks" => Slot::Bool(&mut self.enable_script_checks),
-            "enable_local_script_checks" => Slot::Bool(&mut self.enable_local_script_checks),
-            "node_meta" => Slot::Map(&mut self.node_meta),
-            "service" | "services" | "check" | "checks" => Slot::Definitions(&mut self.definitions),
-            _ => return self.rare_slot(key),
-        })
-    }
-
-    /// The settings that have no flag, mostly.
-    fn rare_slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        Some(match key {
-            "broadcast_timeout" => Slot::Duration(&mut self.broadcast_timeout),
-            "leave_on_terminate" => Slot::Bool(&mut self.leave_on_terminate),
-            "skip_leave_on_interrupt" => Slot::Bool(&mut self.skip_leave_on_interrupt),
-            "reconnect_interval" => Slot::Duration(&mut self.reconnect_interval),
-            "reconnect_timeout" => Slot::Duration(&mut self.reconnect_timeout),
-            "tombstone_timeout" => Slot::Duration(&mut self.tombstone_timeout),
-            "disable_name_resolution" => Slot::Bool(&mut self.disable_name_resolution),
-            "disable_coordinates" => Slot::Bool(&mut self.disable_coordinates),
-            "validate_node_names" => Slot::Bool(&mut self.validate_node_names),
-            "query_response_size_limit" => Slot::Int(&mut self.query_response_size_limit),
-            "query_size_limit" => Slot::Int(&mut self.query_size_limit),
-            "user_event_size_limit" => Slot::Int(&mut self.user_event_size_limit),
-            _ => {
-                let slot = self.dns.slot(key).or_else(|| self.http.slot(key));
-                let slot = slot.or_else(|| store::slot(&mut self.etcd, key));
-                let slot = slot.or_else(|| self.control.slot(key)).or_else(|| self.mdns.slot(key));
-                return slot.or_else(|| self.timings.slot(key));
-            }
-        })
+        if let Some(setting) = setting::find(key) {
+            return Some((setting.slot)(self));
+        }
+        match timings::find(key) {
+            Some(timing) => Some(Slot::Timing(&mut self.timings, timing)),
+            None => setting::groups().any(|group| group == key).then_some(Slot::Group),
+        }
     }
 
     /// Takes away what an error is about, so that what else is wrong can be found. Returns whether there was something.
@@ -366,7 +193,7 @@ impl Settings {
         let is_meant =
             |it: &&str| it.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
         let mut had_any = false;
-        for key in all_keys().filter(is_meant) {
+        for key in setting::keys().filter(is_meant) {
             had_any |= match self.slot(key) {
                 Some(Slot::Text(place) | Slot::Choice(place)) => !std::mem::take(place).is_empty(),
                 Some(Slot::Bool(place)) => std::mem::take(place),
@@ -385,19 +212,14 @@ impl Settings {
         had_any
     }
 
-    /// The keys that `later` sets otherwise, and that are read only when an agent starts. What the registry has of them is
-    /// in [`RegistryConfig::only_at_start`](super::RegistryConfig::only_at_start).
+    /// The keys that differ in `later` and take effect only after a restart.
     pub(crate) fn only_at_start(&self, later: &Settings) -> Vec<&'static str> {
         let (mut before, mut after) = (self.clone(), later.clone());
-        let mut changed: Vec<&'static str> = Vec::new();
-        for key in KEYS.iter().filter(|key| !TAKEN_OVER.contains(key)) {
-            if before.slot(key).map(Slot::into_text) != after.slot(key).map(Slot::into_text) {
-                changed.push(key);
-            }
-        }
-        changed.extend((self.timings != later.timings).then_some("timings"));
-        changed.extend((self.mdns != later.mdns).then_some("mdns"));
-        changed
+        setting::all()
+            .filter(|row| !row.is_reloadable && row.effective(&mut before) != row.effective(&mut after))
+            .map(|row| row.key)
+            .chain((self.timings != later.timings).then_some("timings"))
+            .collect()
     }
 
     /// Tells of each file in the directories of configuration that is not read.
@@ -413,9 +235,9 @@ impl Settings {
     /// Lays `later` over this: a zero, empty or `false` value never overrides, lists are appended,
     /// maps are merged key by key.
     pub fn merge(&mut self, mut later: Settings) {
-        for key in all_keys() {
-            let (Some(ours), Some(theirs)) = (self.slot(key), later.slot(key)) else { continue };
-            match (ours, theirs) {
+        self.timings.merge(&mut later.timings);
+        for Setting { slot, .. } in setting::all() {
+            match (slot(self), slot(&mut later)) {
                 (Slot::Text(ours), Slot::Text(theirs)) | (Slot::Choice(ours), Slot::Choice(theirs))
                     if !theirs.is_empty() =>
                 {
@@ -429,7 +251,6 @@ impl Settings {
                 (Slot::Handlers(ours), Slot::Handlers(theirs)) => ours.append(theirs),
                 (Slot::Map(ours), Slot::Map(theirs)) => ours.append(theirs),
                 (Slot::Definitions(ours), Slot::Definitions(theirs)) => ours.append(theirs),
-                (Slot::Timing(ours, _), Slot::Timing(theirs, _)) => ours.merge(theirs),
                 _ => {}
             }
         }
@@ -466,10 +287,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_has_a_place() {
-        for key in all_keys() {
-            assert!(Settings::default().slot(key).is_some(), "{key}");
-        }
+    fn changed_keys_that_need_a_restart_are_listed() {
+        let read = |json| crate::config::file::decode(json).unwrap();
+        let before = read(r#"{"http_addr": "127.0.0.1", "ui": true}"#);
+        let after = read(
+            r#"{"http_addr": "127.0.0.1:1", "ui": true, "datacenter": "dc2", "log_level": "debug",
+                "rpc_socket_mode": "0660", "http_config": {"block_endpoints": ["/v1/acl"]}}"#,
+        );
+        let expected = ["datacenter", "rpc_socket_mode", "http_addr", "http_config.block_endpoints"];
+        assert_eq!(before.only_at_start(&after), expected);
     }
 
     #[test]

@@ -9,7 +9,6 @@ use serde_json::Value;
 use tidings_core::Config;
 
 use super::error::ConfigError;
-use super::slot::Slot;
 use crate::duration;
 
 /// What was given, by the keys of configuration files.
@@ -220,46 +219,11 @@ const AT_MOST: [[&str; 2]; 9] = [
     ["timings.requests.per_member_max", "timings.requests.open_max"],
 ];
 
-/// The objects that hold them.
-const GROUPS: [&str; 15] = [
-    "timings",
-    "timings.probe",
-    "timings.suspicion",
-    "timings.awareness",
-    "timings.gossip",
-    "timings.push_pull",
-    "timings.stream",
-    "timings.packet",
-    "timings.members",
-    "timings.events",
-    "timings.queries",
-    "timings.leave",
-    "timings.queues",
-    "timings.registry",
-    "timings.requests",
-];
-
-/// Keys of a configuration file.
-pub(super) const KEYS: &[&str] = &{
-    let mut keys = [""; GROUPS.len() + TIMINGS.len()];
-    let mut at = 0;
-    while at < keys.len() {
-        keys[at] = if at < GROUPS.len() { GROUPS[at] } else { TIMINGS[at - GROUPS.len()].key };
-        at += 1;
-    }
-    keys
-};
+pub(super) fn keys() -> impl Iterator<Item = &'static str> {
+    TIMINGS.iter().map(|timing| timing.key)
+}
 
 impl TimingSettings {
-    /// Where the value of `key` belongs; `None`: there is no such key.
-    pub(super) fn slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        if GROUPS.contains(&key) {
-            return Some(Slot::Group);
-        }
-        let timing = find(key)?;
-        Some(Slot::Timing(self, timing))
-    }
-
     pub(super) fn put(&mut self, timing: &Timing, amount: Amount) {
         self.given.insert(timing.key, amount);
     }
@@ -290,7 +254,7 @@ impl TimingSettings {
             let Some(key) = [small, large].into_iter().find(|key| self.given.contains_key(key)) else {
                 continue;
             };
-            let mut value = |key| find(key).map(|timing| (timing.place)(core).get());
+            let mut value = |key| find(key).map(|timing| timing.get(core));
             let (is, limit) = (value(small), value(large));
             if is > limit || is == limit && word == "less than" {
                 let shown = |amount: Option<Amount>| amount.map_or_else(String::new, |it| it.to_string());
@@ -308,7 +272,7 @@ pub(super) fn is_to_exceed(key: &str) -> Option<&'static str> {
     BELOW.iter().chain(&AT_MOST).find(|[small, _]| *small == key).map(|[_, large]| *large)
 }
 
-fn find(key: &str) -> Option<&'static Timing> {
+pub(super) fn find(key: &str) -> Option<&'static Timing> {
     TIMINGS.iter().find(|timing| timing.key == key)
 }
 
@@ -321,6 +285,19 @@ pub(super) enum Unfit {
 }
 
 impl Timing {
+    pub(super) fn get(&self, core: &mut Config) -> Amount {
+        (self.place)(core).get()
+    }
+
+    /// The allowed values, in words.
+    pub(super) fn range(&self) -> String {
+        let zero = if self.has_zero { "zero, or " } else { "" };
+        match self.least {
+            Amount::Switch(_) => "boolean".to_owned(),
+            _ => format!("{zero}from {} to {}", self.least, self.most),
+        }
+    }
+
     fn allows(&self, amount: Amount) -> bool {
         let is_zero = matches!(amount, Amount::Time(Duration::ZERO) | Amount::Count(0));
         self.has_zero && is_zero || self.least <= amount && amount <= self.most
@@ -350,9 +327,7 @@ impl Timing {
             Some(amount) if self.allows(amount) => Ok(amount),
             _ => {
                 let given = amount.map_or_else(|| value.to_string(), |amount| amount.to_string());
-                let (least, most) = (self.least, self.most);
-                let zero = if self.has_zero { "zero, or " } else { "" };
-                Err(Unfit::Value(format!("'{key}' is {given}, but must be {zero}from {least} to {most}")))
+                Err(Unfit::Value(format!("'{key}' is {given}, but must be {}", self.range())))
             }
         }
     }
@@ -391,7 +366,7 @@ mod tests {
         let mut presets = presets();
         for timing in TIMINGS {
             let name = timing.key.strip_prefix("timings.").unwrap();
-            let values = presets.each_mut().map(|core| (timing.place)(core).get().to_string());
+            let values = presets.each_mut().map(|core| timing.get(core).to_string());
             assert_eq!(rows.next(), Some((name.to_owned(), values.join(" "))), "the next row");
         }
     }

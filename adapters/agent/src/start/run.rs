@@ -327,7 +327,7 @@ impl Running<'_> {
             Ok(read) => agent.registry.reload(&self.live, &read.0).await.map(|()| read),
             Err(error) => Err(error),
         };
-        let (live, registry, settings) = match done {
+        let (live, settings) = match done {
             Ok(done) => done,
             Err(error) => {
                 report_error(self.outputs, &error, error.hint());
@@ -335,8 +335,7 @@ impl Running<'_> {
                 return Err(error);
             }
         };
-        let mut later = self.settings.only_at_start(&settings);
-        later.extend(self.config.registry.only_at_start(&registry));
+        let later = self.settings.only_at_start(&settings);
         if !later.is_empty() {
             let later = later.join(", ");
             self.log.warn("agent", format_args!("changed, but in force only after a restart: {later}"));
@@ -400,18 +399,15 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
 }
 
 /// Reads files and flags. They may name hosts, and looking those up may take long: the node must not wait.
-async fn read_again(
-    flags: Flags,
-    console: Console,
-) -> Result<(ReloadableConfig, RegistryConfig, Settings), ReloadError> {
+async fn read_again(flags: Flags, console: Console) -> Result<(ReloadableConfig, Settings), ReloadError> {
     let read = tokio::task::spawn_blocking(move || {
         let settings = flags.read()?;
         settings.warn_of_unread(&mut |notice| console.headline(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
         // What only a start reads is checked, too: the next one must not fail for it.
-        let registry = RegistryConfig::new(&settings)?;
-        Ok::<_, ConfigError>((live, registry, settings))
+        RegistryConfig::new(&settings)?;
+        Ok::<_, ConfigError>((live, settings))
     });
     Ok(read.await??)
 }
