@@ -11,12 +11,12 @@ use core::time::Duration;
 use bytes::Bytes;
 use thiserror::Error;
 
-use crate::diagnosis::Evidence;
 use crate::event::QueryId;
+use crate::evidence::Evidence;
 use crate::lamport::LamportTime;
 use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::{RequestCommand, RequestError, RequestId};
-use crate::swim::table::member::Status;
+use crate::wire::member::Status;
 
 /// Ties a [`Reply`] to its [`Command`]; chosen by the caller, never looked at by the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -223,7 +223,7 @@ pub enum Reply {
     Keys(Box<KeyReport>),
     /// Who has the event.
     Heard(Box<EventReceipts>),
-    /// What the members have noticed; [`diagnose`](crate::diagnosis::diagnose) judges it.
+    /// What the members have noticed; `diagnosis::diagnose` judges it.
     Examined(Box<Evidence>),
     /// What the members say of the one removed.
     Removed(Box<RemovalReport>),

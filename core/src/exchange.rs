@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::config::Config;
-use crate::diagnosis::StreamTrial;
 use crate::error::{Malformed, Refusal};
+use crate::evidence::StreamTrial;
 use crate::input::{StreamEvent, StreamId};
 use crate::node::Node;
 use crate::output::StreamAction;

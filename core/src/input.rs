@@ -6,7 +6,7 @@ use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::command::{Command, Token};
-use crate::diagnosis::HostNetwork;
+use crate::evidence::HostNetwork;
 use crate::registry::check::Health;
 
 /// One thing that happened outside.

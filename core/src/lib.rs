@@ -156,6 +156,9 @@
 //! A program written against a released version keeps working with every later one: what is replaced is marked as
 //! deprecated and not removed. The structures of [`config`] get new fields without breaking anybody: start from a
 //! preset such as [`Config::lan`] and set what differs.
+//!
+//! Modules that are hidden from this documentation serve the other Tidings crates. What a release has documented in
+//! them keeps working; new programs should not build on them.
 #![no_std]
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -175,6 +178,7 @@ mod datagram;
 mod deferred;
 mod error;
 mod event;
+mod evidence;
 mod exchange;
 mod hash;
 mod holdings;
@@ -190,18 +194,25 @@ mod timers;
 mod trace;
 mod trouble_log;
 
+#[doc(hidden)]
 pub mod diagnosis;
+#[doc(hidden)]
 pub mod discovery;
 pub mod embedding;
+#[doc(hidden)]
 pub mod log;
 pub mod registry;
+#[doc(hidden)]
 pub mod requests;
 pub mod serf;
+#[doc(hidden)]
 pub mod store;
 pub mod swim;
 pub mod testing;
+#[doc(hidden)]
 pub mod trie;
 pub mod view;
+#[doc(hidden)]
 pub mod wire;
 
 #[doc(hidden)]
@@ -216,6 +227,7 @@ pub use crate::error::{ConfigError, Malformed, Misuse, Refusal, Refused};
 pub use crate::event::{
     Answer, AnswerKind, Event, MemberEvent, MemberEventKind, Query, QueryId, SeedsTried, UserEvent,
 };
+pub use crate::evidence::HostNetwork;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::holdings::Holding;
@@ -225,6 +237,8 @@ pub use crate::lamport::{LamportClock, LamportTime};
 pub use crate::metrics::{Metrics, Stats};
 pub use crate::node::Node;
 pub use crate::output::{Output, Persist, StreamAction};
+#[doc(inline)]
+pub use crate::requests::RequestError;
 pub use crate::serf::coordinates::coordinate::Coordinate;
 pub use crate::serf::restart::restore::Restored;
 pub use crate::swim::table::member::{Identity, Incarnation, Member, State, Status, Versions};

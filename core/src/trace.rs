@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use crate::lamport::LamportTime;
 use crate::registry::record::{Key, Stamp};
-use crate::swim::table::member::{Incarnation, State, Status};
+use crate::wire::member::{Incarnation, State, Status};
 
 /// A decision with its cause.
 #[derive(Clone, Debug, PartialEq, Eq)]

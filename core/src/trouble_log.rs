@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::diagnosis::Mismatch;
 use crate::error::Refusal;
+use crate::evidence::Mismatch;
 use crate::holdings::ResourceUsage;
 use crate::time::Time;
 

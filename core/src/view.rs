@@ -6,7 +6,6 @@ use core::cmp::Ordering;
 use core::iter::FusedIterator;
 
 use crate::hash::{self, name_hash};
-use crate::swim::spreading::rings::on_rings;
 use crate::swim::table::member::{Member, Status};
 use crate::swim::table::version_counts::VersionCounts;
 use crate::trie::{self, Pool, Trie};
@@ -159,7 +158,7 @@ impl View {
     pub(crate) fn upsert(&mut self, member: Member, pool: Option<&mut Pool<Member>>) -> Option<Member> {
         debug_assert_eq!(member.hash, self.hash_of(member.name()), "the hash of another seed");
         self.known += usize::from(known(&member));
-        self.on_rings += u32::from(on_rings(&member));
+        self.on_rings += u32::from(member.is_on_rings());
         self.with_fast_detection += u32::from(member.has_fast_detection());
         self.census.add(&member);
         let old = self.members.upsert(member, pool);
@@ -177,7 +176,7 @@ impl View {
     fn uncount(&mut self, old: Option<&Member>) {
         if let Some(old) = old {
             self.known -= usize::from(known(old));
-            self.on_rings -= u32::from(on_rings(old));
+            self.on_rings -= u32::from(old.is_on_rings());
             self.with_fast_detection -= u32::from(old.has_fast_detection());
             self.census.remove(old);
         }

@@ -1,6 +1,6 @@
 //! Requests to other members.
 
-/// Requests between the applications of two members ([`requests`](crate::requests)). Each has a stream of its own,
+/// Requests between the applications of two members. Each has a stream of its own,
 /// which [`Stream::open_max`](super::Stream::open_max) does not count.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]

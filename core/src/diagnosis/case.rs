@@ -12,7 +12,7 @@ use super::blame::Pair;
 use super::{
     Diagnosis, Evidence, Finding, KnownMember, MemberReport, Peer, ProblemKind, Reporter, short_hash,
 };
-use crate::swim::table::member::Status;
+use crate::wire::member::Status;
 
 /// Names in one sentence; of more their number is told.
 const NAMES_MAX: usize = 5;

@@ -10,8 +10,8 @@ use core::net::SocketAddr;
 
 use super::ProblemKind;
 use super::case::Analysis;
-use crate::swim::table::member::Status;
 use crate::time::Time;
+use crate::wire::member::Status;
 
 /// Clocks that are apart by less are as good as those of most hosts. An answer is under way for less than that.
 const CLOCKS_APART_MIN: u64 = 1000;

@@ -16,7 +16,6 @@ mod address;
 mod blame;
 mod case;
 mod finding;
-mod member_report;
 mod mismatch;
 mod overload;
 mod reachability;
@@ -24,78 +23,32 @@ mod refusals;
 
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::net::SocketAddr;
-use core::time::Duration;
-
-use crate::swim::table::member::Status;
-use crate::time::Time;
 
 use self::case::Analysis;
 #[doc(hidden)]
 pub use self::finding::Trouble;
 pub use self::finding::{Finding, ProblemKind};
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use self::member_report::Full;
-#[doc(hidden)]
-pub use self::member_report::Misfit;
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use self::member_report::Testimony;
-#[doc(hidden)]
-pub use self::member_report::mark;
-pub use self::member_report::{
-    FullResource, HostNetwork, MemberReport, Mismatch, Peer, Refused, StreamTrial, short_hash,
-};
-
-/// Findings in one diagnosis at most; those that weigh least are left out.
-const FINDINGS_MAX: usize = 64;
-
-/// What all members have said, and whom the one that asked them knows.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Evidence {
-    /// The member that asked.
-    pub asker: String,
-    /// How long an ack may take before it is late.
-    pub patience: Duration,
-    /// All members that the one that asked knows, itself included, by name.
-    pub members: Vec<KnownMember>,
-    /// What was answered, in the order of arrival.
-    pub witnesses: Vec<Reporter>,
-}
-
-/// A member as the one that asked knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KnownMember {
-    /// Its unique name.
-    pub name: String,
-    /// Where its gossip port is.
-    pub addr: SocketAddr,
-    /// What is thought of it.
-    pub status: Status,
-    /// Whether it is certain that it answers such questions. Of others it is not known: they may be Serf's own.
-    pub testifies: bool,
-}
+pub use crate::evidence::*;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `KnownMember`")]
 pub type Known = KnownMember;
-
-/// A member that answered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reporter {
-    /// Its name.
-    pub name: String,
-    /// When its answer arrived.
-    pub at: Time,
-    /// What it said.
-    pub said: MemberReport,
-}
-
 #[doc(hidden)]
 #[deprecated(note = "renamed to `Reporter`")]
 pub type Witness = Reporter;
+#[doc(hidden)]
+#[deprecated(note = "renamed to `MemberReport`")]
+pub type Testimony = MemberReport;
+#[doc(hidden)]
+#[deprecated(note = "renamed to `FullResource`")]
+pub type Full = FullResource;
+#[doc(hidden)]
+pub use self::Mismatch as Misfit;
+#[doc(hidden)]
+pub use self::short_hash as mark;
+
+/// Findings in one diagnosis at most; those that weigh least are left out.
+const FINDINGS_MAX: usize = 64;
 
 /// What the evidence comes to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

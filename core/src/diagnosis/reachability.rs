@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::blame::{Pair, find_faulty, minority};
 use super::case::Analysis;
 use super::{Peer, ProblemKind, StreamTrial};
-use crate::swim::table::member::Status;
+use crate::wire::member::Status;
 
 pub(super) fn judge(case: &mut Analysis<'_>) {
     unreached(case);

@@ -1,9 +1,12 @@
+use core::net::SocketAddr;
+use core::time::Duration;
 use std::string::ToString;
 use std::vec::Vec;
 
 use quickcheck_macros::quickcheck;
 
 use super::*;
+use crate::{Status, Time};
 
 /// Evidence of a cluster in which all is well but for what a test changes.
 struct Story {

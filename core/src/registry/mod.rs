@@ -7,7 +7,7 @@
 //!
 //! # How changes spread
 //! A change is gossiped to the members that have a registry. What gossip misses is found by comparison: members
-//! compare digests of all their records, and exchange those that differ ([`sketch`]).
+//! compare digests of all their records, and exchange those that differ (`sketch`).
 //!
 //! # The files, from the bottom up
 //! | file | purpose |
@@ -20,9 +20,9 @@
 //! | `precedence`, `table` | which version holds; all records known |
 //! | `limits`, `reserved` | what may be registered |
 //! | `check_state`, `own` | a check's state machine; what this agent registers |
-//! | `store` | registrations on disk, in a [log] |
+//! | `journal` | registrations on disk, in a log |
 //! | `messages`, `held_back`, `fetches` | gossip about records; what has to wait, and what is too large for it |
-//! | [`sketch`], `baseline`, `frames`, `session` | comparing all records on a stream |
+//! | `sketch`, `baseline`, `frames`, `sync_session` | comparing all records on a stream |
 //! | `remote_write` | catalog writes on their way between agents |
 //! | `state` | the registry of a node, and the way of a command |
 //! | `merge`, `spread`, `sync`, `forward` | what it does with other members |
@@ -35,6 +35,7 @@ pub mod encoding;
 pub mod node;
 pub mod record;
 pub mod service;
+#[doc(hidden)]
 pub mod sketch;
 
 mod baseline;
@@ -50,7 +51,6 @@ mod merge;
 mod messages;
 mod own;
 mod precedence;
-mod questions;
 mod remote_write;
 mod reserved;
 mod spread;
@@ -62,6 +62,7 @@ mod view;
 
 pub(crate) use self::state::Registry;
 
+#[doc(hidden)]
 pub use crate::log;
 
 pub use self::own::{NODE_MAINTENANCE, OwnCheck, SERVICE_MAINTENANCE};

@@ -22,13 +22,12 @@ use super::table::{Limits, Table};
 use super::view::RegistryView;
 use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::{Context, reply};
 use crate::event::Event;
 use crate::holdings::ResourceUsage;
 use crate::input::{CheckId, StreamId};
 use crate::lamport::LamportClock;
 use crate::output::Output;
-use crate::serf::reply;
 use crate::swim::Swim;
 
 /// The registry layer of a node.

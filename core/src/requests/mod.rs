@@ -111,7 +111,7 @@ pub enum RequestError {
     TooLarge {
         /// Its bytes.
         size: usize,
-        /// [`REQUEST_MAX`].
+        /// The limit, 1.5 MiB.
         max: usize,
     },
     /// The member was not reached. The request was certainly not carried out.

@@ -15,7 +15,7 @@ impl Node {
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
     }
 
-    /// Whether the node knows the update with this [ID](crate::wire::digest), or nothing that it could say counts any
+    /// Whether the node knows the update with this ID, or nothing that it could say counts any
     /// more.
     #[must_use]
     pub fn knows_update(&self, id: u64) -> bool {

@@ -44,7 +44,7 @@
 //! | the store refuses | says so in [`accepted`](ServiceHandle::accepted), and is offered again each 30 s | ends with the error | `lead` returns the error |
 //! | the process stands still | is registered again at once | tells the differences | is lost if that took too long |
 //!
-//! What is tried when is decided by [`tidings_core::discovery`], the same for all stores, which are mechanical. A store of
+//! What is tried when is decided by `tidings_core::discovery`, the same for all stores, which are mechanical. A store of
 //! one's own implements [`store::Store`].
 
 mod address;

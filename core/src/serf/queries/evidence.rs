@@ -10,10 +10,10 @@ use bytes::Bytes;
 
 use crate::command::{QueryParams, Reply, Token};
 use crate::context::{Context, reply};
-use crate::diagnosis::{
+use crate::error::Refusal;
+use crate::evidence::{
     Evidence, FullResource, KnownMember, MemberReport, Peer, Refused, Reporter, short_hash,
 };
-use crate::error::Refusal;
 use crate::holdings::ResourceUsage;
 use crate::serf::Serf;
 use crate::serf::queries::open_queries::{PendingQuery, QueryPurpose, ReturnAddress};

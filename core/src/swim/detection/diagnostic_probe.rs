@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::context::Context;
-use crate::diagnosis::{HostNetwork, StreamTrial};
 use crate::event::QueryId;
+use crate::evidence::{HostNetwork, StreamTrial};
 use crate::output::Output;
 use crate::swim::Swim;
 use crate::swim::table::member::{Identity, Member, Status};

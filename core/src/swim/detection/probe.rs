@@ -7,8 +7,8 @@ use core::net::SocketAddr;
 use smallvec::SmallVec;
 
 use crate::context::Context;
-use crate::diagnosis::StreamTrial;
 use crate::error::Refusal;
+use crate::evidence::StreamTrial;
 use crate::swim::Swim;
 use crate::swim::detection::probe_state::{FORWARDS_MAX, ForwardedPing, Probe, RoundTrip};
 use crate::swim::detection::restart::is_restarting;

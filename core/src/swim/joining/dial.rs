@@ -6,9 +6,9 @@ use alloc::string::ToString;
 use core::net::SocketAddr;
 
 use crate::context::Context;
-use crate::diagnosis::StreamTrial;
 use crate::error::Refusal;
 use crate::event::Event;
+use crate::evidence::StreamTrial;
 use crate::input::StreamId;
 use crate::output::StreamAction;
 use crate::swim::joining::streams::{Purpose, Stream};

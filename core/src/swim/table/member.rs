@@ -81,7 +81,7 @@ impl Identity {
         self.rings
     }
 
-    /// Whether it takes [requests](crate::requests) of other members.
+    /// Whether it takes [requests](crate::config::Requests) of other members.
     #[must_use]
     pub fn takes_requests(&self) -> bool {
         self.registry && takes_requests(&self.meta)
@@ -122,6 +122,11 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether the member is alive or suspect, and takes part in ring gossip.
+    pub(crate) fn is_on_rings(&self) -> bool {
+        self.live() && self.identity.on_rings()
+    }
+
     /// Unique name.
     #[must_use]
     pub fn name(&self) -> &str {

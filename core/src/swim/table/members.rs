@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use crate::context::give_back;
 use crate::rng::Rng;
-use crate::swim::spreading::rings::{RingOrder, Successors, on_rings};
+use crate::swim::spreading::rings::{RingOrder, Successors};
 use crate::swim::table::member::{Identity, Member, State, Status};
 use crate::time::Time;
 use crate::trie::{Pool, Record as _, Trie};
@@ -221,7 +221,7 @@ impl Members {
             if let (Some(lent), false) = (lent, with_registry) {
                 return Arc::new(lent.order.successors(place, view.all()));
             }
-            let counts = |member: &&Member| on_rings(member) && (!with_registry || member.marked());
+            let counts = |member: &&Member| member.is_on_rings() && (!with_registry || member.marked());
             Arc::new(Successors::find(place, view.all().iter().filter(counts)))
         };
         self.successors[usize::from(with_registry)].get_or_insert_with(find).clone()
@@ -234,12 +234,14 @@ impl Members {
         }
         let known = self.view.find(member.name());
         let same = |known: &Member| {
-            on_rings(known) == on_rings(member) && Arc::ptr_eq(&known.identity, &member.identity)
+            known.is_on_rings() == member.is_on_rings() && Arc::ptr_eq(&known.identity, &member.identity)
         };
         if known.is_some_and(same) {
             return;
         }
-        self.forget_successors(|known| known.has(member) || on_rings(member) && known.change_with(member));
+        self.forget_successors(|known| {
+            known.has(member) || member.is_on_rings() && known.change_with(member)
+        });
     }
 
     fn forget_successors(&mut self, changed: impl Fn(&Successors) -> bool) {

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::successors::{RINGS, on_ring};
-use crate::swim::spreading::rings::{Successors, on_rings};
+use crate::swim::spreading::rings::Successors;
 use crate::swim::table::member::{Identity, Member};
 use crate::trie::Trie;
 
@@ -27,7 +27,7 @@ pub(crate) struct RingOrder {
 
 impl RingOrder {
     fn of(members: &Trie<Member>) -> Self {
-        let all = members.iter().filter(|member| on_rings(member));
+        let all = members.iter().filter(|member| member.is_on_rings());
         let identities: Vec<_> = all.map(|member| member.identity.clone()).collect();
         let rings = core::array::from_fn(|ring| {
             let places = identities.iter().map(|identity| on_ring(identity.place, ring));
@@ -44,7 +44,7 @@ impl RingOrder {
         if gone.len() + new.len() > CHANGES_MAX {
             self.strange += 1;
             if self.strange < STRANGE_MAX {
-                return Successors::find(me, members.iter().filter(|member| on_rings(member)));
+                return Successors::find(me, members.iter().filter(|member| member.is_on_rings()));
             }
             *self = Self::of(members);
             (gone, new) = Default::default();
@@ -64,7 +64,7 @@ impl RingOrder {
         let (mut gone, mut new) = (Vec::new(), Vec::new());
         self.members.diff(members, |old, now| {
             let identity = |member: Option<&Member>| {
-                member.filter(|member| on_rings(member)).map(|member| member.identity.clone())
+                member.filter(|member| member.is_on_rings()).map(|member| member.identity.clone())
             };
             let (old, now) = (identity(old), identity(now));
             let same = matches!((&old, &now), (Some(old), Some(now)) if Arc::ptr_eq(old, now));

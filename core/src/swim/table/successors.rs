@@ -6,7 +6,6 @@ use smallvec::SmallVec;
 
 use crate::hash;
 use crate::swim::table::member::{Identity, Member};
-use crate::trie::Record as _;
 
 /// Rings on which the next member is told what is new: so many copies reach everybody.
 pub(crate) const FANOUT: usize = 3;
@@ -108,11 +107,6 @@ impl Successors {
     }
 }
 
-/// Whether a member has its place on the rings.
-pub(crate) fn on_rings(member: &Member) -> bool {
-    member.live() && member.identity.on_rings()
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -175,7 +169,7 @@ mod tests {
         let mut check = |members: &Members| {
             for me in ["n1", "n50", "somebody else"] {
                 let me = members.get(me).map_or(9, |me| me.identity.place);
-                let all = members.trie().iter().filter(|member| on_rings(member));
+                let all = members.trie().iter().filter(|member| member.is_on_rings());
                 assert_eq!(found(&order.successors(me, members.trie())), found(&Successors::find(me, all)));
             }
         };

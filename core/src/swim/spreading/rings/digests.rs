@@ -6,10 +6,10 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
+use super::State;
 use super::age::Age;
 use super::recent::Id;
 use super::round::{PACKETS_MAX, UPDATE_OVERHEAD, packed};
-use super::{State, on_rings};
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::swim::Swim;
@@ -97,7 +97,7 @@ impl Swim {
     /// A live member on the rings: only at its own address digests are believed and requests answered, so that a
     /// forged sender makes nobody a target.
     fn on_the_rings(&self, name: &str) -> Option<Arc<Identity>> {
-        self.members.known(name).filter(|member| on_rings(member)).map(|member| member.identity.clone())
+        self.members.known(name).filter(|member| member.is_on_rings()).map(|member| member.identity.clone())
     }
 
     fn on_have(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {

@@ -31,7 +31,7 @@ pub(crate) use self::missing::WANTED_MAX;
 pub(crate) use self::recent::{Id, STORED_MAX, id_of_member, id_of_message, id_of_suspicion};
 pub(crate) use self::schedule::Priority;
 pub(crate) use crate::swim::table::ring_order::RingOrder;
-pub(crate) use crate::swim::table::successors::{Successors, on_rings};
+pub(crate) use crate::swim::table::successors::Successors;
 
 /// Something to be told on the rings.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use super::age::Age;
 use super::recent::Origin;
-use super::{State, Successors, on_rings};
+use super::{State, Successors};
 use crate::context::Context;
 use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
@@ -80,7 +80,7 @@ impl Swim {
         }
         if news.iter().any(|news| news.origin.first) {
             let others = self.members.random(&mut cx.rng, ORIGIN_FANOUT, |member| {
-                on_rings(member)
+                member.is_on_rings()
                     && *member.name() != *self.me
                     && !successors.targets().any(|told| told.place == member.identity.place)
             });

@@ -1,9 +1,9 @@
 //! What a node answers about its registry.
 
-use super::command::RegistryCommand;
-use super::service::Text;
-use super::{OwnCheck, RegistryView};
 use crate::node::Node;
+use crate::registry::command::RegistryCommand;
+use crate::registry::service::Text;
+use crate::registry::{OwnCheck, RegistryView};
 
 impl Node {
     /// The records of this node's registry: an immutable copy, made in O(1). Empty without a registry.

@@ -1,5 +1,7 @@
 //! The node: sends each input to its part, keeps the output queue and the one deadline.
 
+mod registry;
+
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::net::SocketAddr;
@@ -7,7 +9,7 @@ use core::time::Duration;
 
 use crate::command::{Command, CommandError, Reply, Token};
 use crate::config::Config;
-use crate::context::Context;
+use crate::context::{Context, reply};
 use crate::deferred::Deferred;
 use crate::error::{ConfigError, Misuse};
 use crate::input::{Input, StreamEvent, WriteId};
@@ -16,9 +18,9 @@ use crate::output::Output;
 use crate::registry::Registry;
 use crate::registry::command::RegistryError;
 use crate::requests::{RequestError, Requests};
+use crate::serf::Serf;
 use crate::serf::coordinates::coordinate::Coordinate;
 use crate::serf::restart::restore::Restored;
-use crate::serf::{Serf, reply};
 use crate::state_cache::StateCache;
 use crate::swim::joining::join_table::{JoinOutcome, JoinRequest};
 use crate::swim::spreading::gossip::Class;

@@ -42,10 +42,6 @@ pub struct MemberReport {
     pub network: HostNetwork,
 }
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `MemberReport`")]
-pub type Testimony = MemberReport;
-
 /// What a host knows about its own addresses. The default claims no fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -70,10 +66,6 @@ pub struct FullResource {
     /// How much there may be.
     pub most: u64,
 }
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `FullResource`")]
-pub type Full = FullResource;
 
 /// Somebody whose input was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,9 +106,6 @@ pub enum Mismatch {
     /// What it sends is no gossip, or was damaged.
     Damaged = 10,
 }
-
-#[doc(hidden)]
-pub use self::Mismatch as Misfit;
 
 impl Mismatch {
     const ALL: [Mismatch; 10] = [
@@ -205,9 +194,6 @@ impl Peer {
 pub fn short_hash(bytes: &[u8]) -> u32 {
     hash::bytes(0, bytes) as u32
 }
-
-#[doc(hidden)]
-pub use self::short_hash as mark;
 
 impl MemberReport {
     /// Its parts in their order. What later versions add stands behind them.
