@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
 use tidings_tokio::{Error, Handle, Joined, QueryStream};
-use tokio::sync::{oneshot, watch};
 
 use crate::config::render_tags;
 use crate::files;
@@ -94,30 +93,6 @@ impl Control {
     pub async fn leave(&self) -> Result<(), Error> {
         self.0.log.info("agent", format_args!("requesting graceful leave from Serf"));
         self.0.node.leave().await
-    }
-
-    /// Leaves for a client, and tells `left` when the client has been told so: when what comes with the
-    /// answer is dropped. Whether the client still waits makes no difference.
-    ///
-    /// # Errors
-    /// As for [`Control::leave`].
-    pub(crate) async fn leave_for_client(
-        &self,
-        left: watch::Sender<bool>,
-    ) -> Result<oneshot::Sender<()>, Error> {
-        let (reply, result) = oneshot::channel();
-        let (answering, answered) = oneshot::channel();
-        let control = self.clone();
-        tokio::spawn(async move {
-            let outcome = control.leave().await;
-            let has_left = outcome.is_ok();
-            let _ = reply.send(outcome.map(|()| answering));
-            if has_left {
-                let _ = answered.await;
-                left.send_replace(true);
-            }
-        });
-        result.await.unwrap_or(Err(Error::Stopped))
     }
 
     /// Turns a failed member into one that left. As in the original it is no error if there is no such member.

@@ -2,7 +2,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::errors::FileError;
@@ -78,22 +78,6 @@ pub(crate) fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
     kept.push(".damaged");
     replace_now(Path::new(&kept), &bytes)?;
     Ok(kept.into())
-}
-
-/// Whether an open file is still the one at its path.
-pub(crate) fn is_at(file: &fs::File, path: &Path) -> bool {
-    let (Ok(open), Ok(there)) = (file.metadata(), fs::metadata(path)) else { return false };
-    (open.dev(), open.ino()) == (there.dev(), there.ino())
-}
-
-/// The content of an open file, which may have been removed.
-///
-/// # Errors
-/// It cannot be read.
-pub(crate) fn read_open(file: &fs::File) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?];
-    file.read_exact_at(&mut bytes, 0)?;
-    Ok(bytes)
 }
 
 fn temporary(path: &Path) -> PathBuf {

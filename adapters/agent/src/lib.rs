@@ -1,9 +1,9 @@
-//! The agent and the command line of Tidings: membership, events, queries and services for hosts, spoken to as
-//! HashiCorp's Serf and Consul are.
+//! The Tidings agent and its command line: membership, events, queries and service discovery, through the interfaces of
+//! HashiCorp Serf and Consul.
 //!
-//! It is a program first (`tidings agent -dev`, then `tidings members`). To be a member without an agent, take
-//! [`tidings-tokio`](tidings_tokio), and to talk to one that runs, [`tidings-client`](tidings_client). This library
-//! starts agents within a program, as tests do:
+//! This crate is mainly a program (`tidings agent -dev`, then `tidings members`). To be a member without an agent, use
+//! [`tidings-tokio`](tidings_tokio); to call a running agent, use [`tidings-client`](tidings_client). As a library it
+//! embeds an agent in a program or a test:
 //!
 //! ```no_run
 //! use tidings::config::{Flags, resolve};
@@ -23,57 +23,93 @@
 //!
 //! # Modules
 //!
-//! The program calls [`cli::run`]; everything it does is here. Each module uses those below it:
+//! The API is [`start`], [`config`], [`control`] and [`log`]. The other modules are internals, hidden from the
+//! documentation. The program calls `cli::run`. Each module uses those below it:
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `cli` | the command line: finds a command, runs it |
-//! | `start` | a running agent: takes the configuration, starts the parts below, stops them |
-//! | `rpc`, `consul`, `blued`, `dns` | what clients talk to: Serf's RPC, Consul's API, apps by REST, names |
-//! | `handlers`, `checks` | what the agent runs: scripts on events, probes of services |
-//! | `operations` | what it can do beside what Serf's agents do, as JSON |
-//! | `control` | the agent's operations on its node, with their log lines |
-//! | `store` | keys, sessions and locks, on this machine or in etcd |
-//! | `catalog` | the catalog that follows the node; registrations as they are written |
-//! | `config` | files and flags in, a checked configuration out |
-//! | `web`, `tls`, `filter`, `log` | HTTP as such, certificates, filter expressions, the log |
-//! | `text`, `files`, `children`, `clients`, `socket` | what all use: text from outside, files that are rewritten, programs that are run, connections of clients |
+//! | `cli` | the command line, one file per command |
+//! | `start` | `tidings agent`, from its flags to a running agent; `-check-config` |
+//! | `daemon` | the running agent: builds, reloads and closes the parts below; signals, event dispatch, telemetry |
+//! | `rpc`, `consul`, `blued`, `joining`, `dns` | Serf's RPC, Consul's HTTP API, Blued's REST API; background joins; DNS |
+//! | `operations` | commands that RPC and HTTP share, including leave and reload |
+//! | `event_hub`, `handlers`, `checks` | event streams, event handlers, health probes |
+//! | `control` | commands to the node, with their log lines |
+//! | `persist` | the data directory, the snapshot and the keyring file |
+//! | `config` | turns files and flags into a validated configuration |
+//! | `store` | keys, sessions and locks, on this host or in etcd |
+//! | `catalog` | the live catalog of services and checks; decoding of registrations |
+//! | `web`, `tls`, `filter`, `log` | generic HTTP, certificates, filter expressions, logging |
+//! | `files`, `append_file`, `listen`, `socket`, `clients`, `child_process`, `text` and others | utilities |
+//!
+//! # Where to look
+//!
+//! | task | file |
+//! |---|---|
+//! | follow a health check | the core schedules it; `checks/mod.rs` runs the probe, with one file per kind |
+//! | follow a user event or a query to its handler | `daemon/event_dispatch.rs`, then `handlers/` |
+//! | add a setting | a row in the table of settings; see `config/mod.rs` |
+//! | add an HTTP endpoint | a row in `consul/routes.rs`, and its handler |
+//! | add a command for both RPC and HTTP | a row in `operations/mod.rs` |
+//! | add a command to the command line | a row in `cli/mod.rs` |
+//! | add a store backend | a variant of `StoreBackend` in `store/mod.rs`, selected in `daemon/parts.rs` |
+//! | add a server | a `Bound` with `build` and `serve` as in `dns/server.rs`, called in `daemon/parts.rs` |
 #![forbid(unsafe_code)]
 
+mod append_file;
+#[doc(hidden)]
 pub mod blued;
+#[doc(hidden)]
 pub mod catalog;
+#[doc(hidden)]
 pub mod checks;
 mod child_process;
+#[doc(hidden)]
 pub mod cli;
 mod clients;
 pub mod config;
+#[doc(hidden)]
 pub mod consul;
 pub mod control;
 mod counters;
+mod daemon;
+#[doc(hidden)]
 pub mod dns;
+#[doc(hidden)]
 pub mod duration;
+#[doc(hidden)]
 pub mod errors;
+mod event_hub;
 mod files;
+#[doc(hidden)]
 pub mod filter;
 #[doc(hidden)]
 pub mod fuzz;
 mod go;
+#[doc(hidden)]
 pub mod handlers;
 mod hostname;
+mod joining;
 mod listen;
 pub mod log;
 mod operations;
 mod output;
+mod persist;
+#[doc(hidden)]
 pub mod quote;
 mod released;
 mod rng;
+#[doc(hidden)]
 pub mod rpc;
 mod socket;
 pub mod start;
+#[doc(hidden)]
 pub mod store;
 mod text;
+#[doc(hidden)]
 pub mod tls;
 mod uuid;
+#[doc(hidden)]
 pub mod web;
 
 #[expect(deprecated)]

@@ -33,7 +33,7 @@ pub mod http {
 
     use tokio::sync::mpsc;
 
-    pub use crate::catalog::{Allowed, LiveCatalog, Watch};
+    pub use crate::catalog::{Allowed, Directory, Watch};
     use crate::config::{HttpConfig, RegistryConfig};
     pub use crate::consul::{ReloadRequest, Server};
     use crate::control::Control;
@@ -45,7 +45,7 @@ pub mod http {
     /// What a server serves, setting by setting.
     pub struct Setup {
         /// The catalog.
-        pub directory: LiveCatalog,
+        pub directory: Directory,
         /// The agent's operations on its node.
         pub control: Control,
         /// The name of the data centre.

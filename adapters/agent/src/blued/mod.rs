@@ -36,7 +36,7 @@ use std::time::Duration;
 use tidings_client::protocol::Router;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 use tidings_core::registry::service::Text;
-use tidings_core::{CommandError, LamportTime};
+use tidings_core::{CommandError, Config, LamportTime};
 use tidings_tokio::Error;
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Notify};
@@ -50,8 +50,11 @@ pub(crate) use self::names::{EVENTS, RPC_ADDR};
 pub(crate) use self::routers::RouterJson;
 use self::routers::{Checksum, Routers};
 use crate::catalog::LiveCatalog;
-use crate::config::RestConfig;
+use crate::config::{RegistryConfig, RestConfig};
 use crate::control::Control;
+use crate::errors::ListenError;
+use crate::listen;
+use crate::persist::data_dir::APPS;
 use crate::socket::Listener;
 use crate::web::{Limits, Style, serve};
 
@@ -140,7 +143,7 @@ impl Blued {
 
     /// Keeps the apps in a file, and takes over those of an earlier run whose services are all there still. Each
     /// has its whole time to say that it lives.
-    pub(crate) async fn keep_in(&self, path: PathBuf) {
+    async fn keep_in(&self, path: PathBuf) {
         let apps = match self.0.kept.open(path) {
             Ok(apps) => apps,
             Err(error) => {
@@ -352,6 +355,32 @@ impl From<Error> for Refusal {
             Error::Command(CommandError::Registry(RegistryError::TooMany(_))) => Refusal::Full(words),
             _ => Refusal::Failed(words),
         }
+    }
+}
+
+/// The REST server before the node runs.
+pub(crate) struct Bound(std::net::TcpListener, RestConfig);
+
+impl Bound {
+    /// Also exempts Blued's events from coalescing.
+    pub(crate) fn build(config: &RestConfig, core: &mut Config) -> Result<Bound, ListenError> {
+        core.events.told_singly = EVENTS.map(str::to_owned).to_vec();
+        Ok(Bound(listen::tcp(&config.addr.to_string())?, config.clone()))
+    }
+
+    pub(crate) async fn serve(
+        self,
+        registry: &RegistryConfig,
+        catalog: &LiveCatalog,
+        control: &Control,
+        rpc_addr: SocketAddr,
+    ) -> io::Result<Rest> {
+        let Bound(listener, config) = self;
+        let blued = Blued::over(config, catalog.clone(), control.clone(), rpc_addr);
+        if let Some(dir) = &registry.data_dir {
+            blued.keep_in(dir.join(APPS)).await;
+        }
+        Rest::start(TcpListener::from_std(listener)?, blued, registry.limits)
     }
 }
 

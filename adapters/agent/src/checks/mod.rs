@@ -6,6 +6,7 @@
 
 mod alias;
 mod exchange;
+mod forbidden;
 mod grpc;
 pub(crate) mod http;
 mod script;
@@ -16,12 +17,16 @@ use std::time::Duration;
 
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
 use tidings_net::tls::Trust;
-use tidings_tokio::CheckRequest;
+use tidings_tokio::{CheckRequest, Options};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use crate::catalog::LiveCatalog;
+use crate::config::AgentConfig;
+use crate::control::Control;
 
+/// Probes that may wait to be started; further ones fail.
+const PROBES: usize = 4096;
 /// Probes under way at a time.
 const AT_ONCE: usize = 512;
 const SCRIPTS_AT_ONCE: usize = 64;
@@ -43,8 +48,25 @@ impl Outcome {
     }
 }
 
+/// The node's queue of probes that are due.
+pub(crate) struct ProbeQueue(mpsc::Receiver<CheckRequest>);
+
+impl ProbeQueue {
+    pub(crate) fn build(options: &mut Options) -> ProbeQueue {
+        let (sender, requests) = mpsc::channel(PROBES);
+        options.checks = Some(sender);
+        ProbeQueue(requests)
+    }
+
+    /// Runs the probes in the background until the node stops.
+    pub(crate) async fn serve(self, config: &AgentConfig, catalog: &LiveCatalog, control: &Control) {
+        let forbidden = forbidden::remove(control, config).await;
+        tokio::spawn(run_all(self.0, catalog.clone(), forbidden));
+    }
+}
+
 /// Runs probes until the node ends, and with it those under way; none of `forbidden`.
-pub(crate) async fn run_all(
+async fn run_all(
     mut requests: mpsc::Receiver<CheckRequest>,
     directory: LiveCatalog,
     forbidden: Vec<Arc<CheckSpec>>,
@@ -75,7 +97,7 @@ pub(crate) async fn run_all(
 }
 
 /// Whether a check runs a program.
-pub(crate) fn is_script(spec: &CheckSpec) -> bool {
+fn is_script(spec: &CheckSpec) -> bool {
     matches!(&spec.probe, Probe::Run { action, .. } if matches!(**action, Action::Script { .. }))
 }
 

@@ -4,7 +4,6 @@
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tidings_core::{Member, Status};
-use tokio::sync::oneshot;
 
 use super::ConsulApi;
 use super::json;
@@ -172,7 +171,7 @@ pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
 
 /// Leaves. The agent ends when the answer has been sent, or the client is gone.
 pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Answer {
-    match api.control.leave_for_client(api.left.clone()).await {
+    match api.process.leave(&api.control).await {
         Ok(last) => Answer { last: Some(last), ..Answer::done() },
         Err(error) => Answer::refused(error.to_string()),
     }
@@ -190,13 +189,7 @@ pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Answer {
 }
 
 pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Answer {
-    let (reply, result) = oneshot::channel();
-    let asked = api.reload.send(reply).await.is_ok();
-    match result.await {
-        Ok(Ok(())) if asked => Answer::done(),
-        Ok(Err(error)) => Answer::refused(error),
-        _ => Answer::refused("this agent has no configuration to read again"),
-    }
+    api.process.reload().await.map_or_else(Answer::refused, |()| Answer::done())
 }
 
 /// The log from now on, for as long as the client reads.

@@ -51,19 +51,19 @@ mod unsupported;
 
 use std::sync::Arc;
 
-use tokio::sync::{mpsc, watch};
-
 use self::cache::Cache;
 use self::entry_cache::EntryCache;
 use self::event_log::EventLog;
 use self::external_coordinates::ExternalCoordinates;
 use self::query_store::Queries;
-pub use self::server::{ReloadRequest, Server, Setup};
+pub(crate) use self::server::{Bound, load_certificates};
+pub use self::server::{Server, Setup};
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
 use crate::dns::Counts;
-use crate::operations::Operator;
+pub use crate::operations::ReloadRequest;
+use crate::operations::{Operator, Process};
 use crate::store::StoreBackend;
 use crate::store::forward::Forwarder;
 use crate::web::Answer;
@@ -85,11 +85,9 @@ pub(crate) struct ConsulApi {
     keeper: Option<Arc<StoreBackend>>,
     /// To the agent that keeps them for all.
     forwarder: Forwarder,
-    reload: mpsc::Sender<ReloadRequest>,
+    process: Process,
     /// What the agent can do; `None`: there is a node alone.
     operator: Option<Operator>,
-    /// Set once a client made the agent leave and has been told so.
-    left: watch::Sender<bool>,
 }
 
 impl ConsulApi {

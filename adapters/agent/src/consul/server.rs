@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use tidings_tokio::MemberRequest;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::ConsulApi;
@@ -19,16 +19,68 @@ use super::query_store::Queries;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
-use crate::dns::Counts;
-use crate::operations::Operator;
+use crate::dns::{self, Counts};
+use crate::errors::ListenError;
+use crate::listen::{self, RpcListener};
+use crate::operations::{Operator, Process, ReloadRequest};
+use crate::persist::data_dir::QUERIES;
 use crate::socket::Listener;
 use crate::store;
 use crate::store::forward::Forwarder;
-use crate::tls::Certificates;
+use crate::tls::{CertificateError, Certificates};
 use crate::web::{Style, serve};
 
-/// A client asks for the configuration to be read again, and waits for what came of it.
-pub type ReloadRequest = oneshot::Sender<Result<(), String>>;
+/// Loads the server's TLS certificates, if it has any.
+pub(crate) fn load_certificates(config: &HttpConfig) -> Result<Option<Arc<Certificates>>, CertificateError> {
+    let Some((cert, key)) = &config.tls else { return Ok(None) };
+    Ok(Some(Arc::new(Certificates::load_with_clients(cert, key, config.rules.client_ca())?)))
+}
+
+/// The HTTP server before the node runs. The default has no socket, and only answers requests that other agents forward.
+#[derive(Default)]
+pub(crate) struct Bound {
+    listener: Option<RpcListener>,
+    certificates: Option<Arc<Certificates>>,
+}
+
+impl Bound {
+    pub(crate) fn build(
+        config: &HttpConfig,
+        certificates: Option<Arc<Certificates>>,
+        socket_mode: u32,
+    ) -> Result<Bound, ListenError> {
+        let listener = match config.rules.socket() {
+            Some(path) => listen::unix(path, socket_mode)?,
+            None => RpcListener::Tcp(listen::tcp(&config.addr.to_string())?),
+        };
+        Ok(Bound { listener: Some(listener), certificates })
+    }
+
+    pub(crate) fn serve(
+        self,
+        registry: &RegistryConfig,
+        catalog: &LiveCatalog,
+        operator: &Operator,
+        dns: Option<&dns::Server>,
+        store: store::StoreHandle,
+        forwarded: Option<mpsc::Receiver<MemberRequest>>,
+    ) -> std::io::Result<Server> {
+        let setup = Setup {
+            config: registry.http.clone().unwrap_or_else(HttpConfig::unserved),
+            registry: registry.clone(),
+            directory: catalog.clone(),
+            control: operator.control.clone(),
+            dns_port: dns.map(|dns| dns.addr().port()),
+            dns_counts: dns.map(dns::Server::counts).unwrap_or_default(),
+            certificates: self.certificates,
+            queries: registry.data_dir.as_ref().map(|dir| dir.join(QUERIES)),
+            reload: operator.process.reloads.clone(),
+            store,
+        };
+        let listener = self.listener.map(Listener::new).transpose()?;
+        Server::start_with(listener, setup, forwarded, Some(operator.clone()))
+    }
+}
 
 /// What the API is about, and how it is served.
 pub struct Setup {
@@ -59,7 +111,8 @@ pub struct Setup {
 pub struct Server {
     addr: SocketAddr,
     tasks: Vec<JoinHandle<()>>,
-    left: watch::Receiver<bool>,
+    process: Process,
+    certificates: Option<Arc<Certificates>>,
 }
 
 impl Drop for Server {
@@ -82,14 +135,13 @@ impl Server {
 
     /// The same, or without a port; also answers the requests that other agents pass on to this one, and lets clients
     /// command the agent.
-    pub(crate) fn start_with(
+    fn start_with(
         listener: Option<Listener>,
         setup: Setup,
         passed_on: Option<mpsc::Receiver<MemberRequest>>,
         operator: Option<Operator>,
     ) -> std::io::Result<Server> {
-        let nowhere = Ok(SocketAddr::from(([0; 4], 0)));
-        let addr = listener.as_ref().map_or(nowhere, Listener::local_addr)?;
+        let addr = listener.as_ref().map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
         let Setup {
             config,
             registry,
@@ -103,7 +155,7 @@ impl Server {
             store,
         } = setup;
         let mut tasks = vec![tokio::spawn(directory.clone().follow())];
-        let (left, has_left) = watch::channel(false);
+        let process = operator.as_ref().map_or_else(|| Process::new(reload), |it| it.process.clone());
         let events = EventLog::new();
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
@@ -122,24 +174,29 @@ impl Server {
             positions: ExternalCoordinates::default(),
             keeper: store.0,
             forwarder,
-            reload,
+            process: process.clone(),
             operator,
-            left,
         });
         tasks.extend(
             passed_on.map(|requests| tokio::spawn(forwarded::answer_all(Arc::clone(&api), requests))),
         );
-        tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates)));
-        Ok(Server { addr, tasks, left: has_left })
+        tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates.clone())));
+        Ok(Server { addr, tasks, process, certificates })
+    }
+
+    /// Rereads the certificates. They take effect when the result is called, so that a reload can still be abandoned.
+    pub(crate) fn reload(&self) -> Result<impl FnOnce(), CertificateError> {
+        let loaded = self.certificates.as_ref().map(|it| it.read_again()).transpose()?;
+        Ok(move || {
+            if let (Some(certificates), Some(loaded)) = (&self.certificates, loaded) {
+                certificates.show(loaded);
+            }
+        })
     }
 
     /// Waits until a client made the agent leave and has been told so.
     pub async fn left(&self) {
-        let mut left = self.left.clone();
-        if left.wait_for(|left| *left).await.is_err() {
-            // The server's task has ended: no client can ask for it any more.
-            std::future::pending::<()>().await;
-        }
+        self.process.left().await;
     }
 
     /// Where it listens; port 0 if that is a socket file.

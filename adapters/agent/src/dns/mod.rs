@@ -39,6 +39,7 @@ mod truncate;
 mod zone;
 
 pub use self::counts::Counts;
+pub(crate) use self::server::Bound;
 pub use self::server::{Limits, NamesTooLong, Server, Setup, Sockets};
 /// Where it was defined.
 #[doc(hidden)]

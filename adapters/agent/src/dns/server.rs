@@ -21,7 +21,7 @@ use super::respond::{Responder, Response};
 use super::truncate::Transport;
 use super::zone::Zone;
 use crate::catalog::LiveCatalog;
-use crate::config::DnsConfig;
+use crate::config::{DnsConfig, RegistryConfig};
 use crate::errors::ListenError;
 use crate::rng::SharedRng;
 
@@ -112,6 +112,22 @@ pub struct Setup {
     pub counts: Arc<Counts>,
 }
 
+/// The DNS server before the node runs.
+pub(crate) struct Bound(Sockets, DnsConfig);
+
+impl Bound {
+    pub(crate) fn build(config: &DnsConfig) -> Result<Bound, ListenError> {
+        Ok(Bound(Sockets::bind(config.addr)?, config.clone()))
+    }
+
+    pub(crate) fn serve(self, registry: &RegistryConfig, catalog: &LiveCatalog) -> io::Result<Server> {
+        let Bound(sockets, config) = self;
+        let (domain, datacenter) = (registry.domain.clone(), registry.datacenter.clone());
+        let (directory, limits, counts) = (catalog.clone(), Limits::default(), Arc::default());
+        Server::start(sockets, Setup { directory, config, domain, datacenter, limits, counts })
+    }
+}
+
 /// A running DNS server. Dropped, it answers no more.
 pub struct Server {
     addr: SocketAddr,
@@ -174,6 +190,10 @@ impl Server {
         Ok(())
     }
 
+    pub(crate) fn counts(&self) -> Arc<Counts> {
+        Arc::clone(&self.serving.responder().counts)
+    }
+
     /// Where it listens, on both protocols.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
@@ -208,6 +228,34 @@ impl Serving {
     fn responder(&self) -> Arc<Responder> {
         Arc::clone(&self.responder.read().unwrap_or_else(PoisonError::into_inner))
     }
+
+    /// Answers a query, or returns a future that consults the recursors. At the recursion limit it answers without them.
+    fn respond(
+        &self,
+        responder: &Arc<Responder>,
+        query: &[u8],
+        transport: Transport,
+    ) -> Option<Answer<impl Future<Output = Vec<u8>> + use<>>> {
+        let pending = match responder.respond(query, transport) {
+            Response::Nothing => return None,
+            Response::Ready(answer) => return Some(Answer::Ready(answer)),
+            Response::Later(pending) => pending,
+        };
+        let Ok(permit) = Arc::clone(&self.recursions).try_acquire_owned() else {
+            return Some(Answer::Ready(responder.alone(pending)));
+        };
+        let responder = Arc::clone(responder);
+        // Boxed, so that answers from the catalog do not move a large future around.
+        Some(Answer::Recursive(Box::pin(async move {
+            let _permit = permit;
+            responder.finish(pending).await
+        })))
+    }
+}
+
+enum Answer<F> {
+    Ready(Vec<u8>),
+    Recursive(F),
 }
 
 /// Time until something that failed may work again.
@@ -232,20 +280,13 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
                     break;
                 }
             };
-            match responder.respond(&query[..len], asker.transport()) {
-                Response::Nothing => {}
-                Response::Ready(answer) => socket.answer(asker, &answer).await,
-                Response::Later(pending) => match Arc::clone(&serving.recursions).try_acquire_owned() {
-                    Ok(place) => {
-                        let (socket, responder) = (Arc::clone(&socket), Arc::clone(&responder));
-                        waiting.spawn(async move {
-                            let answer = responder.finish(pending).await;
-                            drop(place);
-                            socket.answer(asker, &answer).await;
-                        });
-                    }
-                    Err(_) => socket.answer(asker, &responder.alone(pending)).await,
-                },
+            match serving.respond(&responder, &query[..len], asker.transport()) {
+                None => {}
+                Some(Answer::Ready(answer)) => socket.answer(asker, &answer).await,
+                Some(Answer::Recursive(answer)) => {
+                    let socket = Arc::clone(&socket);
+                    waiting.spawn(async move { socket.answer(asker, &answer.await).await });
+                }
             }
         }
         // Lets gossip and other tasks run.
@@ -259,11 +300,8 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) if open.len() < serving.limits.streams => {
-                    let serving = Arc::clone(&serving);
-                    open.spawn(async move {
-                        // The client is gone, or too slow, or talks nonsense.
-                        let _ = stream_to_its_end(stream, &serving).await;
-                    });
+                    // An error only closes the connection: the client disconnected, timed out or sent garbage.
+                    open.spawn(stream_to_its_end(stream, Arc::clone(&serving)));
                 }
                 Ok(_) => {}
                 // No more files, or the client is gone already: others may fare better soon.
@@ -276,7 +314,7 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
 
 /// Answers the questions of one client as they come. Those that wait for other servers keep no others waiting, whose
 /// answers come before (RFC 7766, section 6.2.1.1).
-async fn stream_to_its_end(mut stream: TcpStream, serving: &Serving) -> io::Result<()> {
+async fn stream_to_its_end(mut stream: TcpStream, serving: Arc<Serving>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let idle = serving.limits.idle;
     let (mut received, mut ended) = (BytesMut::new(), false);
@@ -284,20 +322,10 @@ async fn stream_to_its_end(mut stream: TcpStream, serving: &Serving) -> io::Resu
     let mut deadline = Instant::now() + idle;
     loop {
         while let Some(query) = question(&mut received)? {
-            let responder = serving.responder();
-            match responder.respond(&query, Transport::Tcp) {
-                Response::Nothing => return Ok(()),
-                Response::Ready(answer) => send(&mut stream, &answer, idle).await?,
-                Response::Later(pending) => match Arc::clone(&serving.recursions).try_acquire_owned() {
-                    Ok(place) => {
-                        waiting.spawn(async move {
-                            let answer = responder.finish(pending).await;
-                            drop(place);
-                            answer
-                        });
-                    }
-                    Err(_) => send(&mut stream, &responder.alone(pending), idle).await?,
-                },
+            match serving.respond(&serving.responder(), &query, Transport::Tcp) {
+                None => return Ok(()),
+                Some(Answer::Ready(answer)) => send(&mut stream, &answer, idle).await?,
+                Some(Answer::Recursive(answer)) => _ = waiting.spawn(answer),
             }
             deadline = Instant::now() + idle;
         }

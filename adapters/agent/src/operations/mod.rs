@@ -9,10 +9,12 @@ pub(crate) mod announce;
 pub(crate) mod examine;
 pub(crate) mod handlers;
 mod keys;
+pub(crate) mod members;
 mod payload;
 mod process;
 pub(crate) mod remove;
 mod serf;
+pub(crate) mod stats;
 mod streams;
 pub(crate) mod traffic;
 
@@ -26,10 +28,11 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
 pub(crate) use self::keys::Report as KeyReport;
-pub(crate) use self::process::{Process, ProcessRequests};
+pub(crate) use self::process::Process;
+pub use self::process::ReloadRequest;
 use crate::control::Control;
+use crate::event_hub::Hub;
 use crate::handlers::{EventScript, Handlers};
-use crate::rpc::Hub;
 
 /// What operations work on. Clones share it.
 #[derive(Clone)]

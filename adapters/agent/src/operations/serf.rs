@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use tidings_client::protocol::{self, MembersFiltered, StatsResponse};
 use tidings_core::{LamportTime, QueryId};
 
+use super::members::{Filter, to_protocol};
 use super::{Operator, payload};
-use crate::{rpc, text};
+use crate::text;
 
 /// Nothing is asked, or answered.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -126,9 +127,9 @@ impl From<protocol::Member> for Member {
 pub(super) async fn members(operator: Operator, request: Members) -> Result<MemberList, String> {
     let Members { name: Expression(name), status: Expression(status), tags } = request;
     let tags = tags.into_iter().map(|(key, Expression(value))| (key, value)).collect();
-    let filter = rpc::Filter::new(&MembersFiltered { name, status, tags })?;
+    let filter = Filter::new(&MembersFiltered { name, status, tags })?;
     let view = operator.control.node().view();
-    let members = view.iter().filter(|member| filter.passes(member)).map(|it| rpc::member(it).into());
+    let members = view.iter().filter(|member| filter.passes(member)).map(|it| to_protocol(it).into());
     Ok(MemberList { members: members.collect() })
 }
 
@@ -177,7 +178,7 @@ pub(super) async fn tags(operator: Operator, request: Tags) -> Result<Nothing, S
 
 pub(super) async fn stats(operator: Operator, _: Nothing) -> Result<StatsResponse, String> {
     let stats = operator.control.node().stats().await.map_err(|error| error.to_string())?;
-    Ok(rpc::stats(&operator.control, &operator.scripts, &stats))
+    Ok(super::stats::response(&operator.control, &operator.scripts, &stats))
 }
 
 pub(super) async fn reload(operator: Operator, _: Nothing) -> Result<Nothing, String> {

@@ -11,12 +11,12 @@ use tidings_core::{Event, QueryParams};
 use tidings_tokio::QueryItem;
 use tokio::sync::mpsc;
 
+use super::members::to_protocol;
 use super::serf::query_id;
 use super::{Lines, Operator, payload};
 use crate::duration;
 use crate::handlers::EventFilter;
 use crate::log::{Level, Line, Subscription};
-use crate::rpc;
 
 /// Lines that wait for a client that does not read; then the queue of events, log or answers fills.
 const LINES_WAITING: usize = 64;
@@ -135,7 +135,7 @@ fn event_record(event: &Arc<Event>) -> Option<Value> {
     match &**event {
         Event::Members(event) => {
             record.insert("event".to_owned(), event.kind.as_str().into());
-            let members = event.members.iter().map(|it| super::serf::Member::from(rpc::member(it)));
+            let members = event.members.iter().map(|it| super::serf::Member::from(to_protocol(it)));
             record.insert("members".to_owned(), members.map(|it| json!(it)).collect());
         }
         Event::User(event) => {

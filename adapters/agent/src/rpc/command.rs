@@ -12,12 +12,12 @@ use tidings_tokio::Error;
 
 use super::connection::{Close, Connection, Done};
 use super::feed::{FEEDS_MAX, RecordStream};
-use super::members::Filter;
-use super::stats;
 use crate::config::decode_key;
 use crate::control::Control;
 use crate::handlers::EventFilter;
 use crate::log::Level;
+use crate::operations::members::Filter;
+use crate::operations::stats;
 use crate::operations::{self, Operator};
 
 impl Connection<'_> {

@@ -12,8 +12,8 @@ use tidings_core::{Event, Query, QueryId};
 use tidings_tokio::{QueryItem, QueryStream};
 use tokio::sync::mpsc;
 
-use super::members;
 use crate::log::{Line, Subscription};
+use crate::operations::members;
 
 /// Streams, monitors and queries of one connection at the same time.
 pub(super) const FEEDS_MAX: usize = 256;

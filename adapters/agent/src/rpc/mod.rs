@@ -4,10 +4,7 @@ mod apps;
 mod command;
 mod connection;
 mod feed;
-mod hub;
-mod members;
 mod rate_limited_log;
-mod stats;
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,21 +12,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-pub use self::hub::Hub;
-use self::members::MembersCache;
-pub(crate) use self::members::{Filter, to_protocol as member};
 use self::rate_limited_log::RateLimitedLog;
-pub(crate) use self::stats::response as stats;
 use crate::blued::Blued;
 use crate::clients::Clients;
 use crate::control::Control;
+pub use crate::event_hub::Hub;
 use crate::handlers::EventScript;
 use crate::listen::{NOWHERE, RpcListener};
 use crate::log::Level;
+use crate::operations::members::MembersCache;
 use crate::operations::{Operator, Process};
 use crate::socket::Listener;
 
@@ -104,7 +99,7 @@ impl Server {
         let listener = door.map(Listener::new).transpose()?;
         let process = match &operator {
             Some(operator) => operator.process.clone(),
-            None => Process::new().0,
+            None => Process::new(mpsc::channel(1).0),
         };
         let complaints = RateLimitedLog::new(control.log().clone());
         let shared = Arc::new(Shared {

@@ -12,14 +12,14 @@ use tidings_client::socket_path;
 use tidings_core::Restored;
 use tidings_core::registry::log::{self, Defect};
 
-use super::config_services;
-use super::error::{DataError, Interface, StartError};
-use super::snapshot::is_foreign;
+use super::{DataError, Interface, StartError};
 use crate::config::{AgentConfig, ConfigError, Flags, Settings, StoreConfig, resolve};
+use crate::consul;
+use crate::daemon::config_services;
 use crate::errors::{FileError, reason};
 use crate::listen;
 use crate::log::{Console, Syslog};
-use crate::tls::Certificates;
+use crate::persist::snapshot::is_foreign;
 
 /// More than anybody mends at once, and all is resolved again after each.
 const PROBLEMS_MAX: usize = 100;
@@ -175,9 +175,7 @@ fn check_served(config: &AgentConfig, found: &mut Findings) {
     if let Some(path) = http.and_then(|http| http.rules.socket()) {
         check_writable(path, found);
     }
-    if let Some((http, (cert, key))) = http.and_then(|http| Some((http, http.tls.as_ref()?)))
-        && let Err(error) = Certificates::load_with_clients(cert, key, http.rules.client_ca())
-    {
+    if let Some(Err(error)) = http.map(consul::load_certificates) {
         found.add(&error, None);
     }
     if let Some(facility) = config.syslog

@@ -1,227 +1,203 @@
-//! A running agent: a node with its log, scripts, RPC server and files.
+//! Starts an agent: [`Agent::start`] inside a program, [`run`] as the command `tidings agent`.
 
 mod address;
 mod check;
-mod config_services;
-mod data;
-mod error;
-mod event_dispatch;
-mod forbidden;
-mod mdns;
-mod metrics;
-mod persist;
-mod registry;
-mod rejoin;
-mod retry;
-mod run;
-mod signals;
-mod snapshot;
-mod telemetry;
 
-use std::sync::Arc;
+use std::ffi::OsString;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use tidings_tokio::{Error, Events, Handle, Options, spawn_with_events};
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tidings_core::CommandError;
+use tidings_tokio::Error;
 
-pub use self::error::{DataError, Interface, Refused, ReloadError, ServicesError, StartError};
-use self::event_dispatch::Dispatcher;
-use self::registry::{PreparedServices, Registry};
-pub use self::run::run;
-use crate::blued::Rest;
-use crate::config::AgentConfig;
-use crate::consul;
-use crate::control::Control;
-use crate::dns;
-use crate::handlers::Handlers;
-use crate::listen::{self, RpcListener};
-use crate::log::Log;
-use crate::operations::{Operator, Process, ProcessRequests};
-use crate::rpc::{self, Hub, Server};
+use crate::child_process;
+use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, hint_of, resolve};
+pub use crate::daemon::Agent;
+pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
+use crate::daemon::main_loop::{MainLoop, Outputs, report_error};
+use crate::daemon::signals::{AgentSignal, Signals};
+use crate::log::{Console, Level, Log, Syslog};
+pub use crate::persist::DataError;
 
-/// How long the last events may take to reach log and streams at the end.
-const LAST_EVENTS: Duration = Duration::from_millis(500);
+/// Time for the last output to be read.
+const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
-/// A running agent. Dropping it closes its server; the node lives as long as its handles.
-pub struct Agent {
-    control: Control,
-    server: Server,
-    asked: ProcessRequests,
-    registry: Registry,
-    handlers: Arc<Handlers>,
-    dispatcher: JoinHandle<()>,
-    name_lost: watch::Receiver<bool>,
+/// Runs `agent` with the words behind it and gives the exit status.
+#[must_use]
+pub fn run(words: &[OsString]) -> u8 {
+    let outputs = Console::start(std::io::stdout())
+        .and_then(|out| Ok(Outputs { out, errors: Console::start(std::io::stderr())? }));
+    let outputs = match outputs {
+        Ok(outputs) => outputs,
+        Err(error) => {
+            eprintln!("cannot start: {error}");
+            return 1;
+        }
+    };
+    let status = run_with(words, &outputs);
+    outputs.errors.finish(LAST_OUTPUT);
+    outputs.out.finish(LAST_OUTPUT);
+    status
 }
 
-impl Agent {
-    /// Starts everything. The configuration's files must have been
-    /// [loaded](AgentConfig::load_files).
-    ///
-    /// # Errors
-    /// What could not be started. Nothing is left behind.
-    pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
-        Agent::start_on(None, config, log).await
+fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
+    if let Some(at) = words.iter().position(|word| word.to_str().is_none()) {
+        outputs.out.headline(&format!("Argument {} of the agent is not valid UTF-8", at + 1));
+        return 1;
     }
+    let words = words.iter().map(|word| word.to_string_lossy());
+    let flags = match Flags::parse(words) {
+        Ok(flags) => flags,
+        Err(error) => return refuse(outputs, &error),
+    };
+    if flags.is_check() {
+        return check::run(&flags, &outputs.out, &outputs.errors);
+    }
+    // One thread does: the node is one task, and scripts are processes of their own.
+    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            outputs.out.headline(&format!("Failed to start the Serf agent: {error}"));
+            return 1;
+        }
+    };
+    let status = match runtime.block_on(start_and_run(&flags, outputs)) {
+        Ok(status) => status,
+        Err(error) => {
+            report_error(outputs, &error, error.hint());
+            1
+        }
+    };
+    // A name that is being looked up must not hold up the end.
+    runtime.shutdown_background();
+    status
+}
 
-    /// As [`start`](Self::start); gossip follows the address of this interface.
-    async fn start_on(
-        interface: Option<String>,
-        config: &AgentConfig,
-        log: Log,
-    ) -> Result<Agent, StartError> {
-        config.check_core().map_err(StartError::Settings)?;
-        log.info("agent", format_args!("Serf agent starting"));
-        let mut core = config.core.clone();
-        let mut options = Options::default();
-        options.bind = Some(config.bind);
-        options.interface = interface;
-        let started = PreparedServices::prepare(config, &mut core, &mut options, &log)?;
-        let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
-        match Agent::serve(config, log, started, node.clone(), events).await {
-            Ok(agent) => Ok(agent),
-            Err(start) => Err(match node.shutdown().await {
-                Ok(()) | Err(Error::Stopped) => start,
-                Err(stop) => StartError::Stop { start: Box::new(start), stop },
-            }),
+fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
+    match error {
+        FlagError::Help => {
+            outputs.errors.plain(Flags::usage().trim_end());
+            0
+        }
+        FlagError::Usage(problem) => {
+            outputs.errors.plain(problem);
+            outputs.out.headline(Flags::usage().trim_end());
+            1
+        }
+        FlagError::Value(problem) => {
+            report_error(outputs, problem, hint_of(problem));
+            1
         }
     }
+}
 
-    /// Serves a node that runs.
-    async fn serve(
-        config: &AgentConfig,
-        log: Log,
-        mut started: PreparedServices,
-        node: Handle,
-        mut events: Events,
-    ) -> Result<Agent, StartError> {
-        let door = listen::rpc(&config.rpc_addr, config.rpc_socket_mode);
-        let door = door.map_err(StartError::listen(Interface::Rpc))?;
-        let rpc_addr = door.as_ref().map_or(Ok(listen::NOWHERE), RpcListener::local_addr);
-        let rpc_addr = rpc_addr.map_err(StartError::listen(Interface::Rpc))?;
-        if rpc_addr.port() != 0 && !rpc_addr.ip().is_loopback() && config.rpc_auth.is_empty() {
-            log.warn(
-                "agent.ipc",
-                format_args!(
-                    "whoever reaches {rpc_addr} may command this agent: set rpc_auth, or bind it to 127.0.0.1"
-                ),
-            );
-        }
-        let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
-        let control = Control::new(node.clone(), log.clone(), tags, tags_file);
-        let known = std::mem::take(&mut started.known);
-        let late_snapshot = started.late_snapshot.take();
-        let hub = Hub::new(log.clone());
-        let scripts = Arc::clone(&config.live.handlers);
-        let programs = config.registry.allowed.scripts;
-        let handlers =
-            Arc::new(Handlers::start_with(Arc::clone(&scripts), node.clone(), log.clone(), programs));
-        let (process, asked) = Process::new();
-        let operator = Operator {
-            control: control.clone(),
-            handlers: Arc::clone(&handlers),
-            scripts: Arc::clone(&scripts),
-            hub: hub.clone(),
-            process,
+/// Starts an agent, runs it to its end, and gives the exit status.
+async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartError> {
+    if std::process::id() == 1 {
+        tokio::spawn(child_process::reap_orphans());
+    }
+    let console = &outputs.out;
+    let settings = flags.read()?;
+    let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
+    let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
+    if let Some(facility) = config.syslog {
+        tokio::spawn(Syslog::new(facility).follow(log.clone()));
+    }
+    console.headline("Starting Serf agent...");
+    let mut tell = |level, line: String| log.write(level, "agent", format_args!("{line}"));
+    config.load_files_at(&mut tell).map_err(StartError::Files)?;
+    let mut signals = Signals::listen().map_err(StartError::Signals)?;
+    tokio::select! {
+        biased;
+        () = address::wait_for_network(&config, console) => {}
+        () = ending(&mut signals) => return Ok(1),
+    }
+    let agent = Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await?;
+    console.headline("Starting Serf agent RPC...");
+    console.headline("Serf agent running!");
+    describe(console, &config, &agent);
+    address::explain(&config, agent.control().node().advertised(), &log);
+
+    if !config.start_join.is_empty() {
+        let replay = config.replay_on_join;
+        console.headline(&format!("Joining cluster...(replay: {replay})"));
+        let joined = tokio::select! {
+            joined = agent.control().join(config.start_join.clone(), replay) => joined,
+            () = ending(&mut signals) => {
+                agent.shutdown(false).await;
+                return Ok(1);
+            }
         };
-        let registry = started.finish(config, &operator, rpc_addr).await?;
-        let (lost, name_lost) = watch::channel(false);
-        // Member events are folded as user events are.
-        let coalesce = config.core.events.coalesce.unwrap_or_default();
-        let mut dispatcher = Dispatcher::new(node, log, Arc::clone(&handlers), hub.clone(), coalesce, lost);
-        dispatcher.begin(&mut events).await;
-        let dispatcher = tokio::spawn(dispatcher.run(events));
-        let setup = rpc::Setup {
-            control: control.clone(),
-            hub,
-            auth_key: config.rpc_auth.clone(),
-            handlers: scripts,
-            blued: registry.rest().map(|rest| rest.blued().clone()),
-        };
-        let server =
-            Server::start_with(door, setup, Some(operator)).map_err(StartError::listen(Interface::Rpc))?;
-        if !known.is_empty() {
-            let seeds = rejoin::seeds(config, &known);
-            tokio::spawn(rejoin::run(control.clone(), known, seeds));
-        }
-        if let Some(members) = late_snapshot {
-            tokio::spawn(rejoin::run_late(control.clone(), members, config.retry_interval));
-        }
-        Ok(Agent { control, server, asked, registry, handlers, dispatcher, name_lost })
-    }
-
-    /// Its operations.
-    #[must_use]
-    pub fn control(&self) -> &Control {
-        &self.control
-    }
-
-    /// Its RPC server.
-    #[must_use]
-    pub fn server(&self) -> &Server {
-        &self.server
-    }
-
-    /// Its HTTP server, if it serves HTTP.
-    #[must_use]
-    pub fn http(&self) -> Option<&consul::Server> {
-        self.registry.http()
-    }
-
-    /// Its interface for apps, if it has one.
-    #[must_use]
-    pub fn rest(&self) -> Option<&Rest> {
-        self.registry.rest()
-    }
-
-    /// Its DNS server, if it serves DNS.
-    #[must_use]
-    pub fn dns(&self) -> Option<&dns::Server> {
-        self.registry.dns()
-    }
-
-    /// Waits until a client made the agent leave and has been told so.
-    async fn left(&self) {
-        tokio::select! {
-            () = self.asked.left() => {}
-            () = self.registry.left() => {}
+        match joined {
+            Ok(joined) => {
+                console.detail(&format!("Join completed. Synced with {} initial agents", joined.contacted))
+            }
+            // One list of all members serves the first of them, too.
+            Err(Error::Command(CommandError::OnlyItself(_))) => {
+                console.detail("No other agent is there yet: this one is the first");
+            }
+            Err(error) => {
+                agent.shutdown(false).await;
+                return Err(StartError::Join(error));
+            }
         }
     }
+    console.plain("");
+    console.headline("Log data will now stream in as it occurs:");
+    console.plain("");
+    log.release();
+    let main_loop = MainLoop { flags, outputs, log, live: config.live.clone(), config: &config, settings };
+    Ok(main_loop.run_until_exit(agent, &mut signals).await)
+}
 
-    /// Waits until a client asks for the configuration to be read again.
-    async fn reload_asked(&self) -> consul::ReloadRequest {
-        tokio::select! {
-            reply = self.asked.reload() => reply,
-            reply = self.registry.reload_asked() => reply,
-        }
-    }
+/// Waits for a signal that ends the agent.
+async fn ending(signals: &mut Signals) {
+    while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
+}
 
-    /// Waits until the vote on the own name is lost.
-    async fn name_lost(&self) {
-        let mut lost = self.name_lost.clone();
-        if lost.wait_for(|lost| *lost).await.is_err() {
-            // The node has stopped: there is nothing to lose any more.
-            std::future::pending::<()>().await;
-        }
+fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
+    let node = agent.control().node();
+    let line = |label: &str, value: &str| console.detail(&format!("{label:>27}: {value}"));
+    line("Node name", &format!("'{}'", config.core.name));
+    line("Bind addr", &format!("'{}'", node.local_addr()));
+    if let Some(advertise) = config.advertise {
+        console.detail(&format!("Advertise addr: '{advertise}'"));
     }
+    line("RPC addr", &format!("'{}'", config.rpc_addr));
+    let socket = config.registry.http.as_ref().and_then(|http| http.rules.socket());
+    if let Some(path) = socket {
+        line("HTTP addr", &format!("'unix://{}'", path.display()));
+    } else if let Some(http) = agent.http() {
+        line("HTTP addr", &format!("'{}'", http.addr()));
+    }
+    if let (Some(http), Some(HttpConfig { ui: true, tls, .. })) = (agent.http(), &config.registry.http)
+        && socket.is_none()
+    {
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        line("Web page", &format!("{scheme}://{}/ui/", reachable(http.addr())));
+    }
+    if let Some(rest) = agent.rest() {
+        line("Rest addr", &format!("'{}'", rest.addr()));
+    }
+    if let Some(dns) = agent.dns() {
+        line("DNS addr", &format!("'{}'", dns.addr()));
+    }
+    if let Some(dir) = &config.registry.data_dir {
+        line("Data directory", &format!("'{}'", dir.display()));
+    }
+    line("Encrypted", &(!config.core.security.keys.is_empty()).to_string());
+    line("Snapshot", &config.core.snapshot.to_string());
+    line("Profile", &config.profile);
+    line("Message Compression Enabled", &config.core.packet.compression.to_string());
+    if let Some(mdns) = &config.mdns {
+        line("mDNS cluster", &mdns.cluster);
+    }
+}
 
-    /// Stops everything. `left`: the cluster was told.
-    pub async fn shutdown(self, left: bool) {
-        let Agent { control, server, registry, dispatcher, .. } = self;
-        let log = control.log();
-        log.info("agent", format_args!("requesting serf shutdown"));
-        if !left {
-            log.warn("serf", format_args!("Shutdown without a Leave"));
-        } else {
-            registry.leave().await;
-        }
-        if let Err(error) = control.node().shutdown().await {
-            log.error("agent", format_args!("{error}"));
-        }
-        // A reader that does not keep up loses its last events rather than keep us.
-        let _ = tokio::time::timeout(LAST_EVENTS, dispatcher).await;
-        registry.close().await;
-        drop(server);
-        log.info("agent", format_args!("shutdown complete"));
+/// An address at which this host reaches what listens there.
+fn reachable(mut addr: SocketAddr) -> SocketAddr {
+    if addr.ip().is_unspecified() {
+        addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
+    addr
 }

@@ -12,6 +12,7 @@ use tidings_core::Time;
 use tidings_core::log::{Defect, Fault};
 use tidings_core::store::{Commit, Store, log};
 
+use crate::append_file::{AppendError, AppendFile, back_up_damaged};
 use crate::errors::FileError;
 use crate::files;
 use crate::log::Level;
@@ -46,13 +47,11 @@ pub enum LogError {
 #[derive(Debug)]
 pub(super) struct Disk {
     path: PathBuf,
-    file: File,
+    file: AppendFile,
     /// Bytes that are on disk and can be read back.
     len: u64,
     /// Bytes when it was written afresh last.
     whole: u64,
-    /// There may be more in the file.
-    torn: bool,
     /// No other agent uses the directory meanwhile.
     _lock: Arc<Flock<File>>,
 }
@@ -90,11 +89,11 @@ impl Disk {
             Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
                 return Err(LogError::Unreadable { path, fault });
             }
-            Some(fault) => Some(set_aside(&path, &bytes, good_len, fault)?),
+            Some(fault) => Some(back_up_damaged(&path, &bytes, good_len, fault)?),
             None => None,
         };
         if store.index() == 0 {
-            store = super::local::empty();
+            store = super::empty();
         }
         if good_len == 0 {
             let mut fresh = Vec::new();
@@ -112,7 +111,7 @@ impl Disk {
         };
         let (file, len) = open().map_err(|error| FileError::new("write", &path, error))?;
         let whole = length_of(&store);
-        Ok(Opened { disk: Disk { path, file, len, whole, torn: false, _lock: lock }, store, news })
+        Ok(Opened { disk: Disk { path, file: AppendFile::new(file), len, whole, _lock: lock }, store, news })
     }
 
     /// Appends, and waits until it is on disk.
@@ -120,31 +119,12 @@ impl Disk {
     /// # Errors
     /// What failed. The next attempt begins where this one did.
     pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
-        let named = |error| FileError::new("write", &self.path, error).to_string();
-        if self.torn {
-            self.cut().map_err(|error| WriteError::Refused(named(error)))?;
-            self.torn = false;
-        }
-        match self.file.write_all(bytes).and_then(|()| self.file.sync_data()) {
-            Ok(()) => {
-                self.len += bytes.len() as u64;
-                Ok(())
-            }
-            Err(error) => {
-                self.torn = self.cut().is_err();
-                Err(if self.torn {
-                    WriteError::Unknown(named(error))
-                } else {
-                    WriteError::Refused(named(error))
-                })
-            }
-        }
-    }
-
-    /// Cuts off what stands behind the last good write.
-    fn cut(&self) -> io::Result<()> {
-        self.file.set_len(self.len)?;
-        self.file.sync_all()
+        self.file.append(bytes, true).map_err(|AppendError { source, is_torn }| {
+            let reason = FileError::new("write", &self.path, source).to_string();
+            if is_torn { WriteError::Unknown(reason) } else { WriteError::Refused(reason) }
+        })?;
+        self.len += bytes.len() as u64;
+        Ok(())
     }
 
     /// Whether most of it is probably outdated.
@@ -186,7 +166,7 @@ impl Disk {
             file.metadata().and_then(|meta| fs::rename(&fresh.path, &self.path).map(|()| meta.len()));
         let len = adopted.map_err(|error| FileError::new("rename", &fresh.path, error))?;
         files::sync_directory(&self.path);
-        (self.file, self.len, self.whole, self.torn) = (file, len, len, false);
+        (self.file, self.len, self.whole) = (AppendFile::new(file), len, len);
         Ok(())
     }
 }
@@ -202,20 +182,6 @@ fn unreadable(fault: &Fault) -> String {
         Defect::Foreign => format!("byte {}: this is no log of keys and sessions", fault.at),
         _ => fault.to_string(),
     }
-}
-
-/// Keeps a damaged log beside the one that goes on without its end. Returns what is to be told.
-fn set_aside(path: &Path, bytes: &[u8], good_len: usize, fault: Fault) -> Result<(Level, String), FileError> {
-    let path_shown = path.display();
-    if fault.defect == Defect::Torn {
-        let news = format!("{path_shown}: the last write was cut short and is dropped ({fault})");
-        return Ok((Level::Warn, news));
-    }
-    let kept = path.with_extension("damaged");
-    files::replace_now(&kept, bytes)?;
-    let (lost, kept) = (bytes.len() - good_len, kept.display());
-    let news = format!("{path_shown}: {fault}; the {lost} bytes from there on are lost, and kept in {kept}");
-    Ok((Level::Err, news))
 }
 
 /// A log that is being written beside the one in use.
@@ -407,7 +373,7 @@ mod tests {
         let mut opened = open(dir.path()).unwrap();
         put(&mut opened, "a", b"1");
         // A device that is always full, and cannot be cut, either.
-        let full = OpenOptions::new().append(true).open("/dev/full").unwrap();
+        let full = AppendFile::open(Path::new("/dev/full")).unwrap();
         let file = std::mem::replace(&mut opened.disk.file, full);
         let Err(WriteError::Unknown(reason)) = opened.disk.append(b"lost") else { panic!("it is full") };
         assert!(reason.ends_with("no space left on device"), "{reason}");

@@ -17,10 +17,12 @@ mod nodes;
 pub(crate) mod session_invalidation;
 
 use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use thiserror::Error;
-use tidings_core::store::{Entry, Failure, Operation, Outcome, Session, SessionId};
+use tidings_core::Time;
+use tidings_core::store::{Change, Commit, Entry, Failure, Operation, Outcome, Session, SessionId, Store};
 use tokio::time::Instant;
 
 pub use self::disk::LogError;
@@ -39,6 +41,22 @@ pub(crate) const PAGE_BYTES: usize = 16 << 20;
 /// Bytes that an entry counts in a page: its key, its value, and about what its other fields take in JSON.
 pub(crate) fn page_size(entry: &Entry) -> usize {
     entry.key.len() + entry.value.len() + 128
+}
+
+/// Where the indexes of a store begin: at the time in milliseconds, as those of the catalog. So they go on from those of a
+/// store that was lost, or from which this one was restored, unless it had more than a thousand changes a second all its
+/// life. Fencing tokens are indexes, and must never shrink.
+fn first_index() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(INDEX_MAX).clamp(1, INDEX_MAX)
+}
+
+/// A store in which nothing has happened. A client that has found nothing waits for an index above the first one.
+fn empty() -> Store {
+    let (mut store, index) = (Store::new(), first_index());
+    let changes = vec![Change::Indexes { keys: index, sessions: index, forgotten: 0 }];
+    store.apply(Time::ZERO, Commit { index, changes });
+    store
 }
 
 /// What an agent keeps of keys and sessions; by default nothing. Clones share it.

@@ -12,12 +12,12 @@ use std::fs::File;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use nix::fcntl::Flock;
 use tidings_core::Time;
 use tidings_core::registry::catalog::Catalog;
-use tidings_core::store::{Change, Commit, Operation, Outcome, Session, SessionId, Store};
+use tidings_core::store::{Commit, Operation, Outcome, Session, SessionId, Store};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -26,8 +26,8 @@ use self::pending::{CommitWait, NextWrite};
 use self::waiting::Watchers;
 use super::disk::{Disk, LogError, Opened};
 use super::nodes::Nodes;
-use super::{INDEX_MAX, PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
-use crate::log::{Level, Log};
+use super::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index, page_size};
+use crate::log::Log;
 
 /// Time between attempts to end sessions while the disk refuses writes.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -62,22 +62,6 @@ struct State {
     nodes: Nodes,
 }
 
-/// Where the indexes of a store begin: at the time in milliseconds, as those of the catalog. So they go on from those of a
-/// store that was lost, or from which this one was restored, unless it had more than a thousand changes a second all its
-/// life. Fencing tokens are indexes, and must never shrink.
-fn first_index() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(INDEX_MAX).clamp(1, INDEX_MAX)
-}
-
-/// A store in which nothing has happened. A client that has found nothing waits for an index above the first one.
-pub(super) fn empty() -> Store {
-    let (mut store, index) = (Store::new(), first_index());
-    let changes = vec![Change::Indexes { keys: index, sessions: index, forgotten: 0 }];
-    store.apply(Time::ZERO, Commit { index, changes });
-    store
-}
-
 impl Local {
     /// An empty one in memory.
     pub(crate) fn in_memory() -> Local {
@@ -89,12 +73,11 @@ impl Local {
     ///
     /// # Errors
     /// The log cannot be used.
-    pub(crate) fn open(
-        dir: &Path,
-        lock: Arc<Flock<File>>,
-        log: Log,
-    ) -> Result<(Local, Option<(Level, String)>), LogError> {
+    pub(crate) fn open(dir: &Path, lock: Arc<Flock<File>>, log: Log) -> Result<Local, LogError> {
         let Opened { disk, mut store, news } = Disk::open(dir, lock, Time::ZERO)?;
+        if let Some((level, message)) = news {
+            log.write(level, "store", format_args!("{message}"));
+        }
         // It may be an old copy of another one, whose clients know later indexes.
         let (last, first) = (store.index(), first_index());
         store.apply(Time::ZERO, Commit { index: first, changes: Vec::new() });
@@ -102,7 +85,7 @@ impl Local {
         local.shared.lock().skipped = last + 1..=first;
         let writer = tokio::spawn(writer::run(Arc::clone(&local.shared), disk, log));
         local.writer = Mutex::new(Some(writer));
-        Ok((local, news))
+        Ok(local)
     }
 
     fn start(origin: Instant, ahead: Store, kept: Option<Store>) -> Local {
@@ -193,9 +176,7 @@ impl Local {
         };
         ticket.kept().await
     }
-}
 
-impl Local {
     /// The nodes that have sessions.
     pub(super) fn nodes(&self) -> Vec<String> {
         self.shared.lock().nodes.all().cloned().collect()
@@ -205,9 +186,7 @@ impl Local {
     pub(super) fn invalid_sessions(&self, catalog: &Catalog, node: &str) -> Vec<(SessionId, String)> {
         self.shared.lock().nodes.invalid_sessions(catalog, node)
     }
-}
 
-impl Local {
     /// Writes what has come, takes nothing more, and gives the directory free.
     pub(super) async fn close(&self) {
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();

@@ -23,35 +23,22 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
     let mut is_full = false;
     loop {
         let mut is_outdated = false;
-        let done = async {
-            match &mut rewriting {
-                Some(task) => task.await,
-                None => std::future::pending().await,
-            }
-        };
         tokio::select! {
-            () = shared.work.notified() => match write(&shared, disk, &log).await {
-                Some((back, written)) => {
-                    disk = back;
-                    is_full |= !written;
-                    is_outdated =
-                        is_full && shared.lock().durable.as_ref().is_some_and(|kept| disk.is_outdated(kept));
-                }
-                None => return,
-            },
-            done = done => {
+            () = shared.work.notified() => {
+                let Some((returned, is_written)) = write(&shared, disk, &log).await else { return };
+                disk = returned;
+                is_full |= !is_written;
+                is_outdated = is_full && shared.lock().durable.as_ref().is_some_and(|it| disk.is_outdated(it));
+            }
+            Some(done) = async { Some(rewriting.as_mut()?.await) } => {
                 let Ok(done) = done else { return };
-                match switch_log(disk, done).await {
-                    Some((back, next)) => {
-                        disk = back;
-                        is_full &= !matches!(next, Ok(None));
-                        rewriting = next.unwrap_or_else(|error| {
-                            log.warn("store", format_args!("The log is not written afresh, and grows on: {error}"));
-                            None
-                        });
-                    }
-                    None => return,
+                let Some((returned, next)) = switch_log(disk, done).await else { return };
+                disk = returned;
+                is_full &= !matches!(next, Ok(None));
+                if let Err(error) = &next {
+                    log.warn("store", format_args!("The log is not written afresh, and grows on: {error}"));
                 }
+                rewriting = next.unwrap_or_default();
             }
         }
         if shared.lock().pending.is_over() {

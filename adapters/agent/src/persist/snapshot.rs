@@ -4,7 +4,7 @@
 //! agent that is killed in a quiet cluster finds its way back, too.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Write as _};
+use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,8 @@ use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{Restored, Time};
 use tokio::sync::oneshot;
 
-use super::error::DataError;
+use super::DataError;
+use crate::append_file::AppendFile;
 use crate::errors::FileError;
 use crate::files;
 use crate::log::Log;
@@ -27,7 +28,7 @@ const MISSED_MAX: usize = 1 << 20;
 pub(super) struct SnapshotFile {
     path: PathBuf,
     /// `None`: it has to be written afresh.
-    file: Option<File>,
+    file: Option<AppendFile>,
     /// What the disk did not take.
     missed: Vec<u8>,
     rejoin: bool,
@@ -89,7 +90,7 @@ impl SnapshotFile {
         let told = DeliveredEvents::read(&bytes, rejoin);
         let (path, missed) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
         let (is_detached, log) = (file.is_none(), log.clone());
-        let file = file.filter(|_| is_writable);
+        let file = file.filter(|_| is_writable).map(AppendFile::new);
         Ok((
             SnapshotFile { path, file, missed, rejoin, members_max, is_detached, late_members: None, log },
             restored,
@@ -110,29 +111,19 @@ impl SnapshotFile {
     /// What failed. The lines are tried again with the next ones.
     pub(super) fn append(&mut self, lines: &[u8], flush: bool) -> Result<(), FileError> {
         self.missed.extend_from_slice(lines);
-        if let Some(file) = self.file.take_if(|file| !files::is_at(file, &self.path)) {
+        if let Some(file) = self.file.take_if(|file| !file.is_at(&self.path)) {
             let path = self.path.display();
             self.log
                 .warn("agent", format_args!("The snapshot {path} was removed or replaced: writing it again"));
-            self.missed.splice(..0, files::read_open(&file).unwrap_or_default());
+            self.missed.splice(..0, file.read().unwrap_or_default());
             self.is_detached = true;
         }
         let Some(file) = &mut self.file else { return self.replace_all() };
-        let written = file.metadata().map(|data| data.len()).and_then(|good| {
-            file.write_all(&self.missed)
-                .and_then(|()| if flush { file.sync_data() } else { Ok(()) })
-                .inspect_err(|_| {
-                    // What follows half of a line could not be read.
-                    let _ = file.set_len(good);
-                })
-        });
-        match written {
-            Ok(()) => self.missed.clear(),
-            Err(error) => {
-                self.keep_short();
-                return Err(FileError::new("write", &self.path, error));
-            }
+        if let Err(error) = file.append(&self.missed, flush) {
+            self.keep_short();
+            return Err(FileError::new("write", &self.path, error.source));
         }
+        self.missed.clear();
         Ok(())
     }
 
@@ -184,8 +175,7 @@ impl SnapshotFile {
             return Err(error);
         }
         (self.missed, self.is_detached) = (Vec::new(), false);
-        let file = OpenOptions::new().read(true).append(true).open(&self.path);
-        self.file = Some(file.map_err(|error| FileError::new("open", &self.path, error))?);
+        self.file = Some(AppendFile::open(&self.path)?);
         Ok(())
     }
 
@@ -205,7 +195,7 @@ impl SnapshotFile {
 }
 
 /// Whether a file is no snapshot, but another program's. One that a power cut has filled with zeros is.
-pub(super) fn is_foreign(bytes: &[u8], restored: &Restored) -> bool {
+pub(crate) fn is_foreign(bytes: &[u8], restored: &Restored) -> bool {
     let clocks = [restored.clock, restored.event_clock, restored.query_clock];
     let says_nothing = restored.alive.is_empty() && !restored.left && clocks.iter().all(|time| time.0 == 0);
     let is_wiped = bytes.iter().all(|byte| *byte == 0);

@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::AgentConfig;
 use crate::control::Control;
+use crate::persist::SnapshotMembers;
 use crate::quote::EscapedText;
 
 /// Members that are tried again and again while this agent is alone.
@@ -22,8 +23,20 @@ const GRACE_PROBES: u32 = 10;
 /// Missing members that the warning names.
 const NAMES_MAX: usize = 8;
 
+/// Rejoins in the background.
+pub(crate) fn spawn(control: &Control, config: &AgentConfig, members: SnapshotMembers) {
+    let SnapshotMembers { known, late } = members;
+    if !known.is_empty() {
+        let seeds = seeds(config, &known);
+        tokio::spawn(run(control.clone(), known, seeds));
+    }
+    if let Some(members) = late {
+        tokio::spawn(run_late(control.clone(), members, config.retry_interval));
+    }
+}
+
 /// Rejoins the cluster, then reports the members that have not come back.
-pub(super) async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
+async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
     let node = control.node();
     tokio::join!(rejoin(&control, known.clone(), seeds), sleep(node.config().probe.interval * GRACE_PROBES));
     let before = node.view();
@@ -47,7 +60,7 @@ pub(super) async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, 
 
 /// Joins the members of a snapshot that appears after the start. Its clocks came too late to tell old events from
 /// new ones, so none is replayed.
-pub(super) async fn run_late(
+async fn run_late(
     control: Control,
     members: oneshot::Receiver<Vec<(String, SocketAddr)>>,
     interval: Duration,
@@ -126,7 +139,7 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
 }
 
 /// Whom an agent looks for that has found nobody of its snapshot; `None`: the configuration says whom.
-pub(super) fn seeds(config: &AgentConfig, known: &[(String, SocketAddr)]) -> Option<Seeds> {
+fn seeds(config: &AgentConfig, known: &[(String, SocketAddr)]) -> Option<Seeds> {
     let is_told = !(config.start_join.is_empty() && config.retry_join.is_empty());
     (!is_told).then(|| Seeds::new(addresses(known), config.retry_interval))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidings_core::registry::check::CheckSpec;
 use tidings_core::registry::command::RegistryCommand;
 
-use crate::checks::is_script;
+use super::is_script;
 use crate::config::AgentConfig;
 use crate::control::Control;
 

@@ -14,7 +14,7 @@ use crate::log::Log;
 ///
 /// # Errors
 /// The retries are used up, and nobody was ever there.
-pub(super) async fn join(control: Control, config: &AgentConfig) -> Result<(), ()> {
+pub(crate) async fn join(control: Control, config: &AgentConfig) -> Result<(), ()> {
     let node = control.node();
     let mut events = node.subscribe();
     let mut search = Search::new(control.log(), config);

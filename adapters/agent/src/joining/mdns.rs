@@ -18,7 +18,6 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::Agent;
 use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
 use crate::dns::multicast::{Announced, Cluster, PORT};
@@ -48,9 +47,8 @@ const AGAIN_MAX: Duration = Duration::from_secs(3600);
 const MESSAGE_MAX: usize = 9000;
 
 /// Looks for members until it is dropped. Unless the configuration asks for it, it does nothing.
-pub(super) async fn discover(agent: &Agent, config: &AgentConfig) {
+pub(crate) async fn discover(control: &Control, config: &AgentConfig) {
     let Some(mdns) = &config.mdns else { return pending().await };
-    let control = agent.control();
     let node = control.node().config();
     // The configuration was checked for this.
     let Some(cluster) = Cluster::new(&mdns.cluster) else { return pending().await };

@@ -197,7 +197,7 @@ fn obsolete(known: &[&Defined], wanted: &Defined, there: &Registered) -> Vec<(St
 
 /// Why the registry would refuse definitions. Beside them the agent owns so many `others`, among which `has_service` finds
 /// instances.
-pub(super) fn problems(
+pub(crate) fn problems(
     config: &Config,
     defined: &Defined,
     others: usize,

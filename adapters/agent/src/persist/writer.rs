@@ -4,23 +4,25 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings_core::Persist;
-use tidings_tokio::{PersistReply, PersistRequest};
+use tidings_tokio::{Options, PersistReply, PersistRequest};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::data::RegistrationLog;
+use super::data_dir::RegistrationLog;
 use super::snapshot::SnapshotFile;
 use crate::config::render_keyring;
 use crate::errors::FileError;
 use crate::files;
 use crate::log::Log;
 
+/// Writes that may wait for the disk; more fail.
+const WRITES: usize = 4096;
 /// Requests taken together: their appended records reach the disk by one write.
 const BATCH: usize = 256;
 /// Time without requests after which removed files are restored and failed writes of the snapshot are retried.
 const RECHECK: Duration = Duration::from_secs(3);
 
-pub(super) struct Writer {
+pub(crate) struct Writer {
     pub(super) keyring: Option<PathBuf>,
     pub(super) registrations: Option<RegistrationLog>,
     pub(super) snapshot: Option<SnapshotFile>,
@@ -28,8 +30,17 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// Spawns the writer and connects the node to it, if there is any file to write.
+    pub(crate) fn spawn(self, options: &mut Options) {
+        if self.keyring.is_some() || self.registrations.is_some() || self.snapshot.is_some() {
+            let (sender, requests) = mpsc::channel(WRITES);
+            options.persist = Some(sender);
+            tokio::spawn(self.write_all(requests));
+        }
+    }
+
     /// Writes until the node stops. A request that is dropped counts as failed for the node.
-    pub(super) async fn write_all(mut self, mut requests: mpsc::Receiver<PersistRequest>) {
+    async fn write_all(mut self, mut requests: mpsc::Receiver<PersistRequest>) {
         let mut batch = Vec::new();
         let mut failing = false;
         while timeout(RECHECK, requests.recv_many(&mut batch, BATCH)).await != Ok(0) {

@@ -10,9 +10,9 @@ use tidings_tokio::{Events, Handle, Notice};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::event_hub::Hub;
 use crate::handlers::{Handlers, Job};
 use crate::log::{Log, Renderer};
-use crate::rpc::Hub;
 
 /// How long the node's first event is awaited.
 const FIRST_EVENT: Duration = Duration::from_millis(200);

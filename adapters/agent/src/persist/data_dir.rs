@@ -1,7 +1,7 @@
 //! The data directory: its lock, the node's ID, and the log of registrations.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,21 +12,22 @@ use nix::fcntl::{Flock, FlockArg};
 use serde_json::Value;
 use tidings_core::registry::log::{self, Defect};
 
-use super::error::DataError;
+use super::DataError;
+use crate::append_file::{AppendFile, back_up_damaged};
 use crate::errors::FileError;
 use crate::files;
-use crate::log::{Level, Log};
+use crate::log::Log;
+use crate::store::disk;
 use crate::store::local::Local;
-use crate::store::{LogError, disk};
 
 /// The file of prepared queries in a data directory.
-pub(super) const QUERIES: &str = "queries.json";
+pub(crate) const QUERIES: &str = "queries.json";
 /// That of the apps.
-pub(super) const APPS: &str = "apps.json";
+pub(crate) const APPS: &str = "apps.json";
 
 /// A data directory that no other agent holds, as long as this lives.
 #[derive(Debug)]
-pub(super) struct DataDir {
+pub(crate) struct DataDir {
     path: PathBuf,
     lock: Arc<Flock<File>>,
 }
@@ -36,7 +37,7 @@ impl DataDir {
     ///
     /// # Errors
     /// It cannot be used, or another agent holds it.
-    pub(super) fn open(path: &Path) -> Result<DataDir, DataError> {
+    pub(crate) fn open(path: &Path) -> Result<DataDir, DataError> {
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -56,23 +57,8 @@ impl DataDir {
     ///
     /// # Errors
     /// It can be neither read nor written.
-    pub(super) fn node_id(&self) -> Result<String, DataError> {
+    pub(crate) fn node_id(&self) -> Result<String, DataError> {
         self.id("node-id", false)
-    }
-
-    /// The log of a store that was there and is no longer: to be asked for before the store's ID.
-    pub(super) fn lost_store(&self) -> Option<PathBuf> {
-        let path = self.path.join(disk::LOG);
-        let is_there = fs::metadata(&path).is_ok_and(|log| log.len() > 0);
-        (!is_there && self.path.join("store-id").exists()).then_some(path)
-    }
-
-    /// The ID of the store, which is made with it: to be asked for before the store is opened.
-    ///
-    /// # Errors
-    /// As for [`node_id`](Self::node_id).
-    pub(super) fn store_id(&self) -> Result<String, DataError> {
-        self.id("store-id", !self.path.join(disk::LOG).exists())
     }
 
     /// An ID that is kept in a file, unless it is to be another one from now on.
@@ -96,7 +82,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The log cannot be read, or is none that this version can read: it is not to be overwritten.
-    pub(super) fn registrations(&self) -> Result<(Bytes, Option<String>), DataError> {
+    pub(crate) fn registrations(&self) -> Result<(Bytes, Option<String>), DataError> {
         let path = self.log_path();
         let mut bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
@@ -110,19 +96,7 @@ impl DataDir {
             Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
                 return Err(DataError::Unreadable { path, fault });
             }
-            Some(fault) if fault.defect == Defect::Torn => {
-                Some(format!("{}: the last write was cut short and is dropped ({fault})", path.display()))
-            }
-            Some(fault) => {
-                let kept = self.path.join("registrations.damaged");
-                files::replace_now(&kept, &bytes)?;
-                let lost = bytes.len() - good;
-                Some(format!(
-                    "{}: {fault}; the {lost} bytes from there on are lost, and kept in {}",
-                    path.display(),
-                    kept.display()
-                ))
-            }
+            Some(fault) => Some(back_up_damaged(&path, &bytes, good, fault)?.1),
         };
         bytes.truncate(good);
         Ok((bytes.into(), news))
@@ -132,7 +106,7 @@ impl DataDir {
     ///
     /// # Errors
     /// It can be neither opened nor set aside.
-    pub(super) fn check_queries(&self) -> Result<Option<String>, DataError> {
+    pub(crate) fn check_queries(&self) -> Result<Option<String>, DataError> {
         let path = self.path.join(QUERIES);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
@@ -153,30 +127,37 @@ impl DataDir {
         )))
     }
 
-    /// The store of keys and sessions, and what is to be told about it.
+    /// Opens the key-value store. Also returns its ID, which is new if the store is.
     ///
     /// # Errors
-    /// Its log cannot be used. It is not overwritten.
-    pub(super) fn store(&self, log: &Log) -> Result<(Local, Option<(Level, String)>), LogError> {
-        Local::open(&self.path, Arc::clone(&self.lock), log.clone())
+    /// Its log is unusable. The log is not overwritten.
+    pub(crate) fn store(&self, log: &Log) -> Result<(Local, String), DataError> {
+        let path = self.path.join(disk::LOG);
+        let has_content = fs::metadata(&path).is_ok_and(|log| log.len() > 0);
+        if !has_content && self.path.join("store-id").exists() {
+            let path = path.display();
+            log.warn("store", format_args!("{path} is gone or empty: the store begins without keys"));
+        }
+        let id = self.id("store-id", !path.exists())?;
+        Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, id))
     }
 
     fn log_path(&self) -> PathBuf {
         self.path.join("registrations.log")
     }
 
-    pub(super) fn log(self) -> RegistrationLog {
-        RegistrationLog { path: self.log_path(), _dir: self, file: None, fault: None }
+    pub(crate) fn log(&self) -> RegistrationLog {
+        RegistrationLog { path: self.log_path(), _lock: Arc::clone(&self.lock), file: None, fault: None }
     }
 }
 
 /// The log of registrations on disk. Nothing of what it reports as written is ever lost.
 #[derive(Debug)]
-pub(super) struct RegistrationLog {
+pub(crate) struct RegistrationLog {
     path: PathBuf,
-    _dir: DataDir,
+    _lock: Arc<Flock<File>>,
     /// Open once it was written afresh.
-    file: Option<File>,
+    file: Option<AppendFile>,
     /// Why appending makes no sense until it is written afresh.
     fault: Option<String>,
 }
@@ -187,14 +168,14 @@ impl RegistrationLog {
     /// # Errors
     /// What failed. All that is appended later fails as well, until the log is replaced: what
     /// follows a write of which a part may stand there could not be read.
-    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<(), String> {
         if let Some(fault) = &self.fault {
             return Err(fault.clone());
         }
         let written = match &mut self.file {
             // The node then has it written as a whole.
             Some(_) if !self.path.exists() => Err(io::Error::other("the file was removed")),
-            Some(file) => file.write_all(bytes).and_then(|()| file.sync_data()),
+            Some(file) => file.append(bytes, true).map_err(|error| error.source),
             None => Err(io::Error::other("the log was not begun")),
         };
         written.map_err(|error| {
@@ -205,7 +186,7 @@ impl RegistrationLog {
     }
 
     /// Whether nothing can be appended until the log is replaced.
-    pub(super) const fn has_failed(&self) -> bool {
+    pub(crate) const fn has_failed(&self) -> bool {
         self.fault.is_some() || self.file.is_none()
     }
 
@@ -213,11 +194,10 @@ impl RegistrationLog {
     ///
     /// # Errors
     /// What failed.
-    pub(super) fn restore(&mut self) -> Result<bool, String> {
+    pub(crate) fn restore(&mut self) -> Result<bool, String> {
         let is_removed = self.fault.is_none() && !self.path.exists();
         let Some(file) = self.file.as_ref().filter(|_| is_removed) else { return Ok(false) };
-        let bytes =
-            files::read_open(file).map_err(|error| FileError::new("read", &self.path, error).to_string())?;
+        let bytes = file.read().map_err(|error| FileError::new("read", &self.path, error).to_string())?;
         self.replace(&bytes).map(|()| true)
     }
 
@@ -225,12 +205,11 @@ impl RegistrationLog {
     ///
     /// # Errors
     /// What failed; the log is as it was.
-    pub(super) fn replace(&mut self, bytes: &[u8]) -> Result<(), String> {
+    pub(crate) fn replace(&mut self, bytes: &[u8]) -> Result<(), String> {
         files::replace_now(&self.path, bytes).map_err(|error| error.to_string())?;
         // What is open is another file now: nothing may be written there and called kept.
         self.file = None;
-        let file = OpenOptions::new().read(true).append(true).open(&self.path);
-        self.file = Some(file.map_err(|error| FileError::new("open", &self.path, error).to_string())?);
+        self.file = Some(AppendFile::open(&self.path).map_err(|error| error.to_string())?);
         self.fault = None;
         Ok(())
     }
@@ -332,7 +311,7 @@ mod tests {
         let mut log = DataDir::open(dir.path()).unwrap().log();
         log.replace(&fresh()).unwrap();
         // A device that is always full.
-        log.file = Some(OpenOptions::new().write(true).open("/dev/full").unwrap());
+        log.file = Some(AppendFile::open(Path::new("/dev/full")).unwrap());
         let error = log.append(&entry(b"a")).unwrap_err();
         assert!(error.ends_with("no space left on device"), "{error}");
         assert_eq!(log.append(&entry(b"b")), Err(error));

@@ -6,7 +6,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// What a signal asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AgentSignal {
+pub(crate) enum AgentSignal {
     Interrupt,
     Terminate,
     Reload,
@@ -14,7 +14,7 @@ pub(super) enum AgentSignal {
 }
 
 impl AgentSignal {
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             AgentSignal::Interrupt => "interrupt",
             AgentSignal::Terminate => "terminated",
@@ -25,7 +25,7 @@ impl AgentSignal {
 }
 
 /// The signals the agent listens to. SIGPIPE is ignored by the runtime of the language.
-pub(super) struct Signals {
+pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
     hangup: Signal,
@@ -34,7 +34,7 @@ pub(super) struct Signals {
 
 impl Signals {
     /// From now on these signals do not end the process by themselves.
-    pub(super) fn listen() -> io::Result<Signals> {
+    pub(crate) fn listen() -> io::Result<Signals> {
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
@@ -43,7 +43,7 @@ impl Signals {
         })
     }
 
-    pub(super) async fn next(&mut self) -> AgentSignal {
+    pub(crate) async fn next(&mut self) -> AgentSignal {
         tokio::select! {
             _ = self.interrupt.recv() => AgentSignal::Interrupt,
             _ = self.terminate.recv() => AgentSignal::Terminate,

@@ -11,11 +11,11 @@ use tidings_core::{Member, View};
 
 /// The last list of all members, to be sent again while nothing changes.
 #[derive(Default)]
-pub(super) struct MembersCache(Mutex<Option<(Arc<View>, Bytes)>>);
+pub(crate) struct MembersCache(Mutex<Option<(Arc<View>, Bytes)>>);
 
 impl MembersCache {
     /// The body of a `members` response for this view.
-    pub(super) fn encoded(&self, view: Arc<View>) -> Bytes {
+    pub(crate) fn encoded(&self, view: Arc<View>) -> Bytes {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((known, body)) = &*cached
             && (Arc::ptr_eq(known, &view) || known.same(&view))
@@ -81,7 +81,7 @@ impl Filter {
     }
 
     /// Whether it lets every member pass.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.status.is_none() && self.name.is_none() && self.tags.is_empty()
     }
 
@@ -98,7 +98,7 @@ impl Filter {
         self.tags.iter().all(|(key, regex)| regex.is_match(tags.get(key).unwrap_or_default().as_bytes()))
     }
 
-    pub(super) fn encoded(&self, view: &View) -> Vec<u8> {
+    pub(crate) fn encoded(&self, view: &View) -> Vec<u8> {
         let passing: Vec<&Member> = view.iter().filter(|member| self.passes(member)).collect();
         encode(passing.len(), passing.iter().copied())
     }

@@ -1,23 +1,20 @@
-//! The command `agent`: from flags to exit status
+//! The main loop of the agent's process: signals, reloads and the exit status
 //! (`adapters/agent/docs/process.md#signals-and-exit-status`).
 
-use std::ffi::OsString;
 use std::fmt::Display;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::{Command, CommandError};
-use tidings_tokio::Error;
+use tidings_core::Command;
 
+use super::error::ReloadError;
 use super::signals::{AgentSignal, Signals};
-use super::{Agent, ReloadError, StartError, address, check, mdns, retry, telemetry};
-use crate::child_process;
+use super::{Agent, telemetry};
 use crate::config::{
-    AgentConfig, ConfigError, EncryptionConfig, FlagError, Flags, HttpConfig, RegistryConfig,
-    ReloadableConfig, Settings, hint_of, resolve,
+    AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings,
 };
-use crate::log::{Console, Level, Log, Syslog};
+use crate::joining::{mdns, retry};
+use crate::log::{Console, Log};
 
 /// A graceful leave that takes longer is cut short.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
@@ -25,201 +22,19 @@ const LEAVE_TIME: Duration = Duration::from_secs(3);
 const LEAVE_DELAY: Duration = Duration::from_secs(1);
 /// Time for the announcement of a restart to be sent.
 const ANNOUNCE_TIME: Duration = Duration::from_secs(1);
-/// Time for the last output to be read.
-const LAST_OUTPUT: Duration = Duration::from_secs(1);
-
-/// Runs `agent` with the words behind it and gives the exit status.
-#[must_use]
-pub fn run(words: &[OsString]) -> u8 {
-    let outputs = Console::start(std::io::stdout())
-        .and_then(|out| Ok(Outputs { out, errors: Console::start(std::io::stderr())? }));
-    let outputs = match outputs {
-        Ok(outputs) => outputs,
-        Err(error) => {
-            eprintln!("cannot start: {error}");
-            return 1;
-        }
-    };
-    let status = run_with(words, &outputs);
-    outputs.errors.finish(LAST_OUTPUT);
-    outputs.out.finish(LAST_OUTPUT);
-    status
-}
 
 /// The agent's output. A reader that is slow or gone must neither hold up the node nor end it.
-struct Outputs {
-    out: Console,
-    errors: Console,
-}
-
-fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
-    if let Some(at) = words.iter().position(|word| word.to_str().is_none()) {
-        outputs.out.headline(&format!("Argument {} of the agent is not valid UTF-8", at + 1));
-        return 1;
-    }
-    let words = words.iter().map(|word| word.to_string_lossy());
-    let flags = match Flags::parse(words) {
-        Ok(flags) => flags,
-        Err(error) => return refuse(outputs, &error),
-    };
-    if flags.is_check() {
-        return check::run(&flags, &outputs.out, &outputs.errors);
-    }
-    // One thread does: the node is one task, and scripts are processes of their own.
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            outputs.out.headline(&format!("Failed to start the Serf agent: {error}"));
-            return 1;
-        }
-    };
-    let status = match runtime.block_on(start_and_run(&flags, outputs)) {
-        Ok(status) => status,
-        Err(error) => {
-            report_error(outputs, &error, error.hint());
-            1
-        }
-    };
-    // A name that is being looked up must not hold up the end.
-    runtime.shutdown_background();
-    status
-}
-
-fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
-    match error {
-        FlagError::Help => {
-            outputs.errors.plain(Flags::usage().trim_end());
-            0
-        }
-        FlagError::Usage(problem) => {
-            outputs.errors.plain(problem);
-            outputs.out.headline(Flags::usage().trim_end());
-            1
-        }
-        FlagError::Value(problem) => {
-            report_error(outputs, problem, hint_of(problem));
-            1
-        }
-    }
+pub(crate) struct Outputs {
+    pub(crate) out: Console,
+    pub(crate) errors: Console,
 }
 
 /// Tells why the configuration cannot be used. What the original does not say goes to stderr.
-fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
+pub(crate) fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
     outputs.out.headline(&error.to_string());
     if let Some(hint) = hint {
         outputs.errors.plain(&hint);
     }
-}
-
-/// Starts an agent, runs it to its end, and gives the exit status.
-async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartError> {
-    if std::process::id() == 1 {
-        tokio::spawn(child_process::reap_orphans());
-    }
-    let console = &outputs.out;
-    let settings = flags.read()?;
-    let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
-    let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
-    if let Some(facility) = config.syslog {
-        tokio::spawn(Syslog::new(facility).follow(log.clone()));
-    }
-    console.headline("Starting Serf agent...");
-    let mut tell = |level, line: String| log.write(level, "agent", format_args!("{line}"));
-    config.load_files_at(&mut tell).map_err(StartError::Files)?;
-    let mut signals = Signals::listen().map_err(StartError::Signals)?;
-    tokio::select! {
-        biased;
-        () = address::wait_for_network(&config, console) => {}
-        () = ending(&mut signals) => return Ok(1),
-    }
-    let agent = Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await?;
-    console.headline("Starting Serf agent RPC...");
-    console.headline("Serf agent running!");
-    describe(console, &config, &agent);
-    address::explain(&config, agent.control().node().advertised(), &log);
-
-    if !config.start_join.is_empty() {
-        let replay = config.replay_on_join;
-        console.headline(&format!("Joining cluster...(replay: {replay})"));
-        let joined = tokio::select! {
-            joined = agent.control().join(config.start_join.clone(), replay) => joined,
-            () = ending(&mut signals) => {
-                agent.shutdown(false).await;
-                return Ok(1);
-            }
-        };
-        match joined {
-            Ok(joined) => {
-                console.detail(&format!("Join completed. Synced with {} initial agents", joined.contacted))
-            }
-            // One list of all members serves the first of them, too.
-            Err(Error::Command(CommandError::OnlyItself(_))) => {
-                console.detail("No other agent is there yet: this one is the first");
-            }
-            Err(error) => {
-                agent.shutdown(false).await;
-                return Err(StartError::Join(error));
-            }
-        }
-    }
-    console.plain("");
-    console.headline("Log data will now stream in as it occurs:");
-    console.plain("");
-    log.release();
-    let running = Running { flags, outputs, log, live: config.live.clone(), config: &config, settings };
-    Ok(running.run_until_exit(agent, &mut signals).await)
-}
-
-/// Waits for a signal that ends the agent.
-async fn ending(signals: &mut Signals) {
-    while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
-}
-
-fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
-    let node = agent.control().node();
-    let line = |label: &str, value: &str| console.detail(&format!("{label:>27}: {value}"));
-    line("Node name", &format!("'{}'", config.core.name));
-    line("Bind addr", &format!("'{}'", node.local_addr()));
-    if let Some(advertise) = config.advertise {
-        console.detail(&format!("Advertise addr: '{advertise}'"));
-    }
-    line("RPC addr", &format!("'{}'", config.rpc_addr));
-    let socket = config.registry.http.as_ref().and_then(|http| http.rules.socket());
-    if let Some(path) = socket {
-        line("HTTP addr", &format!("'unix://{}'", path.display()));
-    } else if let Some(http) = agent.http() {
-        line("HTTP addr", &format!("'{}'", http.addr()));
-    }
-    if let (Some(http), Some(HttpConfig { ui: true, tls, .. })) = (agent.http(), &config.registry.http)
-        && socket.is_none()
-    {
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        line("Web page", &format!("{scheme}://{}/ui/", reachable(http.addr())));
-    }
-    if let Some(rest) = agent.rest() {
-        line("Rest addr", &format!("'{}'", rest.addr()));
-    }
-    if let Some(dns) = agent.dns() {
-        line("DNS addr", &format!("'{}'", dns.addr()));
-    }
-    if let Some(dir) = &config.registry.data_dir {
-        line("Data directory", &format!("'{}'", dir.display()));
-    }
-    line("Encrypted", &(!config.core.security.keys.is_empty()).to_string());
-    line("Snapshot", &config.core.snapshot.to_string());
-    line("Profile", &config.profile);
-    line("Message Compression Enabled", &config.core.packet.compression.to_string());
-    if let Some(mdns) = &config.mdns {
-        line("mDNS cluster", &mdns.cluster);
-    }
-}
-
-/// An address at which this host reaches what listens there.
-fn reachable(mut addr: SocketAddr) -> SocketAddr {
-    if addr.ip().is_unspecified() {
-        addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
-    }
-    addr
 }
 
 /// How an agent came to its end.
@@ -228,18 +43,18 @@ struct End {
     left: bool,
 }
 
-struct Running<'a> {
-    flags: &'a Flags,
-    outputs: &'a Outputs,
-    log: Log,
-    config: &'a AgentConfig,
+pub(crate) struct MainLoop<'a> {
+    pub(crate) flags: &'a Flags,
+    pub(crate) outputs: &'a Outputs,
+    pub(crate) log: Log,
+    pub(crate) config: &'a AgentConfig,
     /// As they were at the start.
-    settings: Settings,
-    live: ReloadableConfig,
+    pub(crate) settings: Settings,
+    pub(crate) live: ReloadableConfig,
 }
 
-impl Running<'_> {
-    async fn run_until_exit(mut self, agent: Agent, signals: &mut Signals) -> u8 {
+impl MainLoop<'_> {
+    pub(crate) async fn run_until_exit(mut self, agent: Agent, signals: &mut Signals) -> u8 {
         let end = self.wait(&agent, signals).await;
         agent.shutdown(end.left).await;
         end.status
@@ -248,13 +63,14 @@ impl Running<'_> {
     async fn wait(&mut self, agent: &Agent, signals: &mut Signals) -> End {
         let retried = retry_join(agent, self.config);
         let telemetry = telemetry::send(agent, self.config);
-        let discovery = mdns::discover(agent, self.config);
+        let discovery = mdns::discover(agent.control(), self.config);
         tokio::pin!(retried, telemetry, discovery);
+        let mut reloads = agent.reloads.lock().await;
         loop {
             let signal = tokio::select! {
                 signal = signals.next() => signal,
-                () = agent.left() => return End { status: 0, left: true },
-                reply = agent.reload_asked() => {
+                () = agent.process.left() => return End { status: 0, left: true },
+                Some(reply) = reloads.recv() => {
                     // The client may be gone.
                     let _ = reply.send(self.reload(agent).await.map_err(|error| error.to_string()));
                     continue;
@@ -303,7 +119,7 @@ impl Running<'_> {
             if let Err(error) = agent.control().leave().await {
                 self.outputs.out.headline(&format!("Error: {error}"));
                 // Another leave may be under way; its end, or the time-out, ends this.
-                agent.left().await;
+                agent.process.left().await;
             }
         };
         let again = async { while signals.next().await == AgentSignal::Metrics {} };
@@ -324,7 +140,7 @@ impl Running<'_> {
         self.outputs.out.headline("Reloading configuration...");
         let console = self.outputs.out.clone();
         let done = match read_again(self.flags.clone(), console).await {
-            Ok(read) => agent.registry.reload(&self.live, &read.0).await.map(|()| read),
+            Ok(read) => agent.parts.reload(&self.live, &read.0, &self.log).await.map(|()| read),
             Err(error) => Err(error),
         };
         let (live, settings) = match done {

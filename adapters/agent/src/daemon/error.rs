@@ -5,19 +5,16 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 use thiserror::Error;
-use tidings_core::registry::log::Fault;
 use tidings_tokio::SpawnError;
 use tokio::task::JoinError;
 
 use crate::config::ConfigError;
 use crate::dns::NamesTooLong;
 use crate::errors::{FileError, ListenError, reason};
-use crate::store::LogError;
+use crate::persist::DataError;
 use crate::tls::CertificateError;
-use crate::uuid::NoRandomBytes;
 
 /// Why an agent does not start. Nothing of it is left behind.
 #[derive(Debug, Error)]
@@ -73,7 +70,7 @@ pub enum StartError {
 
 impl StartError {
     /// What the words of the original leave out, for a line of its own: what mends it.
-    pub(super) fn hint(&self) -> Option<String> {
+    pub(crate) fn hint(&self) -> Option<String> {
         match self {
             StartError::Config(error) | StartError::Files(error) | StartError::Settings(error) => {
                 error.hint()
@@ -91,7 +88,7 @@ impl StartError {
     }
 
     /// For `map_err`: the port of this interface is the cause.
-    pub(super) fn listen<E: Into<ListenError>>(interface: Interface) -> impl Fn(E) -> StartError {
+    pub(crate) fn listen<E: Into<ListenError>>(interface: Interface) -> impl Fn(E) -> StartError {
         move |error| StartError::Listen { interface, error: error.into() }
     }
 }
@@ -181,35 +178,6 @@ fn mend_socket(path: &str, error: &io::Error) -> Option<String> {
     })
 }
 
-/// Why a data directory cannot be used.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum DataError {
-    /// A file in it cannot be read or written.
-    #[error(transparent)]
-    File(#[from] FileError),
-    /// One agent at a time may have it.
-    #[error("data directory {} is in use by another agent", .0.display())]
-    InUse(PathBuf),
-    /// The log of registrations is of another version or none at all. It is not overwritten.
-    #[error("cannot read {}: {fault}; move it away to start without it", path.display())]
-    Unreadable {
-        /// The log.
-        path: PathBuf,
-        /// What is wrong with it.
-        fault: Fault,
-    },
-    /// The file for the snapshot is something else. It is not overwritten.
-    #[error("{} is no snapshot: name another file, or move it away", .0.display())]
-    NoSnapshot(PathBuf),
-    /// The log of keys and sessions cannot be used.
-    #[error(transparent)]
-    Store(#[from] LogError),
-    /// No ID could be drawn for the node.
-    #[error(transparent)]
-    NoId(#[from] NoRandomBytes),
-}
-
 /// Why the services and checks of the configuration files are not registered. Those from before are.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -282,7 +250,7 @@ pub enum ReloadError {
 
 impl ReloadError {
     /// What the words of the original leave out, for a line of its own.
-    pub(super) fn hint(&self) -> Option<String> {
+    pub(crate) fn hint(&self) -> Option<String> {
         if let ReloadError::Config(error) = self { error.hint() } else { None }
     }
 }

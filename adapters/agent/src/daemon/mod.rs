@@ -1,0 +1,207 @@
+//! A running agent: a node and the parts around it.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `parts` | builds, reloads and closes the HTTP, REST and DNS servers, the store and the health checks |
+//! | `main_loop`, `signals` | signals, reloads and the exit status |
+//! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
+//! | `config_services` | registers the services and checks of configuration files |
+//! | `metrics`, `telemetry` | collects metrics, and sends them to statsd and statsite |
+
+pub(crate) mod config_services;
+pub(crate) mod error;
+mod event_dispatch;
+pub(crate) mod main_loop;
+mod metrics;
+mod parts;
+pub(crate) mod signals;
+mod telemetry;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tidings_tokio::{Error, Events, Handle, Options, spawn_with_events};
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::task::JoinHandle;
+
+use self::error::{Interface, StartError};
+use self::event_dispatch::Dispatcher;
+use self::parts::{BoundParts, Parts};
+use crate::blued::Rest;
+use crate::config::AgentConfig;
+use crate::consul;
+use crate::control::Control;
+use crate::dns;
+use crate::event_hub::Hub;
+use crate::handlers::Handlers;
+use crate::joining::rejoin;
+use crate::listen::{self, RpcListener};
+use crate::log::Log;
+use crate::operations::{Operator, Process, ReloadRequest};
+use crate::persist::SnapshotMembers;
+use crate::rpc::{self, Server};
+
+/// How long the last events may take to reach log and streams at the end.
+const LAST_EVENTS: Duration = Duration::from_millis(500);
+
+/// A running agent. Dropping it closes its server; the node lives as long as its handles.
+pub struct Agent {
+    control: Control,
+    server: Server,
+    process: Process,
+    reloads: Mutex<mpsc::Receiver<ReloadRequest>>,
+    parts: Parts,
+    handlers: Arc<Handlers>,
+    dispatcher: JoinHandle<()>,
+    name_lost: watch::Receiver<bool>,
+}
+
+impl Agent {
+    /// Starts everything. The configuration's files must have been
+    /// [loaded](AgentConfig::load_files).
+    ///
+    /// # Errors
+    /// What could not be started. Nothing is left behind.
+    pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
+        Agent::start_on(None, config, log).await
+    }
+
+    /// As [`start`](Self::start); gossip follows the address of this interface.
+    pub(crate) async fn start_on(
+        interface: Option<String>,
+        config: &AgentConfig,
+        log: Log,
+    ) -> Result<Agent, StartError> {
+        config.check_core().map_err(StartError::Settings)?;
+        log.info("agent", format_args!("Serf agent starting"));
+        let mut core = config.core.clone();
+        let mut options = Options::default();
+        options.bind = Some(config.bind);
+        options.interface = interface;
+        let (parts, members) = BoundParts::build(config, &mut core, &mut options, &log)?;
+        let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
+        match Agent::serve(config, log, parts, members, node.clone(), events).await {
+            Ok(agent) => Ok(agent),
+            Err(start) => Err(match node.shutdown().await {
+                Ok(()) | Err(Error::Stopped) => start,
+                Err(stop) => StartError::Stop { start: Box::new(start), stop },
+            }),
+        }
+    }
+
+    /// Serves a node that runs.
+    async fn serve(
+        config: &AgentConfig,
+        log: Log,
+        parts: BoundParts,
+        members: SnapshotMembers,
+        node: Handle,
+        mut events: Events,
+    ) -> Result<Agent, StartError> {
+        let door = listen::rpc(&config.rpc_addr, config.rpc_socket_mode);
+        let door = door.map_err(StartError::listen(Interface::Rpc))?;
+        let rpc_addr = door.as_ref().map_or(Ok(listen::NOWHERE), RpcListener::local_addr);
+        let rpc_addr = rpc_addr.map_err(StartError::listen(Interface::Rpc))?;
+        if rpc_addr.port() != 0 && !rpc_addr.ip().is_loopback() && config.rpc_auth.is_empty() {
+            log.warn(
+                "agent.ipc",
+                format_args!(
+                    "whoever reaches {rpc_addr} may command this agent: set rpc_auth, or bind it to 127.0.0.1"
+                ),
+            );
+        }
+        let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
+        let control = Control::new(node.clone(), log.clone(), tags, tags_file);
+        let hub = Hub::new(log.clone());
+        let scripts = Arc::clone(&config.live.handlers);
+        let programs = config.registry.allowed.scripts;
+        let handlers =
+            Arc::new(Handlers::start_with(Arc::clone(&scripts), node.clone(), log.clone(), programs));
+        let (reload, reloads) = mpsc::channel(1);
+        let (process, reloads) = (Process::new(reload), Mutex::new(reloads));
+        let operator = Operator {
+            control: control.clone(),
+            handlers: Arc::clone(&handlers),
+            scripts: Arc::clone(&scripts),
+            hub: hub.clone(),
+            process: process.clone(),
+        };
+        let parts = parts.serve(config, &operator, rpc_addr).await?;
+        let (lost, name_lost) = watch::channel(false);
+        // Member events are folded as user events are.
+        let coalesce = config.core.events.coalesce.unwrap_or_default();
+        let mut dispatcher = Dispatcher::new(node, log, Arc::clone(&handlers), hub.clone(), coalesce, lost);
+        dispatcher.begin(&mut events).await;
+        let dispatcher = tokio::spawn(dispatcher.run(events));
+        let setup = rpc::Setup {
+            control: control.clone(),
+            hub,
+            auth_key: config.rpc_auth.clone(),
+            handlers: scripts,
+            blued: parts.rest.as_ref().map(|rest| rest.blued().clone()),
+        };
+        let server =
+            Server::start_with(door, setup, Some(operator)).map_err(StartError::listen(Interface::Rpc))?;
+        rejoin::spawn(&control, config, members);
+        Ok(Agent { control, server, process, reloads, parts, handlers, dispatcher, name_lost })
+    }
+
+    /// Its operations.
+    #[must_use]
+    pub fn control(&self) -> &Control {
+        &self.control
+    }
+
+    /// Its RPC server.
+    #[must_use]
+    pub fn server(&self) -> &Server {
+        &self.server
+    }
+
+    /// Its HTTP server, if it serves HTTP.
+    #[must_use]
+    pub fn http(&self) -> Option<&consul::Server> {
+        self.parts.http.as_ref()
+    }
+
+    /// Its interface for apps, if it has one.
+    #[must_use]
+    pub fn rest(&self) -> Option<&Rest> {
+        self.parts.rest.as_ref()
+    }
+
+    /// Its DNS server, if it serves DNS.
+    #[must_use]
+    pub fn dns(&self) -> Option<&dns::Server> {
+        self.parts.dns.as_ref()
+    }
+
+    /// Waits until the vote on the own name is lost.
+    async fn name_lost(&self) {
+        let mut lost = self.name_lost.clone();
+        if lost.wait_for(|lost| *lost).await.is_err() {
+            // The node has stopped: there is nothing to lose any more.
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Stops everything. `left`: the cluster was told.
+    pub async fn shutdown(self, left: bool) {
+        let Agent { control, server, parts, dispatcher, .. } = self;
+        let log = control.log();
+        log.info("agent", format_args!("requesting serf shutdown"));
+        if !left {
+            log.warn("serf", format_args!("Shutdown without a Leave"));
+        } else {
+            parts.leave(log).await;
+        }
+        if let Err(error) = control.node().shutdown().await {
+            log.error("agent", format_args!("{error}"));
+        }
+        // A reader that does not keep up loses its last events rather than keep us.
+        let _ = tokio::time::timeout(LAST_EVENTS, dispatcher).await;
+        parts.close().await;
+        drop(server);
+        log.info("agent", format_args!("shutdown complete"));
+    }
+}

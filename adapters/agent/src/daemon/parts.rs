@@ -1,0 +1,217 @@
+//! The optional parts of an agent: HTTP, REST, DNS, the store and health checks.
+//!
+//! Each part starts in two steps. `build` binds its sockets and opens its files before the node runs, so that an agent
+//! that cannot start never gossips. `serve` attaches it to the running node. Dropping a server closes it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tidings_core::Config;
+use tidings_tokio::{MemberRequest, Options};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::config_services::ConfigServices;
+use super::error::{Interface, ReloadError, ServicesError, StartError};
+use crate::catalog::{self, LiveCatalog};
+use crate::checks::ProbeQueue;
+use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
+use crate::log::Log;
+use crate::operations::Operator;
+use crate::persist::data_dir::DataDir;
+use crate::persist::{self, DataError, SnapshotMembers};
+use crate::store::etcd::Etcd;
+use crate::store::local::Local;
+use crate::store::{StoreBackend, StoreHandle, announce, session_invalidation};
+use crate::{blued, consul, dns};
+
+/// Capacity of the queue of requests that other agents forward; further ones are refused.
+const FORWARDED_MAX: usize = 1024;
+
+/// The parts before the node runs.
+pub(super) struct BoundParts {
+    http: Option<consul::Bound>,
+    rest: Option<blued::Bound>,
+    dns: Option<dns::Bound>,
+    store: OpenStore,
+    /// `None`: the registry is off, and with it all other parts.
+    checks: Option<ProbeQueue>,
+    /// The agent is about to join a cluster.
+    joins: bool,
+}
+
+impl BoundParts {
+    /// Locks the data directory, binds the ports, and restores the previous run's state into `core` and `options`.
+    pub(super) fn build(
+        config: &AgentConfig,
+        core: &mut Config,
+        options: &mut Options,
+        log: &Log,
+    ) -> Result<(BoundParts, SnapshotMembers), StartError> {
+        let registry = &config.registry;
+        let data = registry.data_dir.as_deref().map(DataDir::open).transpose()?;
+        let build_http = |http: &HttpConfig| {
+            consul::Bound::build(http, consul::load_certificates(http)?, config.rpc_socket_mode)
+                .map_err(StartError::listen(Interface::Http))
+        };
+        let http = registry.http.as_ref().map(build_http).transpose()?;
+        let rest = registry.rest.as_ref().map(|rest| blued::Bound::build(rest, core)).transpose();
+        let rest = rest.map_err(StartError::listen(Interface::Rest))?;
+        let dns = registry.dns.as_ref().map(dns::Bound::build).transpose();
+        let dns = dns.map_err(StartError::listen(Interface::Dns))?;
+        let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
+        let store = OpenStore::build(config, data.as_ref(), options, log)?;
+        writer.spawn(options);
+        let checks = registry.is_on().then(|| ProbeQueue::build(options));
+        let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
+        let joins = has_seeds || !members.known.is_empty() || config.mdns.is_some();
+        Ok((BoundParts { http, rest, dns, store, checks, joins }, members))
+    }
+
+    /// Attaches the parts to the running node, whose RPC server listens at `rpc_addr`.
+    pub(super) async fn serve(
+        self,
+        config: &AgentConfig,
+        operator: &Operator,
+        rpc_addr: SocketAddr,
+    ) -> Result<Parts, StartError> {
+        let (registry, control, log) = (&config.registry, &operator.control, operator.control.log());
+        let mut parts = Parts { store: self.store.backend, ..Parts::default() };
+        let Some(checks) = self.checks else {
+            parts.define(&config.live.defined, log).await?;
+            return Ok(parts);
+        };
+        let (store_id, forwarded) = self.store.shared.unzip();
+        if let Err(error) = announce::tell(control.node(), store_id.as_deref()).await {
+            log.error("store", format_args!("Other agents cannot be told who has the store: {error}"));
+        }
+        let catalog = LiveCatalog::new(control.node().clone());
+        if self.joins {
+            catalog.delay_until_synced();
+        }
+        parts.services = Some(ConfigServices::new(catalog.clone(), registry.data_dir.as_deref()));
+        if let Some(store) = parts.store.clone() {
+            parts.tasks.spawn(session_invalidation::run(catalog.clone(), store, log.clone()));
+        }
+        checks.serve(config, &catalog, control).await;
+        // Before any server answers, or clients would treat these services as removed.
+        parts.define(&config.live.defined, log).await?;
+        operator.handlers.follow_services(catalog.clone(), registry.datacenter.clone());
+        if let Some(rest) = self.rest {
+            let server = rest.serve(registry, &catalog, control, rpc_addr).await;
+            parts.rest = Some(server.map_err(StartError::listen(Interface::Rest))?);
+        }
+        if let Some(dns) = self.dns {
+            parts.dns = Some(dns.serve(registry, &catalog).map_err(StartError::listen(Interface::Dns))?);
+        }
+        if self.http.is_some() || forwarded.is_some() {
+            let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
+            let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
+            let server = http.serve(registry, &catalog, operator, parts.dns.as_ref(), store, forwarded);
+            *slot = Some(server.map_err(StartError::listen(Interface::Http))?);
+        } else {
+            // Otherwise the HTTP server updates the catalog.
+            parts.tasks.spawn(catalog.follow());
+        }
+        Ok(parts)
+    }
+}
+
+#[derive(Default)]
+struct OpenStore {
+    backend: Option<Arc<StoreBackend>>,
+    /// If this agent hosts the cluster's store: its ID, and the requests that other agents forward.
+    shared: Option<(String, mpsc::Receiver<MemberRequest>)>,
+}
+
+impl OpenStore {
+    fn build(
+        config: &AgentConfig,
+        data: Option<&DataDir>,
+        options: &mut Options,
+        log: &Log,
+    ) -> Result<OpenStore, DataError> {
+        let mut shared = None;
+        let backend = match (&config.registry.store, data) {
+            (None, _) => return Ok(OpenStore::default()),
+            (Some(StoreConfig::Etcd(etcd)), _) => {
+                StoreBackend::Etcd(Etcd::start(etcd.clone(), config.core.name.clone(), log.clone()))
+            }
+            (Some(StoreConfig::Disk), Some(data)) => {
+                let (local, id) = data.store(log)?;
+                let (sender, requests) = mpsc::channel(FORWARDED_MAX);
+                options.requests = Some(sender);
+                shared = Some((id, requests));
+                StoreBackend::Local(local)
+            }
+            (Some(_), _) => StoreBackend::Local(Local::in_memory()),
+        };
+        Ok(OpenStore { backend: Some(Arc::new(backend)), shared })
+    }
+}
+
+/// The parts of a running agent.
+#[derive(Default)]
+pub(super) struct Parts {
+    /// Aborted on drop.
+    tasks: JoinSet<()>,
+    pub(super) http: Option<consul::Server>,
+    /// The HTTP API without a socket, for requests that other agents forward.
+    forwarded_only: Option<consul::Server>,
+    pub(super) rest: Option<blued::Rest>,
+    pub(super) dns: Option<dns::Server>,
+    store: Option<Arc<StoreBackend>>,
+    services: Option<ConfigServices>,
+}
+
+impl Parts {
+    /// Applies new certificates, DNS settings and service definitions: all of them or none.
+    pub(super) async fn reload(
+        &self,
+        before: &ReloadableConfig,
+        now: &ReloadableConfig,
+        log: &Log,
+    ) -> Result<(), ReloadError> {
+        let reload_dns = |config: Option<&DnsConfig>| match (&self.dns, config) {
+            (Some(server), Some(config)) => server.reconfigure(config.clone()),
+            // Enabling or disabling DNS requires a restart.
+            _ => Ok(()),
+        };
+        let commit_http = self.http.as_ref().map(|http| http.reload()).transpose()?;
+        reload_dns(now.dns.as_ref())?;
+        if let Err(error) = self.define(&now.defined, log).await {
+            reload_dns(before.dns.as_ref())?;
+            return Err(error.into());
+        }
+        if let Some(commit) = commit_http {
+            commit();
+        }
+        Ok(())
+    }
+
+    /// Replaces the services and checks from configuration files: all of them or none.
+    async fn define(&self, defined: &Arc<Defined>, log: &Log) -> Result<(), ServicesError> {
+        for warning in defined.services.values().flat_map(catalog::warnings) {
+            log.warn("agent", format_args!("{warning}"));
+        }
+        match &self.services {
+            Some(services) => services.apply(defined).await,
+            None if defined.is_empty() => Ok(()),
+            None => Err(ServicesError::NoRegistry),
+        }
+    }
+
+    /// Invalidates this node's sessions after a graceful leave.
+    pub(super) async fn leave(&self, log: &Log) {
+        if let Some(store) = &self.store {
+            store.leave(log).await;
+        }
+    }
+
+    /// Flushes the store and closes all parts, so that another agent can use their files and ports.
+    pub(super) async fn close(self) {
+        if let Some(store) = &self.store {
+            store.close().await;
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The node's state on disk: [`restore`] reads what the previous run left, and the [`Writer`] updates it.
+
+pub(crate) mod data_dir;
+pub(crate) mod snapshot;
+mod writer;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use thiserror::Error;
+use tidings_core::Config;
+use tidings_core::registry::log::Fault;
+use tidings_tokio::Options;
+use tokio::sync::oneshot;
+
+use self::data_dir::DataDir;
+use self::snapshot::SnapshotFile;
+use self::writer::Writer;
+use crate::config::AgentConfig;
+use crate::errors::FileError;
+use crate::log::Log;
+use crate::store::LogError;
+use crate::uuid::NoRandomBytes;
+
+/// The members that the previous run knew.
+pub(crate) struct SnapshotMembers {
+    pub(crate) known: Vec<(String, SocketAddr)>,
+    /// The members of a snapshot that appears after the start.
+    pub(crate) late: Option<oneshot::Receiver<Vec<(String, SocketAddr)>>>,
+}
+
+/// Loads the node ID, the registrations and the snapshot into the node's configuration and options.
+pub(crate) fn restore(
+    config: &AgentConfig,
+    data: Option<&DataDir>,
+    core: &mut Config,
+    options: &mut Options,
+    log: &Log,
+) -> Result<(Writer, SnapshotMembers), DataError> {
+    if config.registry.is_on() {
+        let id = data.map_or_else(|| Ok(crate::uuid::random()?), DataDir::node_id)?;
+        core.registry.node.get_or_insert_default().id = id.as_str().into();
+    }
+    if let Some(data) = data {
+        let (registrations, warning) = data.registrations()?;
+        for warning in warning.into_iter().chain(data.check_queries()?) {
+            log.warn("agent", format_args!("{warning}"));
+        }
+        options.restored.registrations = registrations;
+    }
+    let (mut snapshot, mut known) = (None, Vec::new());
+    if let Some(path) = &config.snapshot {
+        let (file, restored, told) =
+            SnapshotFile::open(path, core.rejoin_after_leave, core.members.max, log)?;
+        core.events.told = Some(Arc::new(told));
+        let registrations = std::mem::replace(&mut options.restored, restored).registrations;
+        options.restored.registrations = registrations;
+        snapshot = Some(file);
+        known.clone_from(&options.restored.alive);
+        known.retain(|(name, _)| *name != core.name);
+    }
+    let late = snapshot.as_mut().map(SnapshotFile::late_members);
+    let (keyring, registrations) = (config.keyring_file.clone(), data.map(DataDir::log));
+    Ok((Writer { keyring, registrations, snapshot, log: log.clone() }, SnapshotMembers { known, late }))
+}
+
+/// Why a data directory cannot be used.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum DataError {
+    /// A file in it cannot be read or written.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// One agent at a time may have it.
+    #[error("data directory {} is in use by another agent", .0.display())]
+    InUse(PathBuf),
+    /// The log of registrations is of another version or none at all. It is not overwritten.
+    #[error("cannot read {}: {fault}; move it away to start without it", path.display())]
+    Unreadable {
+        /// The log.
+        path: PathBuf,
+        /// What is wrong with it.
+        fault: Fault,
+    },
+    /// The file for the snapshot is something else. It is not overwritten.
+    #[error("{} is no snapshot: name another file, or move it away", .0.display())]
+    NoSnapshot(PathBuf),
+    /// The log of keys and sessions cannot be used.
+    #[error(transparent)]
+    Store(#[from] LogError),
+    /// No ID could be drawn for the node.
+    #[error(transparent)]
+    NoId(#[from] NoRandomBytes),
+}
