@@ -1,4 +1,4 @@
-//! What an application may ask of a node, and how it is answered.
+//! Commands of the application, their replies and their errors.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -18,7 +18,7 @@ use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::requests::{RequestCommand, RequestError, RequestId};
 use crate::wire::member::Status;
 
-/// Ties a [`Reply`] to its [`Command`]; chosen by the caller, never looked at by the core.
+/// Ties a [`Reply`] to its [`Command`]; chosen by the caller, opaque to the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
@@ -36,12 +36,12 @@ pub enum Command {
         /// Deliver user events that are older than this join.
         replay: bool,
     },
-    /// Look for the cluster at these addresses from now on, in place of those of an earlier command;
-    /// answered at once. Each round ends with [`Event::SeedsTried`](crate::Event::SeedsTried).
+    /// Set the seed addresses, replacing earlier ones; answered at once. Each round of join attempts ends with
+    /// [`Event::SeedsTried`](crate::Event::SeedsTried).
     Seek(Seeds),
-    /// Leave gracefully; answered when the word has spread (or could not).
+    /// Leave gracefully; answered when the leave has been gossiped, or that has timed out.
     Leave,
-    /// Announce that this process is about to end without leaving, and that another one will take its place; answered once
+    /// Announce that this process is about to exit without leaving, and that another one will replace it; answered once
     /// that was sent. Members then wait for [`Suspicion::restart`](crate::config::Suspicion::restart) before they declare it
     /// failed. Has no effect unless [fast detection](crate::View::has_fast_detection) is in force.
     AnnounceRestart,
@@ -49,54 +49,54 @@ pub enum Command {
     ForceLeave {
         /// The failed member's name.
         node: String,
-        /// Also forget it at once, everywhere.
+        /// Also prune it on all members.
         prune: bool,
     },
-    /// Make sure that a member is gone, on all members alike; answered by [`Reply::Removed`] when they agree, or
-    /// after 40 s. A member that lives objects, and stays.
+    /// Remove a member from all views; answered by [`Reply::Removed`] when all members agree, or after 40 s. A live
+    /// member refutes its removal, and stays.
     ///
     /// It is an error if no member knows the name.
     Remove {
         /// The member's name.
         node: String,
-        /// Also forget it at once, everywhere.
+        /// Also prune it on all members.
         prune: bool,
     },
-    /// Send a user event to everyone, and find out who has it; answered by [`Reply::Heard`] when all have, or the time
-    /// is over.
+    /// Send a user event and collect receipts; answered by [`Reply::Heard`] when all members have received it, or at
+    /// the time-out.
     Announce {
         /// The event's name.
         name: String,
         /// Its payload; empty and absent are the same.
         payload: Bytes,
-        /// Receivers may fold events of one name into the newest.
+        /// Receivers may coalesce events of one name into the newest.
         coalesce: bool,
-        /// How long members are asked at most; zero: 10 s.
+        /// Time-out for the receipts; zero: 10 s.
         within: Duration,
     },
-    /// Gather what all members have noticed of themselves and of one another, and how they reach each other now;
-    /// answered by [`Reply::Examined`] within seconds.
+    /// Collect diagnostic reports from all members: recent problems and current reachability. Answered by
+    /// [`Reply::Examined`] within seconds.
     Examine,
-    /// Send a user event to everyone.
+    /// Send a user event to all members.
     UserEvent {
         /// The event's name.
         name: String,
         /// Its payload; empty and absent are the same.
         payload: Bytes,
-        /// Receivers may fold events of one name into the newest.
+        /// Receivers may coalesce events of one name into the newest.
         coalesce: bool,
     },
-    /// Ask the cluster; answered at once by [`Reply::QueryStarted`], then by
+    /// Query the cluster; answered at once by [`Reply::QueryStarted`], then by
     /// [`Event::Answer`](crate::Event::Answer)s.
     Query(Box<QueryParams>),
     /// Answer a query delivered as [`Event::Query`](crate::Event::Query).
     Respond {
         /// The query, as its event names it.
         id: QueryId,
-        /// The answer, empty if there is nothing to say.
+        /// The response; may be empty.
         payload: Bytes,
     },
-    /// Change the own tags: deletions first, then settings.
+    /// Change this node's tags: `delete` is applied before `set`.
     UpdateTags {
         /// Keys of the tags to remove.
         delete: Vec<String>,
@@ -105,19 +105,19 @@ pub enum Command {
         /// Drop every tag that is not in `set`.
         replace: bool,
     },
-    /// Tell all members another address of this node, since that of its host has changed. The port counts, too. Members know it
-    /// within seconds; those of Serf once they have declared the old address failed.
-    /// Some failed members are contacted at once, also if the address is the same and was only lost for a while.
+    /// Advertise a new address and port, after the host's address has changed. Tidings members adopt it within seconds,
+    /// Serf members once they have declared the old address failed. The node also reconnects to some failed members at
+    /// once, even if the address is the same and was only lost for a while.
     Advertise(SocketAddr),
     /// Change or list the encryption keys of the whole cluster.
     Keys(KeyCommand),
     /// Change whether this node encrypts, as a step of moving a running cluster to encryption.
     Encrypt(Encryption),
-    /// Change what this agent keeps in the registry.
+    /// Change this agent's records in the registry.
     Registry(Box<RegistryCommand>),
-    /// Ask the application of another member, or answer it.
+    /// Send a request to the application of another member, or answer one.
     Request(RequestCommand),
-    /// Try to re-enter through members known earlier (from a snapshot): one by one, until one
+    /// Rejoin through members known from a snapshot: one by one, until one
     /// answers. Answered by [`Reply::Joined`].
     Rejoin {
         /// `name/address` entries, tried in this order.
@@ -129,18 +129,18 @@ pub enum Command {
     ReportMissing,
 }
 
-/// Where a node finds its cluster, however late either of them comes.
+/// Seed addresses, at which a node keeps looking for its cluster, whichever of the two starts first.
 ///
-/// A host name is looked up anew in each round. An address at which a member is known to live is left alone, so
-/// that in a whole cluster nothing is dialled. All others are tried, also when one has answered: hosts that start
-/// before their network does may each have found another part of the cluster, or only themselves.
+/// Host names are resolved again in each round. Addresses of live members are skipped, so a complete cluster dials
+/// nothing. All others are tried, even after one has answered: hosts that start before their network may each have
+/// found a different part of the cluster, or only themselves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Seeds {
     /// The addresses, `[node-name/]host[:port]`; without a port the node's own is used. None: the search ends.
     pub addresses: Vec<String>,
-    /// Time from the end of a round to the next while the node is alone, at least 100 ms, and less after the first rounds:
-    /// 1 s, then twice as long each time. In company up to four times as long.
+    /// Pause between rounds while the node is alone, at least 100 ms. The first pauses are shorter: 1 s, doubling each
+    /// time. Up to four times as long once the node knows other members.
     pub interval: Duration,
     /// Deliver user events from before the cluster was found.
     pub replay: bool,
@@ -154,23 +154,23 @@ impl Seeds {
     }
 }
 
-/// What to ask, and of whom.
+/// The content and the recipients of a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueryParams {
-    /// The query's name. The prefix `_serf_` is reserved (only `_serf_ping` may be asked).
+    /// The query's name. The prefix `_serf_` is reserved (only `_serf_ping` is allowed).
     pub name: String,
-    /// The question, empty if the name says it all.
+    /// The payload; may be empty.
     pub payload: Bytes,
     /// Only these nodes answer; empty: all.
     pub nodes: Vec<String>,
     /// Only nodes whose tag matches the expression answer (unanchored, RE2 syntax).
     pub tags: Vec<(String, String)>,
-    /// Ask every receiver for an acknowledgement.
+    /// Request an ack from every receiver.
     pub ack: bool,
-    /// Answers also travel through this many other members.
+    /// Responses are also relayed through this many other members.
     pub relay_factor: u8,
-    /// How long answers are awaited; zero: until every member that is asked and lives has answered, or for the
-    /// default time for the cluster's size.
+    /// Time-out for responses; zero: until every live recipient has responded, at most the default for the cluster's
+    /// size.
     pub timeout: Duration,
 }
 
@@ -183,11 +183,11 @@ pub enum KeyCommand {
     Use(Bytes),
     /// Remove a key everywhere.
     Remove(Bytes),
-    /// Ask everyone for its keys.
+    /// List the keys of all members.
     List,
 }
 
-/// How a running node encrypts from now on, in place of what its [`Security`](crate::config::Security) says.
+/// New encryption settings for a running node; they override its [`Security`](crate::config::Security).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encryption {
     /// The first key, 16, 24 or 32 bytes, of a node that has none. Others keep theirs, which [`Command::Keys`]
@@ -203,7 +203,7 @@ pub struct Encryption {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reply {
-    /// Done, with nothing to tell.
+    /// The command succeeded and has no result.
     Done,
     /// At least one address answered, or none was given.
     Joined {
@@ -214,39 +214,39 @@ pub enum Reply {
     },
     /// The query is under way.
     QueryStarted {
-        /// Found again in its [`Event::Answer`](crate::Event::Answer)s.
+        /// Identifies its [`Event::Answer`](crate::Event::Answer)s.
         id: QueryId,
         /// How long answers are awaited.
         timeout: Duration,
     },
-    /// What the members said to a key operation.
+    /// The members' responses to a key operation.
     Keys(Box<KeyReport>),
-    /// Who has the event.
+    /// The receipts of an event.
     Heard(Box<EventReceipts>),
     /// What the members have noticed; `diagnosis::diagnose` judges it.
     Examined(Box<Evidence>),
-    /// What the members say of the one removed.
+    /// The members' views of the removed member.
     Removed(Box<RemovalReport>),
-    /// The other member is being asked.
+    /// The request to the other member has started.
     Asked {
-        /// Found again in each [`Output::Request`](crate::Output::Request) about it.
+        /// Identifies its [`Output::Request`](crate::Output::Request)s.
         id: RequestId,
     },
 }
 
-/// Which of the members alive have a user event. Those that joined after it was sent are not counted.
+/// Which live members have received a user event. Members that joined after it was sent are not counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventReceipts {
-    /// The event's time.
+    /// The event's Lamport time.
     pub ltime: LamportTime,
-    /// How many have it, the sender included.
+    /// Number of members that have received it, including the sender.
     pub have: usize,
-    /// Those that say that they do not have it yet.
+    /// Members that report it as missing.
     pub lack: Vec<Arc<str>>,
-    /// Those that have not answered.
+    /// Members that have not responded.
     pub silent: Vec<Arc<str>>,
-    /// Those that run another program, which cannot say.
+    /// Members that do not support receipts, such as Serf's.
     pub cannot_say: Vec<Arc<str>>,
 }
 
@@ -260,18 +260,18 @@ pub type HeardReport = EventReceipts;
 pub struct JoinFailure {
     /// The address, resolved where that worked.
     pub address: String,
-    /// What went wrong, as a whole sentence.
+    /// The error, as a complete sentence.
     pub reason: String,
 }
 
-/// The sum of all answers to a key operation.
+/// The aggregated responses to a key operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyReport {
-    /// Members alive when it was asked.
+    /// Members alive when the query was sent.
     pub nodes: usize,
     /// Members that answered.
     pub responses: usize,
-    /// Members that answered that they failed.
+    /// Members that reported an error.
     pub errors: usize,
     /// Names of members, and what each of them reported.
     pub messages: Vec<(String, String)>,
@@ -282,7 +282,7 @@ pub struct KeyReport {
 }
 
 impl KeyReport {
-    /// The operation's failure as one line, in the words clients know; `None`: every member agreed.
+    /// The failure as one line, in Serf's wording; `None`: every member succeeded.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         if self.errors > 0 {
@@ -295,26 +295,26 @@ impl KeyReport {
     }
 }
 
-/// What has become of a removal: how the members know the one that was to go.
+/// The outcome of a removal: the status of the removed member in the views of the others.
 ///
-/// They agree when it has left or is unknown, after a prune when it is unknown, or, if it has objected, when it is
-/// alive everywhere.
+/// They agree when it has left or is unknown; after a prune, when it is unknown; after a refutation, when it is alive
+/// in all views.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemovalReport {
     /// The member's name.
     pub node: String,
-    /// How it is known here; [`Status::None`]: not at all.
+    /// Its status at this node; [`Status::None`]: unknown.
     pub status: Status,
-    /// It lives, and has said so.
+    /// It is alive, and has refuted the removal.
     pub objected: bool,
-    /// Members that have a say: all that live, this node included.
+    /// Number of members queried: all live ones, including this node.
     pub asked: usize,
     /// How many of them agree.
     pub agree: usize,
-    /// Some of those that know it otherwise, and how: [`RemovalReport::NAMES_MAX`] at most.
+    /// Members that disagree, with the status they report: at most [`RemovalReport::NAMES_MAX`].
     pub differ: Vec<(String, Status)>,
-    /// Some of those that have not answered: as many at most.
+    /// Members that have not responded, with the same limit.
     pub silent: Vec<String>,
 }
 
@@ -329,19 +329,18 @@ impl RemovalReport {
     }
 }
 
-/// Why a command was refused. Nothing changed in the node unless the variant says so.
+/// Why a command was refused. Nothing changed in the node unless the variant documents it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CommandError {
-    /// No address answered. The node is as it was.
+    /// No address answered. The node is unchanged.
     #[error("{}", join_errors(.0))]
     Join(Vec<JoinFailure>),
-    /// No other member answered: all addresses that worked are this node's own. It is as it was, and may be the first member
-    /// of a cluster whose members join through one list of all of them.
+    /// Only this node's own addresses answered. It is unchanged, and may be the first member of a cluster whose members
+    /// share one join list.
     #[error("no other member answered, only this node itself{}", others(.0))]
     OnlyItself(Vec<JoinFailure>),
-    /// The join worked, and showed that a living member has the name of this node already. The members will keep one of the
-    /// two.
+    /// The join succeeded, but a live member already has this node's name. Only one of the two will stay.
     #[error("another living member is called '{name}': give each one a name of its own")]
     NameTaken {
         /// The name of both.
@@ -352,7 +351,7 @@ pub enum CommandError {
     /// The node has left or is leaving.
     #[error("Serf can't Join after Leave or Shutdown")]
     JoinAfterLeave,
-    /// The node has left: nobody would get the event or the query.
+    /// The node has left, so no member would receive the event or query.
     #[error("the node has left the cluster and sends nothing more")]
     SendAfterLeave,
     /// Too many joins are under way at once.
@@ -364,13 +363,13 @@ pub enum CommandError {
     /// The node has been shut down.
     #[error("Leave called after Shutdown")]
     AfterShutdown,
-    /// No member of this name is known here. The others were told all the same, since one of them may know it.
+    /// No member has this name here. The intent was gossiped anyway, since another member may know it.
     #[error("No node found with name '{0}'")]
     UnknownMember(String),
     /// The removal did not get through in time; it stays known locally.
     #[error("timed out broadcasting node removal")]
     RemovalTimedOut,
-    /// Too many removals are under way. Nobody was told of this one.
+    /// Too many removals are in progress. This one was not gossiped.
     #[error("too many removals under way; wait for some to finish")]
     TooManyRemovals,
     /// The tag change did not get through in time; it stays in force locally.
@@ -388,13 +387,13 @@ pub enum CommandError {
     /// The query's name is reserved.
     #[error("Queries cannot contain the '_serf_' prefix")]
     ReservedQuery,
-    /// The configured protocol version knows no queries.
+    /// The configured protocol version does not support queries.
     #[error("Feature not supported")]
     NotSupported,
     /// Too many queries of this node are open.
     #[error("too many open queries; wait for one to finish")]
     TooManyQueries,
-    /// The query is unknown or its time is over.
+    /// The query is unknown or past its deadline.
     #[error("response is past the deadline")]
     PastDeadline,
     /// The query was answered already.
@@ -412,7 +411,7 @@ pub enum CommandError {
     /// The registry refused.
     #[error("{0}")]
     Registry(RegistryError),
-    /// Another member cannot be asked.
+    /// A request to another member failed.
     #[error("{0}")]
     Request(RequestError),
     /// A name or tag that cannot be sent.
@@ -423,12 +422,12 @@ pub enum CommandError {
     Keys(Box<KeyReport>),
 }
 
-/// What came of the other addresses.
+/// Lists the failures at the other addresses.
 fn others(failures: &[JoinFailure]) -> String {
     failures.iter().map(|failure| alloc::format!("; {failure}")).collect()
 }
 
-/// The text of several failures in one, as clients of the original know it.
+/// Formats several failures as Serf does.
 fn join_errors(failures: &[JoinFailure]) -> String {
     use core::fmt::Write;
 

@@ -1,7 +1,7 @@
 //! Configuration: plain fields, presets, one [`Config::validate`].
 //!
-//! Every field says its unit, what the LAN preset holds, and what moves when it moves. The
-//! original's names stand in parentheses where they differ.
+//! Each field documents its unit, its default in the LAN preset, and its effect. Names in parentheses are those of Serf
+//! and memberlist.
 
 mod presets;
 mod registry;
@@ -22,7 +22,7 @@ use crate::swim::table::tags::Tags;
 pub use self::registry::Registry;
 pub use self::requests::Requests;
 
-/// Everything a node can be told before it starts.
+/// All settings of a node.
 ///
 /// ```
 /// use tidings_core::Config;
@@ -36,26 +36,26 @@ pub use self::requests::Requests;
 pub struct Config {
     /// Unique name of this node in the cluster.
     pub name: String,
-    /// Address told to the others.
+    /// Address advertised to other members.
     pub advertise: SocketAddr,
     /// Port that the node listens on, which addresses without a port are taken to have as well. 0 (default):
     /// that of `advertise`. (`tidings-tokio` sets it.)
     pub port: u16,
-    /// Serf protocol spoken, 2 to 5 (default 5). Below 4 no queries are asked; below 3 the others
-    /// see only the tag `role`.
+    /// Serf protocol version, 2 to 5 (default 5). Below 4 the node sends no queries; below 3 other members see only the
+    /// tag `role`.
     pub protocol: u8,
     /// Own tags; 512 bytes at most once encoded.
     pub tags: Tags,
-    /// Key of the hash that orders views. `None` (default): drawn from the seed, so that peers
-    /// cannot guess it. Nodes that are to share views' memory need the same value.
+    /// Key of the hash that orders views. `None` (default): drawn from the RNG seed, so that peers cannot guess it.
+    /// Nodes that share the memory of their views need the same value.
     pub hash_seed: Option<u64>,
     /// Failure detection.
     pub probe: Probe,
-    /// How long a suspect may defend itself.
+    /// How long a suspect has to refute.
     pub suspicion: Suspicion,
     /// Local health.
     pub awareness: Awareness,
-    /// Spreading of updates.
+    /// Dissemination of updates.
     pub gossip: Gossip,
     /// Full-state exchange.
     pub push_pull: PushPull,
@@ -65,7 +65,7 @@ pub struct Config {
     pub packet: Packet,
     /// Encryption and admission.
     pub security: Security,
-    /// Members' comings and goings.
+    /// Reaping, reconnecting and name conflicts.
     pub members: Members,
     /// User events.
     pub events: Events,
@@ -79,7 +79,7 @@ pub struct Config {
     pub coordinates: bool,
     /// Other members whose coordinates are remembered at most, default 4096; about 160 bytes each.
     pub coordinate_peers_max: usize,
-    /// Hand out snapshot records as [`Output::Persist`](crate::Output::Persist) (default off).
+    /// Emit snapshot records as [`Output::Persist`](crate::Output::Persist) (default off).
     pub snapshot: bool,
     /// Remember the members in the snapshot across a leave, default off: after a leave the node
     /// starts alone.
@@ -88,15 +88,15 @@ pub struct Config {
     pub registry: Registry,
     /// Requests between the applications of members.
     pub requests: Requests,
-    /// Hand out decisions as [`Output::Trace`](crate::Output::Trace) (default off).
+    /// Emit decisions as [`Output::Trace`](crate::Output::Trace) (default off).
     pub trace: bool,
     /// Deliberate bugs (default none).
     #[cfg(feature = "testing")]
     pub bugs: crate::testing::bugs::Bugs,
-    /// Places that may take their rare branch more often (default none).
+    /// Rare branches to take more often (default none).
     #[cfg(feature = "testing")]
     pub rares: crate::testing::rare::Rares,
-    /// Know nothing of what only nodes of this kind say to each other, as agents of the original (default off).
+    /// Emulate a Serf agent: ignore all Tidings extensions (default off).
     #[cfg(feature = "testing")]
     pub stranger: bool,
 }
@@ -115,22 +115,22 @@ pub struct Probe {
     /// Time between probes, default 1 s (ProbeInterval). Shorter finds failures sooner and sends
     /// more.
     pub interval: Duration,
-    /// Time an ack may take before helpers are asked, default 500 ms (ProbeTimeout).
+    /// Time-out of the direct ping, after which indirect probes start, default 500 ms (ProbeTimeout).
     pub timeout: Duration,
-    /// Helpers asked after that, default 3 (IndirectChecks); 0: none.
+    /// Number of indirect probes, default 3 (IndirectChecks); 0: none.
     pub indirect_checks: usize,
     /// Also ping over a stream when the ack is late, default on (not DisableTcpPings).
     pub stream_fallback: bool,
-    /// Ask helpers to say so when they fail too, default on. Off: their silence costs no health.
+    /// Request nacks from helpers, default on. Off: a silent helper does not affect local health.
     pub nacks: bool,
-    /// When a helper gives up, in percent of the time that is left for it: its time-out, or what remains
-    /// of the interval after that. Default 80; the original uses 100 of its time-out and often comes too
-    /// late, in its `wan` profile always.
+    /// When a helper sends its nack, in percent of the probe time-out, or of the rest of the interval if that is
+    /// shorter. Default 80; memberlist waits for the full time-out, so its nack is often late, in the `wan` profile
+    /// always.
     pub nack_percent: u32,
 }
 
 impl Probe {
-    /// After how long a helper says that it did not reach the target either.
+    /// How long a helper waits for the target's ack before it sends a nack.
     #[must_use]
     pub fn nack_after(&self) -> Duration {
         let left = self.interval.saturating_sub(self.timeout);
@@ -154,12 +154,11 @@ pub struct Suspicion {
     pub confirmations: Option<u32>,
     /// A time-out that replaces the computed lower bound, default `None`.
     pub fixed: Option<Duration>,
-    /// Send the suspicion to its target with the next ping ("buddy"), default on; likewise, with the
-    /// ack of its ping, tell whoever is held dead or left. Off: they learn by gossip and push/pull
-    /// alone.
+    /// Send a suspicion to its target with the next ping (Lifeguard's buddy system), default on. Likewise, notify a
+    /// member that is considered dead or left in the ack of its ping. Off: they learn it only by gossip and push/pull.
     pub buddy: bool,
-    /// Nobody is declared dead before this node could hear for so long, default 500 ms: when a process or its
-    /// network stood still, what refutes its suspicions waits to be read. `None`: as in the original.
+    /// Minimum time for which this node must have been able to receive before it declares a member dead, default 500
+    /// ms: after a stall of the process or its network, refutations may still be unread. `None`: as in memberlist.
     pub hearing: Option<Duration>,
     /// Fast failure detection (`core/docs/detection.md`), default on: time-outs that do not grow with the cluster, active
     /// confirmation, and a second probe in each interval. In force only while all live members have this and
@@ -178,39 +177,39 @@ pub struct Suspicion {
 pub struct Awareness {
     /// One more than the highest score, default 8 (AwarenessMaxMultiplier); 1 switches it off.
     pub max: u32,
-    /// Stretch the probe time-out as well as the interval, default off (the original stretches
-    /// the interval alone; the paper both).
+    /// Scale the probe time-out as well as the interval, default off (memberlist scales only the interval, the paper
+    /// both).
     pub scale_timeout: bool,
 }
 
-/// Spreading of updates (`core/docs/gossip.md#dissemination`).
+/// Dissemination of updates (`core/docs/gossip.md#dissemination`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Gossip {
     /// Time between rounds, default 200 ms (GossipInterval).
     pub interval: Duration,
-    /// Members told in a round, default 3 (GossipNodes).
+    /// Fan-out of a round, default 3 (GossipNodes).
     pub nodes: usize,
-    /// How often an update is sent, as a multiple of `ceil(log10(members + 1))`, default 4
-    /// (RetransmitMult). Higher: surer and costlier.
+    /// The retransmit limit, as a multiple of `ceil(log10(members + 1))`, default 4 (RetransmitMult). Higher: more
+    /// reliable, more traffic.
     pub retransmit_mult: u32,
-    /// A transmit limit that replaces the computed one, default `None`.
+    /// A retransmit limit that replaces the computed one, default `None`.
     pub fixed_limit: Option<u32>,
     /// Updates in one packet at most, default `None`: as many as fit.
     pub updates_per_packet: Option<usize>,
-    /// How long the dead are still told, default 30 s (GossipToTheDeadTime), so that they can
+    /// How long dead members still receive gossip, default 30 s (GossipToTheDeadTime), so that they can
     /// refute; also how long SWIM remembers them.
     pub to_the_dead: Duration,
-    /// Send fresh updates at once and again after short, growing gaps, default on. Off: wait for
-    /// the next round, as the original does.
+    /// Send new updates at once and again after short, growing gaps, default on. Off: wait for the next round, as
+    /// memberlist does.
     pub eager: bool,
     /// The first of those gaps, default 10 ms. Shorter: less latency, less packing.
     pub eager_gap: Duration,
-    /// Let updates ride on pings and acks, default on.
+    /// Piggyback updates on pings and acks, default on.
     pub piggyback: bool,
-    /// Tell members that can be told so on rings that follow from their names: three copies to each, and
-    /// short digests for what was lost. `nodes`, `retransmit_mult`, `fixed_limit`, `updates_per_packet` and
-    /// `piggyback` then hold for the others alone.
+    /// Gossip along hash rings of member names to the members that support it: each receives three copies, and short
+    /// digests repair losses. `nodes`, `retransmit_mult`, `fixed_limit`, `updates_per_packet` and `piggyback` then
+    /// apply only to the other members.
     pub rings: bool,
 }
 
@@ -221,7 +220,7 @@ pub struct PushPull {
     /// Time between exchanges in a small cluster, default 30 s (PushPullInterval); grows with the
     /// logarithm of the cluster's size. `None`: never.
     pub interval: Option<Duration>,
-    /// Streams that peers may have open at the same time, default 128; more are turned away.
+    /// Streams that peers may have open at the same time, default 128; more are refused.
     pub concurrent_max: usize,
 }
 
@@ -229,9 +228,9 @@ pub struct PushPull {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Stream {
-    /// Time a stream may take as a whole, default 10 s (TCPTimeout).
+    /// Total time that a stream may take, default 10 s (TCPTimeout).
     pub timeout: Duration,
-    /// Streams open at the same time, default 256; more are turned away.
+    /// Streams open at the same time, default 256; more are refused.
     pub open_max: usize,
     /// Bytes of one message on a stream, default 20 MiB.
     pub message_max: usize,
@@ -251,9 +250,9 @@ pub struct Packet {
     pub size: usize,
     /// Compress streams, and packets where that saves bytes, default on (EnableCompression).
     pub compression: bool,
-    /// Packets below this size are not tried, default 512 bytes.
+    /// Smaller packets are not compressed, default 512 bytes.
     pub compression_min: usize,
-    /// Bytes one packet may grow to, default 64 KiB.
+    /// Maximum size of a decompressed packet, default 64 KiB.
     pub decompressed_max: usize,
     /// Messages a packet may nest or hold, default 1024.
     pub messages_max: usize,
@@ -265,12 +264,12 @@ pub struct Packet {
 pub struct Security {
     /// Keys of 16, 24 or 32 bytes, the first encrypts; empty (default): no encryption.
     ///
-    /// Nonces come from the seed given to the node: with keys, **never use a seed twice**.
+    /// Nonces come from the node's RNG seed: with keys, **never use a seed twice**.
     pub keys: Vec<Bytes>,
     /// Refuse plain packets when there are keys, default on (GossipVerifyIncoming).
     pub verify_incoming: bool,
-    /// Encrypt what is sent when there are keys, default on (GossipVerifyOutgoing). Off: only to whoever encrypts
-    /// what it sends here. Both off is a step of moving a plain cluster to encryption.
+    /// Encrypt outgoing traffic when there are keys, default on (GossipVerifyOutgoing). Off: only to peers that encrypt
+    /// themselves. Turning both off is a step in enabling encryption in a running cluster.
     pub verify_outgoing: bool,
     /// Separates clusters that share a network: packets with another label are dropped. At most
     /// 255 bytes; empty (default): none.
@@ -280,24 +279,24 @@ pub struct Security {
     pub skip_inbound_label_check: bool,
     /// Networks (address, prefix length) members may have addresses in; empty (default): all.
     pub allowed: Vec<(IpAddr, u8)>,
-    /// Have each keyring change written (as [`Persist::Keyring`](crate::Persist::Keyring)) before
-    /// it is confirmed to the asker, default off.
+    /// Persist each keyring change (as [`Persist::Keyring`](crate::Persist::Keyring)) before confirming it, default
+    /// off.
     pub persist_keyring: bool,
 }
 
-/// Members' comings and goings (`core/docs/serf.md#status`).
+/// Reaping, reconnecting and name conflicts (`core/docs/serf.md#status`).
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Members {
     /// Members a view holds at most, default 131,072; claims about more are refused.
     pub max: usize,
-    /// Time between looks for members to forget, default 15 s (ReapInterval).
+    /// Time between checks for members to reap, default 15 s (ReapInterval).
     pub reap_interval: Duration,
     /// Time between attempts to reach a failed member, default 30 s (ReconnectInterval).
     pub reconnect_interval: Duration,
-    /// A failed member is forgotten after this, default 24 h (ReconnectTimeout).
+    /// A failed member is reaped after this time, default 24 h (ReconnectTimeout).
     pub reconnect_timeout: Duration,
-    /// A member that left is forgotten after this, default 24 h (TombstoneTimeout).
+    /// A member that left is reaped after this time, default 24 h (TombstoneTimeout).
     pub tombstone_timeout: Duration,
     /// Intents about unknown members are kept for this long, default 5 min (RecentIntentTimeout).
     pub recent_intent_timeout: Duration,
@@ -309,17 +308,17 @@ pub struct Members {
     /// Let the cluster vote when another node claims the own name, default on
     /// (EnableNameConflictResolution).
     pub resolve_conflicts: bool,
-    /// The data centre that this member is of. Those that name another one are refused, so that two clusters stay
-    /// two when one gets an address that the other still knows. Empty (default): all may be of one cluster.
+    /// This member's data centre. Members that name another one are refused, so that two clusters do not merge when one
+    /// reuses an address of the other. Empty (default): no check.
     pub datacenter: String,
     /// Refuse names with other characters than letters, digits, `-` and `.`, or longer than 128
     /// bytes, default off (ValidateNodeNames).
     pub validate_names: bool,
-    /// Fold member events over this time, default `None`: tell each at once.
+    /// Coalesce member events, default `None`: deliver each at once.
     pub coalesce: Option<Coalesce>,
 }
 
-/// Folding of events (`core/docs/serf.md#coalescing`).
+/// Coalescing of events (`core/docs/serf.md#coalescing`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coalesce {
     /// From the first event to the flush at the latest, default 3 s, as in the agent.
@@ -338,24 +337,25 @@ impl Default for Coalesce {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Events {
-    /// Lamport times remembered against repetition, default 512 (EventBuffer).
+    /// Lamport times buffered for deduplication, default 512 (EventBuffer).
     pub buffer: usize,
-    /// Bytes remembered with them at most, default 4 MiB; the oldest go first.
+    /// Maximum bytes in that buffer, default 4 MiB; the oldest events are evicted first.
     pub buffer_bytes_max: usize,
-    /// Bytes of name and payload at most when sending, default 512, never above 1 MiB (UserEventSizeLimit, of
-    /// which the original allows 9216). What fits no packet travels by streams; above 9216,
-    /// `buffer_bytes_max` must have room for it.
+    /// Maximum bytes of name and payload when sending, default 512, never above 1 MiB (UserEventSizeLimit; Serf allows
+    /// 9216). Events too large for a packet are sent over streams; above 9216, `buffer_bytes_max` must have room for
+    /// one.
     pub size_limit: usize,
-    /// Fold events that allow it, default `None`.
+    /// Coalesce events that allow it, default `None`.
     pub coalesce: Option<Coalesce>,
-    /// Names of events that are told one by one although they allow folding, default none.
+    /// Names of events that are never coalesced, default none.
     pub told_singly: Vec<String>,
-    /// Tell events in the order of their Lamport times, and each once, also across restarts; those missed in an absence
-    /// are made up for (`core/docs/serf.md#once-and-in-order`). For this an event is held back: for one
+    /// Deliver events in Lamport order and at most once, also across restarts; events missed during an absence
+    /// are recovered (`core/docs/serf.md#once-and-in-order`). For this an event is held back: for one
     /// and a half [gossip intervals](Gossip::interval), and for this time at most while an earlier one is missing. Zero (default):
-    /// each is told as it comes. In the agent 1 s.
+    /// deliver each on arrival. In the agent 1 s.
     pub order_within: Duration,
-    /// What earlier runs told, as their snapshot says; `None` (default): nothing is known but the time of the last one.
+    /// The events that earlier runs delivered, from their snapshot; `None` (default): only the last one's time is
+    /// known.
     pub told: Option<Arc<DeliveredEvents>>,
 }
 
@@ -363,18 +363,18 @@ pub struct Events {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Queries {
-    /// Lamport times remembered against repetition, default 512 (QueryBuffer).
+    /// Lamport times buffered for deduplication, default 512 (QueryBuffer).
     pub buffer: usize,
     /// Queries remembered under one Lamport time at most, default 64.
     pub per_time_max: usize,
     /// Default time-out as a multiple of gossip interval and `ceil(log10(members + 1))`,
     /// default 16 (QueryTimeoutMult).
     pub timeout_mult: u32,
-    /// Bytes of an encoded query at most, default 1024, never above 1 MiB (QuerySizeLimit). What fits no packet
-    /// travels by streams.
+    /// Maximum bytes of an encoded query, default 1024, never above 1 MiB (QuerySizeLimit). Queries too large for a
+    /// packet are sent over streams.
     pub size_limit: usize,
-    /// Bytes of an encoded response at most, default 1024, never above 1 MiB (QueryResponseSizeLimit). What fits no
-    /// packet is sent on a stream, to askers that are known and alive.
+    /// Maximum bytes of an encoded response, default 1024, never above 1 MiB (QueryResponseSizeLimit). A response too
+    /// large for a packet is sent over a stream, if the originator is known and alive.
     pub response_size_limit: usize,
     /// Own queries open at the same time, default 1024.
     pub open_max: usize,
@@ -386,9 +386,9 @@ pub struct Queries {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Leave {
-    /// How long a broadcast that somebody waits for may take, default 5 s (BroadcastTimeout).
+    /// Time-out of a broadcast that a command waits for, default 5 s (BroadcastTimeout).
     pub broadcast_timeout: Duration,
-    /// Time the word gets to spread after it was sent, default 1 s (LeavePropagateDelay).
+    /// Time for the leave to propagate after it was sent, default 1 s (LeavePropagateDelay).
     pub propagate_delay: Duration,
 }
 
@@ -396,12 +396,11 @@ pub struct Leave {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Queues {
-    /// Time between looks at the queues, default 30 s (QueueCheckInterval).
+    /// Time between checks of the queue depths, default 30 s (QueueCheckInterval).
     pub check_interval: Duration,
     /// Depth from which a warning is given, default 128 (QueueDepthWarning).
     pub depth_warning: usize,
-    /// Messages a queue holds at most, default 4096 (MaxQueueDepth).
-    /// So many changes of the registry as well.
+    /// Maximum messages in a queue, default 4096 (MaxQueueDepth). Also applies to registry updates.
     pub depth_max: usize,
     /// If not zero, a queue holds at most twice the members but no less than this, default 0
     /// (MinQueueDepth).

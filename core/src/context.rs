@@ -1,4 +1,4 @@
-//! What every part of a node works with: the moment, the generator, deadlines, the output queue.
+//! State that all parts of a node share: current time, RNG, timers and output queue.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -21,24 +21,22 @@ use crate::timers::Timers;
 use crate::trace::{Cause, Decision, Trace};
 use crate::trouble_log::TroubleLog;
 
-/// Refusals waiting to be drained at most; more are counted only, so that a flood between two
-/// drains costs no memory.
+/// Maximum refusals in the output queue; more are only counted, so a flood between two drains costs no memory.
 const REFUSALS_QUEUED_MAX: usize = 64;
 
-/// Gives back the memory of an empty map, which else keeps a node of its tree.
+/// Frees the tree node that an empty map would retain.
 pub(crate) fn give_back<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
     }
 }
 
-/// Answers a command.
 pub(crate) fn reply(cx: &mut Context, token: Token, result: Result<Reply, CommandError>) {
     cx.outputs.push_back(Output::Reply { token, result });
 }
 
 /// Lent to the parts of a node for the length of one input.
-// What each input needs comes first.
+// The fields that every input uses come first.
 #[repr(C)]
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
@@ -48,7 +46,6 @@ pub(crate) struct Context {
     pub(crate) outputs: VecDeque<Output>,
     /// What is being handled, for the trace.
     pub(crate) cause: Cause,
-    /// The trouble of the last minutes.
     pub(crate) notes: TroubleLog,
     pub(crate) timers: Timers,
     pub(crate) metrics: Metrics,
@@ -108,10 +105,10 @@ impl Context {
         self.outputs.push_back(Output::Stream { id, action });
     }
 
-    /// Counts something not taken, and says so unless too much has been said already.
+    /// Counts refused input, and reports it unless too many reports are queued.
     pub(crate) fn refuse(&mut self, source: SocketAddr, reason: Refusal) {
         self.metrics.refused += 1;
-        // The port of a stream says nothing.
+        // The source port of a stream is ephemeral.
         let port = if matches!(self.cause, Cause::Stream(_)) { 0 } else { source.port() };
         self.notes.refused(self.now, SocketAddr::new(source.ip(), port), &reason);
         if self.refusals_queued < REFUSALS_QUEUED_MAX {
@@ -120,16 +117,16 @@ impl Context {
         }
     }
 
-    /// Whether a clock follows this time; refuses what carries it if not.
+    /// Witnesses a Lamport time. If the clock rejects it, refuses the message and returns `false`.
     pub(crate) fn witness(&mut self, clock: &mut LamportClock, time: LamportTime) -> bool {
-        let believed = bug!(self, StopsItsClock) || clock.witness(time);
-        if let (false, Cause::Packet(source) | Cause::Stream(source)) = (believed, &self.cause) {
+        let accepted = bug!(self, StopsItsClock) || clock.witness(time);
+        if let (false, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &self.cause) {
             self.refuse(*source, Refusal::Other("a Lamport time that cannot be true"));
         }
-        believed
+        accepted
     }
 
-    /// Records a decision, if anybody wants to know.
+    /// Records a decision if tracing is on.
     pub(crate) fn trace(&mut self, decision: impl FnOnce() -> Decision) {
         if self.config.trace {
             let trace = Trace { cause: self.cause.clone(), decision: decision() };

@@ -1,4 +1,4 @@
-//! Datagrams on their way in: unwrap, decode, send each message to its part.
+//! Received datagrams: unwraps and decodes them, and dispatches each message to its layer.
 
 use core::net::SocketAddr;
 
@@ -31,7 +31,7 @@ impl Node {
         let mut opener = core::mem::take(&mut scratch.opener);
         match packet::unwrap(payload, &self.cx.config, self.swim.packets.keyring(), &mut plain) {
             Ok(message) => {
-                // What was encrypted has been written elsewhere.
+                // A decrypted message lies in another buffer.
                 let sealed = !payload.as_ptr_range().contains(&message.as_ptr());
                 self.swim.packets.heard(from, sealed);
                 opener.expand(message, &limits, |message| match message {
@@ -100,9 +100,8 @@ impl Node {
         self.swim.apply_alive(&mut self.cx, from, &claim);
     }
 
-    /// A message of the Serf layer; `whole` has the type byte of user data before it and is what
-    /// is passed on, unchanged.
-    pub(crate) fn on_user_message(&mut self, from: SocketAddr, body: &[u8], whole: &[u8]) {
+    /// Handles a Serf message. `encoded` includes the type byte of user data, and is rebroadcast unchanged.
+    pub(crate) fn on_user_message(&mut self, from: SocketAddr, body: &[u8], encoded: &[u8]) {
         let (&first, body) = match body.split_first() {
             Some(parts) => parts,
             None => return self.cx.refuse(from, malformed("user message", Malformed::Empty)),
@@ -114,15 +113,15 @@ impl Node {
             return self.cx.refuse(from, Refusal::UnknownSerfType(first));
         };
         let Node { cx, swim, serf, registry, .. } = self;
-        let heard = match kind {
+        let handled = match kind {
             SerfType::Leave => {
                 Leave::decode(body).map(|leave| (Class::Intent, serf.on_leave_intent(cx, swim, &leave)))
             }
             SerfType::Join => {
                 Join::decode(body).map(|join| (Class::Intent, serf.on_join_intent(cx, swim, &join)))
             }
-            // Gossip of somebody we join may overtake its answer, which tells old events from new
-            // ones. Until then none is taken; those that are new are told again.
+            // During a join, gossip may overtake the push/pull reply that separates old events from new ones. Events
+            // are ignored until then; new ones are sent again.
             SerfType::UserEvent => UserEvent::decode(body)
                 .map(|event| (Class::Event, !swim.awaits_first_state() && serf.on_user_event(cx, &event))),
             SerfType::Query => {
@@ -146,13 +145,13 @@ impl Node {
             | SerfType::KeyRequest
             | SerfType::KeyResponse => return cx.refuse(from, Refusal::UnknownSerfType(first)),
         };
-        let (class, news) = match heard {
-            Ok(heard) => heard,
+        let (class, is_new) = match handled {
+            Ok(handled) => handled,
             Err(error) => return cx.refuse(from, malformed(kind.as_str(), error)),
         };
-        // One that fits no packet came on a stream, and whoever sent it sees to the others.
-        if news && whole.len() <= swim.message_max(cx) {
-            serf.broadcast(cx, swim, class, owned(whole), None);
+        // A message too large for a packet came over a stream, and its sender distributes it.
+        if is_new && encoded.len() <= swim.message_max(cx) {
+            serf.broadcast(cx, swim, class, owned(encoded), None);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Commands that are answered a moment later: when what their answer promises is so.
+//! Replies that are delayed until their command has taken effect.
 
 use alloc::vec::Vec;
 
@@ -8,16 +8,15 @@ use crate::swim::Swim;
 use crate::swim::spreading::gossip::Class;
 use crate::time::Time;
 
-/// Commands whose answer waits.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Deferred(Vec<Waiting>);
+pub(crate) struct Deferred(Vec<DeferredReply>);
 
 #[derive(Clone, Debug)]
-enum Waiting {
-    /// An update of these classes: until the first round of gossip that has it was sent, or this moment at the latest. A program may end
-    /// as soon as it has the answer.
+enum DeferredReply {
+    /// Waits for the first gossip round with an update of these classes, or for `until`: a program may exit as soon as
+    /// it has the reply.
     Update { token: Token, classes: &'static [Class], until: Time },
-    /// A join: until it is known whether another living member has this node's name.
+    /// Waits until it is known whether another live member has this node's name.
     Join { token: Token, reply: Reply },
 }
 
@@ -35,38 +34,38 @@ impl Deferred {
         classes: &'static [Class],
     ) {
         if swim.others_alive() {
-            self.0.push(Waiting::Update { token, classes, until: cx.now + cx.config.gossip.interval });
+            self.0.push(DeferredReply::Update { token, classes, until: cx.now + cx.config.gossip.interval });
         } else {
             reply(cx, token, Ok(Reply::Done));
         }
     }
 
-    /// A join has worked.
+    /// Delays the reply to a successful join.
     pub(crate) fn join(&mut self, token: Token, reply: Reply) {
-        self.0.push(Waiting::Join { token, reply });
+        self.0.push(DeferredReply::Join { token, reply });
     }
 
     /// Another living member has this node's name.
     pub(crate) fn on_name_taken(&mut self, cx: &mut Context) {
         self.0.retain(|waiting| match waiting {
-            Waiting::Join { token, reply: Reply::Joined { contacted, .. } } => {
+            DeferredReply::Join { token, reply: Reply::Joined { contacted, .. } } => {
                 let (name, contacted) = (cx.config.name.clone(), *contacted);
                 reply(cx, *token, Err(CommandError::NameTaken { name, contacted }));
                 false
             }
-            Waiting::Join { .. } | Waiting::Update { .. } => true,
+            DeferredReply::Join { .. } | DeferredReply::Update { .. } => true,
         });
     }
 
-    /// Answers what can be answered by now.
+    /// Sends the replies that are due.
     pub(crate) fn settle(&mut self, cx: &mut Context, swim: &Swim) {
-        let is_sure = !swim.is_name_contested();
+        let is_name_settled = !swim.is_name_contested();
         self.0.retain(|waiting| {
             let (is_due, token, answer) = match waiting {
-                Waiting::Update { token, classes, until } => {
+                DeferredReply::Update { token, classes, until } => {
                     (swim.has_sent(classes) || *until <= cx.now, *token, Reply::Done)
                 }
-                Waiting::Join { token, reply } => (is_sure, *token, reply.clone()),
+                DeferredReply::Join { token, reply } => (is_name_settled, *token, reply.clone()),
             };
             if is_due {
                 reply(cx, token, Ok(answer));
@@ -74,7 +73,7 @@ impl Deferred {
             !is_due
         });
         if self.0.is_empty() {
-            // An idle node keeps no room for it.
+            // An idle node holds no allocation.
             self.0 = Vec::new();
         }
     }

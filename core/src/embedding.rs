@@ -10,27 +10,25 @@
 //! | has no simulator yet | crate `tidings-sim` | faults, invariants, shrinking and replay are there |
 //! | is not in Rust | the agent, `tidings` | RPC, HTTP and DNS on the same host |
 //!
-//! As a rule of thumb: take a driver if it fits your runtime. Write a loop if waiting is not yours to
-//! give away. In each case the rules are the same: an input, then all outputs, and back at the deadline
-//! at the latest.
+//! Use a driver if it fits your runtime; write a loop if your program must control the waiting. The rules are the same:
+//! pass an input, drain all outputs, and return no later than the deadline.
 //!
-//! Each page below ends with the whole text of an example of this crate. They are compiled with the tests, run
+//! Each page below ends with the full source of an example of this crate. They are compiled with the tests, run
 //! with them or by themselves, and start with `cargo run -p tidings-core --example NAME`.
 
 /// A complete member of a cluster on one thread, with `mio`: the example `mio`.
 ///
-/// The loop waits for sockets until [`Node::poll_timeout`](crate::Node::poll_timeout), hands in what
-/// came, and does what is asked for. What it has to take care of:
+/// The loop polls its sockets until [`Node::poll_timeout`](crate::Node::poll_timeout), passes on what it received, and
+/// executes the outputs. Its duties:
 ///
 /// - The datagram socket is bound to the address that is advertised, as answers go to where a datagram
 ///   came from.
-/// - A socket that is full loses datagrams. The protocol lives with it; a queue would only make them late.
-/// - Streams are ordered and reliable, so what a socket does not take at once waits, and `Close` comes
-///   after it. The node bounds how many there are, and the time until it closes one; a peer that does not
-///   read the rest then is the loop's to drop.
+/// - A full socket drops datagrams. The protocol tolerates that; a queue would only delay them.
+/// - Streams are ordered and reliable: buffer what a socket does not accept at once, and flush it before `Close`. The
+///   node limits their number and lifetime; the loop must drop a peer that does not read the rest.
 /// - Names are looked up on the same thread; with slow name servers, give that to a thread of its own.
 ///
-/// The tests that hold the other drivers to their promises run over this loop too.
+/// The drivers' conformance tests also run against this loop.
 ///
 /// ```ignore
 #[doc = include_str!("../examples/mio.rs")]
@@ -39,17 +37,16 @@ pub mod own_loop {}
 
 /// A loop with a fixed tick, as firmware has one: the example `tick`.
 ///
-/// There is no timer: at each tick the node is asked whether its deadline is over. It is then late by a
+/// There is no timer: each tick checks whether the node's deadline has passed. The node is late by one
 /// tick at most, so let a tick be short against the probe's time-out (500 ms in
 /// [`Config::lan`](crate::Config::lan), 200 ms in [`Config::local`](crate::Config::local)).
 ///
-/// - All queues have a fixed number of places, and say what they lost. A tick takes a bounded number of
-///   inputs, so that a flood delays nothing else.
-/// - Two devices on one link need few streams; a connection that finds no place is told so as a failure,
-///   and is tried again later.
+/// - All queues have a fixed capacity, and report what they drop. A tick handles a bounded number of inputs, so a flood
+///   delays nothing else.
+/// - Two devices on one link need few streams; a connection without a free slot fails, and is retried later.
 /// - The node itself needs an allocator. What it may hold is set in [`Config`](crate::Config): start with
 ///   `members.max`, `stream.message_max`, `events.buffer` and `queries.buffer`.
-/// - The seed has to differ from device to device and, with encryption, from start to start.
+/// - The RNG seed must differ between devices and, with encryption, between starts.
 ///
 /// ```ignore
 #[doc = include_str!("../examples/tick.rs")]
@@ -65,8 +62,8 @@ pub mod fixed_tick {}
 /// - Order things that happen at the same time by a number of your own, never by an address or a hash.
 /// - A wake-up that is no longer needed does no harm; nothing has to be taken out of the queue.
 /// - Streams keep their order: give all pieces of one the same delay, or make each wait for the one before.
-/// - A crash is a node that is dropped. What was on its way to it is lost; who connects is refused.
-/// - With [`Config::trace`](crate::Config) a node says why it decides what it decides.
+/// - To crash a node, drop it. Messages in flight to it are lost, and connections are refused.
+/// - With [`Config::trace`](crate::Config) a node reports the cause of each decision.
 /// - Thousands of nodes are smaller and faster when they share a [`ViewPool`](crate::ViewPool):
 ///   [`Node::share_settings`](crate::Node::share_settings) once, then
 ///   [`Node::handle_input_with`](crate::Node::handle_input_with) and

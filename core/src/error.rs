@@ -1,11 +1,10 @@
-//! Errors by whose fault they are.
+//! Errors, grouped by their source.
 //!
-//! * [`ConfigError`]: the configuration cannot work; the node was not made.
-//! * [`Misuse`]: the caller broke the law of use; the node is as it was.
-//! * [`Refused`]: bytes or claims from outside were not taken; the node is as it was, and says so
-//!   by an event and a counter.
+//! * [`ConfigError`]: the configuration is invalid; no node was created.
+//! * [`Misuse`]: the caller violated the node's contract; the node is unchanged.
+//! * [`Refused`]: network input was rejected; the node is unchanged, and reports it by an event and a counter.
 //!
-//! What a command may fail with is in [`CommandError`](crate::CommandError).
+//! Commands fail with [`CommandError`](crate::CommandError).
 
 use alloc::string::String;
 use core::net::SocketAddr;
@@ -16,7 +15,7 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// A field has a value it cannot have.
+    /// A field has an invalid value.
     #[error("{field}: {problem}")]
     Field {
         /// The path of the field, as in Rust: `probe.interval`.
@@ -38,7 +37,7 @@ pub enum ConfigError {
     KeySize,
 }
 
-/// The caller broke the law of use. The node is as it was.
+/// The caller violated the node's contract. The node is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Misuse {
@@ -53,7 +52,7 @@ pub enum Misuse {
     StreamExists,
 }
 
-/// Something from outside that was not taken.
+/// Network input that was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// Where it came from.
@@ -62,22 +61,22 @@ pub struct Refused {
     pub reason: Refusal,
 }
 
-/// Why something from outside was refused.
+/// Why network input was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// A message type nobody knows.
+    /// An unknown message type.
     #[error("message type {0} is not supported here")]
     UnknownType(u8),
-    /// A Serf message type nobody knows.
+    /// An unknown Serf message type.
     #[error("Serf message type {0} is not supported")]
     UnknownSerfType(u8),
-    /// The bytes are not what their type says.
+    /// The message cannot be decoded as its type.
     #[error("malformed {what}: {error}")]
     Malformed {
         /// The kind of message.
         what: &'static str,
-        /// What the decoder met.
+        /// The decoder's error.
         error: Malformed,
     },
     /// The label differs from the configured one.
@@ -106,12 +105,12 @@ pub enum Refusal {
         limit: u64,
     },
     /// It speaks no common protocol version.
-    #[error("member {node} speaks no protocol version that everybody here understands")]
+    #[error("member {node} speaks no protocol version that all members understand")]
     Version {
         /// The member.
         node: String,
     },
-    /// It is of another data centre.
+    /// It belongs to another data centre.
     #[error(
         "member {node} is of data centre {theirs}, this agent of {ours}: the two clusters stay apart. An address of \
          one is known to the other"
@@ -153,7 +152,7 @@ pub enum Refusal {
     /// A peer reported an error.
     #[error("remote error: {0}")]
     Remote(String),
-    /// Anything else, in words.
+    /// Any other reason.
     #[error("{0}")]
     Other(&'static str),
 }

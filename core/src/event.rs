@@ -1,4 +1,4 @@
-//! News for the application.
+//! Events for the application.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -17,7 +17,7 @@ use crate::lamport::LamportTime;
 use crate::swim::table::member::Member;
 use crate::time::Time;
 
-/// Something the application may want to know.
+/// A notification for the application.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
@@ -28,9 +28,9 @@ pub enum Event {
     /// A query arrived that this node may answer with
     /// [`Command::Respond`](crate::Command::Respond).
     Query(Box<Query>),
-    /// Something came back for a query this node asked.
+    /// An ack, a response or the end of a query of this node.
     Answer(Answer),
-    /// A query of this node that fits no datagram did not reach these members. Told before the query's end.
+    /// A query of this node, too large for a datagram, did not reach these members. Delivered before the query ends.
     Unasked {
         /// The query.
         query: QueryId,
@@ -55,7 +55,7 @@ pub enum Event {
     Refused(Box<Refused>),
     /// A queue is long, or dropped messages because it is full.
     QueueWarning {
-        /// `Intent`, `Event` or `Query`, the words of the original's logs.
+        /// `Intent`, `Event` or `Query`, as in Serf's logs.
         queue: &'static str,
         /// Messages that wait in it.
         depth: usize,
@@ -71,9 +71,9 @@ pub enum Event {
     },
     /// A round through the [seeds](crate::Seeds) has ended.
     SeedsTried(SeedsTried),
-    /// A failed member is tried again by dialling it.
+    /// The node tries to reconnect to a failed member.
     Reconnecting {
-        /// The failed member, as it is held.
+        /// The failed member.
         member: Member,
     },
     /// An instance was critical for as long as its check allows, and was deregistered.
@@ -83,24 +83,24 @@ pub enum Event {
         /// The ID of the check that was critical.
         check: Arc<str>,
     },
-    /// This agent had another name when it was last started here. What was registered goes on under the
-    /// new one; what the cluster holds under the old one stands until that node is forgotten.
+    /// This agent had another name in its last run. Its registrations move to the new name; the records under the old
+    /// one remain until that node is reaped.
     Renamed {
         /// The name that the records on disk were written under.
         before: Arc<str>,
-        /// How many records were taken over: instances, checks, and nodes it speaks for.
+        /// Number of records moved: instances, checks and external nodes.
         registrations: usize,
     },
-    /// This agent spoke for a node that is no agent, and speaks for it no longer.
+    /// This agent no longer owns an external node.
     NodeClaimLost {
         /// The name of that node.
         node: Arc<str>,
-        /// Who speaks for it: an agent that claimed it later, or the node itself.
+        /// The new owner: an agent with a later claim, or the node itself.
         to: Arc<str>,
     },
 }
 
-/// What a round through the seeds has come to.
+/// The outcome of a round through the seed addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SeedsTried {
@@ -110,7 +110,7 @@ pub struct SeedsTried {
     pub itself: bool,
     /// Addresses that did not answer, and why.
     pub failures: Vec<JoinFailure>,
-    /// This node knows of no other member that is there.
+    /// This node knows no other live member.
     pub alone: bool,
     /// Time until the next round, or a little more.
     pub next: Duration,
@@ -127,7 +127,7 @@ pub enum MemberEventKind {
     Failed,
     /// Its tags or address changed.
     Update,
-    /// It was forgotten.
+    /// It was reaped.
     Reap,
 }
 
@@ -156,7 +156,7 @@ impl fmt::Display for MemberEventKind {
 pub struct MemberEvent {
     /// The change, the same for all of them.
     pub kind: MemberEventKind,
-    /// Who changed, as they are now; never empty.
+    /// The members in their new state; never empty.
     pub members: SmallVec<[Member; 1]>,
 }
 
@@ -169,16 +169,16 @@ pub struct UserEvent {
     pub name: Arc<str>,
     /// Its payload, empty if it has none.
     pub payload: Bytes,
-    /// The sender allows folding into a newer event of the same name.
+    /// The sender allows coalescing into a newer event of the same name.
     pub coalesce: bool,
 }
 
 /// Names a query within the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueryId {
-    /// When it was asked, on the cluster's query clock.
+    /// When it was sent, on the cluster's query clock.
     pub ltime: LamportTime,
-    /// A random number that tells queries of one moment apart.
+    /// A random number that distinguishes queries with the same Lamport time.
     pub id: u32,
 }
 
@@ -189,15 +189,15 @@ pub struct Query {
     pub id: QueryId,
     /// Its name.
     pub name: Arc<str>,
-    /// The question, empty if it has none.
+    /// Its payload, empty if it has none.
     pub payload: Bytes,
-    /// Who asked; empty when an old peer did not say.
+    /// The originator's name; empty if an old peer omitted it.
     pub source: Arc<str>,
     /// Answers after this moment of the node's clock are refused.
     pub deadline: Time,
 }
 
-/// Something that came back for a query.
+/// Progress of a query of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     /// The query it answers.
@@ -209,7 +209,7 @@ pub struct Answer {
 /// The kinds of answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
-    /// A member has the query (once for each member).
+    /// A member has received the query (once for each member).
     Ack {
         /// The member that acknowledges.
         from: Arc<str>,
@@ -221,9 +221,9 @@ pub enum AnswerKind {
         /// The answer, empty if it has none.
         payload: Bytes,
     },
-    /// The query's time is over; nothing more will come.
+    /// The query has ended; nothing follows.
     Done {
-        /// Time from the question until now.
+        /// Time since the query was sent.
         after: Duration,
     },
 }

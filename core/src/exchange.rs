@@ -1,4 +1,4 @@
-//! Streams: what arrives on them, what is said, and the full-state exchange that needs both layers
+//! Streams: dispatch of received messages, and the push/pull, which involves both SWIM and Serf
 //! (`core/docs/gossip.md#streams`).
 
 use alloc::format;
@@ -40,7 +40,7 @@ impl Node {
         }
     }
 
-    /// A stream this node asked for stands: say what it is for.
+    /// Sends the first message on a stream that this node dialled.
     fn on_connected(&mut self, id: StreamId) {
         let Some(stream) = self.swim.streams.current(id) else { return };
         match &stream.purpose {
@@ -68,17 +68,17 @@ impl Node {
             }
             Purpose::Sync => self.send_state(id, false, Side::Dialled),
             Purpose::Return => {
-                let gone = self.swim.come_back();
-                let message = self.own_state(false, gone.as_ref());
+                let departed = self.swim.come_back();
+                let message = self.own_state(false, departed.as_ref());
                 self.send_message(id, &message, Side::Dialled);
             }
             Purpose::Join { .. } | Purpose::Reconnect => self.send_state(id, true, Side::Dialled),
         }
     }
 
-    /// Says what this node knows: its full state, as a push/pull carries it.
+    /// Sends this node's full state as a push/pull.
     fn send_state(&mut self, id: StreamId, join: bool, side: Side) {
-        // An encrypted state is like no other.
+        // Each encrypted state is unique, so it cannot be cached.
         let bytes = if self.sent_states.is_some() && self.swim.packets.keyring().is_empty() {
             self.shared_state(join, side)
         } else {
@@ -99,7 +99,7 @@ impl Node {
         self.registry.as_ref().map_or_else(Vec::new, |registry| registry.digest().to_vec())
     }
 
-    /// The encoded state; `first` stands before all members.
+    /// The encoded state; `first` precedes all members.
     fn own_state(&self, join: bool, first: Option<&Member>) -> Vec<u8> {
         let mut user_state = Vec::new();
         self.serf.encode_state(self.swim.members.trie().iter(), &self.registry_digest(), &mut user_state);
@@ -109,20 +109,20 @@ impl Node {
         message
     }
 
-    /// As [`own_state`](Self::own_state), closed, and made only if no other node just made it.
+    /// As [`own_state`](Self::own_state), but framed, and taken from the state cache if possible.
     fn shared_state(&mut self, join: bool, side: Side) -> Bytes {
         let config = self.cx.config.clone();
-        let mut heard = Vec::new();
-        self.serf.encode_clocks(&self.registry_digest(), &mut heard);
-        let making = CacheKey { join, side, config: &config, heard };
+        let mut serf_state = Vec::new();
+        self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
+        let key = CacheKey { join, side, config: &config, serf_state };
         let view = self.swim.members.view();
-        if let Some(bytes) = self.sent_states.as_mut().and_then(|states| states.sent(view, &making)) {
+        if let Some(bytes) = self.sent_states.as_mut().and_then(|states| states.sent(view, &key)) {
             return bytes;
         }
         let message = self.own_state(join, None);
         let bytes = self.swim.packets.close_frame(&mut self.cx, &message, side, false);
         if let Some(states) = &mut self.sent_states {
-            states.keep(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), making));
+            states.insert(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), key));
         }
         bytes
     }
@@ -156,7 +156,8 @@ impl Node {
         self.swim.streams.account(before, after);
         match result {
             Ok(Some(frame)) => {
-                // Who accepts a stream does so where it gossips. It may refuse what was plain: next time it is not.
+                // A dialled address is the peer's gossip address. If it refused plaintext, the next attempt is
+                // encrypted.
                 if side == Side::Dialled {
                     self.swim.packets.heard(peer, sealed);
                 }
@@ -172,27 +173,27 @@ impl Node {
         None
     }
 
-    /// Takes in a state that is known from its sender, without decoding it; whether it was one.
+    /// Merges a cached state without decoding it. Returns `false` if it has to be decoded.
     fn on_shared_state(&mut self, id: StreamId, data: &[u8]) -> bool {
         let Some(sent) = self.sent_states.as_mut().and_then(|states| states.received(data)) else {
             return false;
         };
         let Some(stream) = self.swim.streams.current(id) else { return false };
         let side = stream.decoder.side();
-        let first = stream.decoder.is_fresh() && !matches!(stream.purpose, Purpose::Ping { .. });
+        let first = stream.decoder.is_unused() && !matches!(stream.purpose, Purpose::Ping { .. });
         let plain = self.swim.packets.keyring().is_empty();
         let view = self.swim.members.view();
         if !first || !plain || !sent.is_compatible(side, &self.cx.config, view) {
             return false;
         }
-        let news = sent.relevant_members(view, self.swim.suspects());
-        if self.swim.verify_versions(news.iter().filter_map(PushNode::of)).is_err() {
-            // The refusal names the first misfit of the whole state.
+        let relevant = sent.relevant_members(view, self.swim.suspects());
+        if self.swim.verify_versions(relevant.iter().filter_map(PushNode::of)).is_err() {
+            // The refusal must name the first incompatible member of the full state.
             return false;
         }
-        let Some(frame) = sent.with_members(&news) else { return false };
+        let Some(frame) = sent.with_members(&relevant) else { return false };
         self.on_frame(id, &frame);
-        let known = sent.counts().minus(Counts::of(&news));
+        let known = sent.counts().minus(Counts::of(&relevant));
         self.cx.metrics.alive_in += known.alive;
         self.cx.metrics.suspect_in += known.suspect;
         self.cx.metrics.dead_in += known.left;
@@ -203,7 +204,7 @@ impl Node {
     fn on_stream_closed(&mut self, id: StreamId) {
         let Some(stream) = self.swim.streams.current(id) else { return };
         if matches!(stream.purpose, Purpose::Transfer) {
-            // Whoever has taken a message closes the stream.
+            // The receiver closes the stream once it has the message.
             self.swim.drop_stream(&mut self.cx, id);
             return self.serf.on_transfer_over(&mut self.cx, &mut self.swim, id, false);
         }
@@ -222,7 +223,7 @@ impl Node {
         }
     }
 
-    /// What arrived on a stream cannot be taken.
+    /// Refuses the input of a stream and fails the stream.
     pub(crate) fn refuse_stream(&mut self, id: StreamId, StreamRefusal { refusal, reply }: StreamRefusal) {
         let Some(stream) = self.swim.streams.get_mut(id) else { return };
         let (peer, accepted) = (stream.peer, matches!(stream.purpose, Purpose::Accepted));
@@ -236,7 +237,7 @@ impl Node {
         self.swim.stream_failed(&mut self.cx, id, &text);
     }
 
-    /// A whole message has arrived on a stream.
+    /// Dispatches a complete stream message.
     fn on_frame(&mut self, id: StreamId, frame: &Frame) {
         let message = match frame.message() {
             Ok(message) => message,
@@ -248,21 +249,21 @@ impl Node {
             (Purpose::Accepted, StreamMessage::PushPull(state)) => self.answer_push_pull(id, &state),
             (Purpose::Accepted, StreamMessage::Ping(ping)) => self.answer_ping(id, &ping),
             (Purpose::Accepted, StreamMessage::User(body)) => {
-                let mut whole = Vec::with_capacity(body.len() + 1);
-                whole.push(MessageType::User as u8);
-                whole.extend_from_slice(body);
+                let mut encoded = Vec::with_capacity(body.len() + 1);
+                encoded.push(MessageType::User as u8);
+                encoded.extend_from_slice(body);
                 if !body.is_empty() {
                     let refused = self.cx.metrics.refused;
-                    self.on_user_message(peer, body, &whole);
+                    self.on_user_message(peer, body, &encoded);
                     let good = self.cx.metrics.refused == refused;
-                    self.serf.on_arrived(&mut self.cx, &mut self.swim, &whole, good);
+                    self.serf.on_arrived(&mut self.cx, &mut self.swim, &encoded, good);
                 }
                 self.swim.drop_stream(&mut self.cx, id);
             }
             (Purpose::Accepted, StreamMessage::Registry(message)) => {
                 let Node { cx, swim, registry, requests, .. } = self;
                 if let Some(requests) = requests.as_mut().filter(|_| is_request(message)) {
-                    return requests.on_ask(cx, swim, id, message);
+                    return requests.on_open(cx, swim, id, message);
                 }
                 match registry {
                     Some(registry) => registry.on_hello(cx, swim, id, message),
@@ -288,7 +289,7 @@ impl Node {
                 StreamMessage::PushPull(state),
             ) => self.on_push_pull_reply(id, &state),
             (Purpose::Transfer, StreamMessage::PushPull(state)) => {
-                // A state is answered with a state, though ours held an event alone.
+                // A push/pull is always answered with the full state, although ours held only an event.
                 if let Err(refusal) = self.merge(id, &state, false) {
                     self.cx.refuse(peer, refusal);
                 }
@@ -317,7 +318,7 @@ impl Node {
         self.swim.drop_stream(&mut self.cx, id);
     }
 
-    /// A peer sent its state: it gets ours as it is now, then its own is merged.
+    /// Replies with this node's current state, then merges the peer's.
     fn answer_push_pull(&mut self, id: StreamId, state: &PushPull<'_>) {
         if let Some(refusal) = self.other_cluster(state) {
             return self.refuse_stream(id, StreamRefusal { refusal, reply: true });
@@ -329,7 +330,6 @@ impl Node {
         }
     }
 
-    /// A peer answered with its state.
     fn on_push_pull_reply(&mut self, id: StreamId, state: &PushPull<'_>) {
         let Some(stream) = self.swim.streams.current(id) else { return };
         let join = if let Purpose::Join { id } = stream.purpose { Some(id) } else { None };
@@ -358,8 +358,8 @@ impl Node {
         }
     }
 
-    /// Whether a state can only be this node's own: whoever else answers names itself. (In company, this node
-    /// answers like all others.)
+    /// Whether a state must be this node's own: any other node would list itself. Always `false` once this node knows
+    /// live members.
     fn is_itself(&self, state: &PushPull<'_>) -> bool {
         if self.swim.others_alive() {
             return false;
@@ -379,8 +379,7 @@ impl Node {
         alive.find_map(|node| foreign(&self.cx, node.name, node.meta))
     }
 
-    /// Merges a peer's state: the members, then what its Serf layer says. Returns the digest of its
-    /// registry, which is empty if it has none.
+    /// Merges a peer's members, then its Serf state. Returns its registry digest, empty if it has no registry.
     fn merge<'a>(
         &mut self,
         id: StreamId,
@@ -423,11 +422,11 @@ impl Node {
     }
 }
 
-/// What is said of a peer that accepts a connection and closes it.
+/// The error for a peer that accepts a connection and closes it.
 const NO_ANSWER: &str = "the peer closed the stream without an answer. If that is a member's port for RPC, give the \
                          one that it gossips on (-bind)";
 
-/// What answers with this first byte, if it is something that is often met.
+/// Recognises common servers by the first byte of their reply.
 const fn server(first: u8) -> Option<&'static str> {
     match first {
         // `HTTP/1.1 400`, or a page.
@@ -448,8 +447,7 @@ fn decode_state(bytes: &[u8]) -> Result<serf_message::PushPull<'_>, Refusal> {
     }
 }
 
-/// A refusal as the other side of a stream and whoever joins read it: the original's words where it
-/// has some.
+/// The text of a refusal for the peer and for join errors, in memberlist's wording where it has one.
 fn error_text(refusal: &Refusal) -> String {
     match refusal {
         Refusal::Encrypted => "Remote state is encrypted and encryption is not configured".into(),

@@ -1,7 +1,7 @@
 //! Hashing that gives the same numbers on every platform and with every release.
 
-/// The place of a member in the views of a node or a simulation with this hash seed: SipHash-1-3,
-/// so that a peer that does not know the seed cannot choose names whose places are close.
+/// A member's position in views with this hash seed: SipHash-1-3, so that a peer without the seed cannot choose names
+/// that collide.
 #[must_use]
 pub(crate) fn name_hash(seed: u64, name: &str) -> u64 {
     bytes(seed, name.as_bytes())

@@ -1,15 +1,15 @@
-//! An amount of something that others can make grow, beside the bound that no input moves.
+//! Usage of a bounded resource, with its limit.
 
 use core::fmt;
 
-/// How much a node holds of something that peers or the application can make grow.
+/// A node's usage of a resource that peers or the application can make grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResourceUsage {
-    /// What it is: `members`, `event queue`.
+    /// The resource: `members`, `event queue`.
     pub what: &'static str,
-    /// How much there is of it now.
+    /// The current amount.
     pub held: usize,
-    /// How much the configuration allows.
+    /// The configured limit.
     pub most: usize,
 }
 
@@ -22,7 +22,7 @@ impl ResourceUsage {
         ResourceUsage { what, held, most }
     }
 
-    /// Whether there is more than allowed.
+    /// Whether the amount exceeds the limit.
     #[must_use]
     pub const fn is_over(&self) -> bool {
         self.held > self.most

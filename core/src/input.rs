@@ -9,9 +9,9 @@ use crate::command::{Command, Token};
 use crate::evidence::HostNetwork;
 use crate::registry::check::Health;
 
-/// One thing that happened outside.
+/// One input to a node.
 ///
-/// Several inputs may be handed in before the outputs are drained; none of them blocks.
+/// Several inputs may be passed in before the outputs are drained; none of them blocks.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Input<'a> {
@@ -32,18 +32,16 @@ pub enum Input<'a> {
         /// Data, or a change of the connection.
         event: StreamEvent<'a>,
     },
-    /// Whether the gossip socket takes no datagrams at present.
+    /// Whether the gossip socket is blocked for sending.
     ///
-    /// Meanwhile the running probe and gossip wait, as the sending tasks of an implementation with
-    /// blocking sockets do; suspicions go on, since their deadlines are promises to others. Once
-    /// the socket takes datagrams again, all that waited is due at once. What the node still puts
-    /// out while stalled (answers, the ping of one more probe) may be kept or dropped. Telling the
-    /// same twice is harmless.
+    /// During a stall the current probe and gossip pause, as with blocking sockets; suspicion timers keep running,
+    /// since other members rely on them. When the stall ends, all paused work is due at once. Output during a stall
+    /// (acks, the ping of one more probe) may be queued or dropped. Repeating the same value is harmless.
     ///
     /// The simulator sends it for members whose I/O is blocked, which is how the Lifeguard paper
     /// made its slow members. A driver with a non-blocking socket never needs it.
     Stalled(bool),
-    /// The application wants something. The answer comes back as
+    /// A command of the application. The reply comes back as
     /// [`Output::Reply`](crate::Output::Reply) with the same token.
     Command {
         /// Chosen by the caller, echoed in the reply.
@@ -51,42 +49,40 @@ pub enum Input<'a> {
         /// The request.
         command: Command,
     },
-    /// A host name asked for by [`Output::Resolve`](crate::Output::Resolve) was looked up.
+    /// The result of an [`Output::Resolve`](crate::Output::Resolve).
     Resolved {
         /// The number of the request.
         id: ResolveId,
         /// The addresses, or why there are none.
         result: Result<Vec<SocketAddr>, String>,
     },
-    /// Bytes handed out as [`Output::Persist`](crate::Output::Persist) are durable, or could not
-    /// be written.
+    /// The bytes of an [`Output::Persist`](crate::Output::Persist) are durable, or could not be written.
     Persisted {
         /// The number of the request.
         id: PersistId,
         /// Why it failed, if it did.
         result: Result<(), String>,
     },
-    /// The time of day as [`Output::ReadClock`](crate::Output::ReadClock) asks for it: since 1970, in UTC. Nothing is
-    /// decided by it.
+    /// The wall-clock time since the Unix epoch, in reply to [`Output::ReadClock`](crate::Output::ReadClock). No
+    /// protocol decision depends on it.
     Clock(Duration),
     /// What the host knows about its own addresses, for [`Command::Examine`] to name the cause of a fault. A driver that
     /// knows it hands it in together with [`Input::Clock`]; at other times it is ignored.
     Network(HostNetwork),
-    /// A probe asked for by [`Output::RunCheck`](crate::Output::RunCheck) has ended.
+    /// The result of an [`Output::RunCheck`](crate::Output::RunCheck).
     CheckResult {
         /// The number of the request.
         id: CheckId,
-        /// How what it looked at fares.
+        /// The status that the health probe found.
         status: Health,
-        /// What to show for it.
+        /// The probe's output, for display.
         output: String,
     },
 }
 
 /// A stream (TCP connection) that carries gossip.
 ///
-/// The low bit says who opened it, so core and adapter number their streams without asking each
-/// other: streams the core connects are even, accepted ones odd.
+/// Streams that the core dials are even and accepted ones odd, so core and adapter number them independently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(u64);
 
@@ -103,7 +99,7 @@ impl StreamId {
         StreamId(n << 1)
     }
 
-    /// Whether the adapter accepted this stream (`false`: the core asked for it).
+    /// Whether the adapter accepted this stream (`false`: the core dialled it).
     #[must_use]
     pub const fn is_accepted(self) -> bool {
         self.0 & 1 == 1
@@ -125,7 +121,7 @@ pub enum StreamEvent<'a> {
         /// The peer's address.
         from: SocketAddr,
     },
-    /// The connection asked for by [`StreamAction::Connect`](crate::StreamAction::Connect) stands.
+    /// The connection requested by [`StreamAction::Connect`](crate::StreamAction::Connect) is established.
     Connected,
     /// Bytes arrived, in order.
     Data(&'a [u8]),
@@ -149,19 +145,19 @@ pub struct CheckId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PersistId(pub u64);
 
-/// A write to disk as the part of the node that asked for it knows it. Outside it is a [`PersistId`].
+/// A [`PersistId`], decoded into the part of the node that requested the write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteId {
     Keyring(u64),
     Registrations(u64),
-    /// The note of user events.
+    /// The record of delivered user events.
     Events(u64),
 }
 
 impl WriteId {
-    /// The bit of a [`PersistId`] that tells registrations from the keyring.
+    /// The bit of a [`PersistId`] that marks registrations.
     const REGISTRATIONS: u64 = 1 << 63;
-    /// The bit that tells events from the keyring.
+    /// The bit that marks events.
     const EVENTS: u64 = 1 << 62;
 }
 

@@ -7,26 +7,24 @@ use core::fmt;
 pub struct LamportTime(pub u64);
 
 impl LamportTime {
-    /// The latest time that is believed whatever the own clock shows: half of the range. No cluster
-    /// counts that far (a million steps a second take 292,000 years), so a later one is an error, an
-    /// attack, or comes from a clock that an attack has moved.
+    /// The latest time that any clock accepts: half of the range. No cluster counts that far (a million steps a second
+    /// take 292,000 years), so a later one is an error, an attack, or comes from a clock that an attack has moved.
     pub const LAST_AT_ONCE: LamportTime = LamportTime(1 << 63);
 
-    /// The latest time that is ever believed: three quarters of the range. Clocks that were moved to
+    /// The latest time that is ever accepted: three quarters of the range. Clocks that were moved to
     /// [`LamportTime::LAST_AT_ONCE`] count on from there, and never get here.
     ///
-    /// A message with a later time must be refused as a whole. Believed, it would wedge what it
-    /// touches: nothing can be newer than the end of the range, so a member could never refute a
-    /// leave, and the original's clock would even wrap to zero.
+    /// A message with a later time must be refused entirely: nothing can be newer than the end of the range, so a
+    /// member could never refute such a leave, and Serf's clock would wrap to zero.
     pub const LAST_CREDIBLE: LamportTime = LamportTime(3 << 62);
 
-    /// Whether anybody may ever believe this time; see [`LamportTime::LAST_CREDIBLE`].
+    /// Whether a clock may ever accept this time; see [`LamportTime::LAST_CREDIBLE`].
     #[must_use]
     pub const fn is_credible(self) -> bool {
         self.0 <= Self::LAST_CREDIBLE.0
     }
 
-    /// The time one step later; the end of the range is followed by itself.
+    /// The time one step later; saturates at the end of the range.
     #[must_use]
     pub const fn next(self) -> LamportTime {
         LamportTime(self.0.saturating_add(1))
@@ -42,7 +40,7 @@ impl fmt::Display for LamportTime {
 /// Beyond [`LamportTime::LAST_AT_ONCE`] a clock is moved on by no more than this at once, unless it
 /// has refused later times before.
 const STEP_MAX: u64 = 1 << 16;
-// A clock that stands at the last time believed at once goes on by steps, and never reaches the end.
+// One step from `LAST_AT_ONCE` stays credible.
 const _: () = assert!(LamportTime::LAST_AT_ONCE.0 + STEP_MAX < LamportTime::LAST_CREDIBLE.0);
 
 /// A logical clock: never goes back, whatever it witnesses, and never runs out: what it witnesses
@@ -50,7 +48,7 @@ const _: () = assert!(LamportTime::LAST_AT_ONCE.0 + STEP_MAX < LamportTime::LAST
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LamportClock {
     now: u64,
-    /// What it has refused lets it believe times up to here.
+    /// Times up to this one are accepted; each refusal raises it.
     reach: u64,
 }
 
@@ -67,16 +65,14 @@ impl LamportClock {
         LamportTime(self.now)
     }
 
-    /// Having seen `time`, the clock stands behind it. Returns whether it does; if not, whatever
-    /// carries the time must be refused.
+    /// Advances the clock past `time`. If this returns `false`, the message that carries the time must be refused.
     ///
-    /// Any time up to [`LamportTime::LAST_AT_ONCE`] is believed, and beyond it one that is not far
-    /// ahead of the clock. A credible one farther ahead moves nothing, but widens what is believed
-    /// next: if the others' clocks really show this, because of a message that was missed here or was
-    /// before this clock's time, then what they say next is believed. What is refused is not passed
-    /// on, so a clock that followed it would stand alone, and what all others say would be too old
-    /// for it. So no message, forged or not, parts those who heard it from those who did not. Times
-    /// that are not [credible](LamportTime::is_credible) do not even widen anything.
+    /// The clock accepts any time up to [`LamportTime::LAST_AT_ONCE`], and beyond that only times slightly ahead of it.
+    /// A credible time farther ahead does not move the clock, but widens the accepted range: if the other clocks really
+    /// are there, because of a message that this node missed, their next message is accepted. Refused messages are not
+    /// forwarded, so a clock that followed one would be alone, and would find all other messages too old. Thus no
+    /// message, forged or not, separates the members that received it from the rest. Times that are not
+    /// [credible](LamportTime::is_credible) have no effect.
     pub const fn witness(&mut self, time: LamportTime) -> bool {
         if time.0 < self.now {
             return true;
@@ -84,7 +80,7 @@ impl LamportClock {
         if !time.is_credible() {
             return false;
         }
-        let reach = self.believes_up_to();
+        let reach = self.accepts_up_to();
         if time.0 > reach {
             self.reach = reach.saturating_add(STEP_MAX);
             return false;
@@ -93,13 +89,13 @@ impl LamportClock {
         true
     }
 
-    const fn believes_up_to(self) -> u64 {
+    const fn accepts_up_to(self) -> u64 {
         let step = self.now.saturating_add(STEP_MAX);
         let reach = if step > self.reach { step } else { self.reach };
         if reach > LamportTime::LAST_AT_ONCE.0 { reach } else { LamportTime::LAST_AT_ONCE.0 }
     }
 
-    /// Stands behind a time that this clock itself showed in an earlier life, however late it is.
+    /// Advances past a time that this clock showed in an earlier run, however late it is.
     pub const fn resume(&mut self, time: LamportTime) {
         if time.0 >= self.now && time.is_credible() {
             self.now = time.0 + 1;
@@ -124,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_stands_behind_what_it_has_seen() {
+    fn a_clock_advances_past_a_witnessed_time() {
         for (start, seen, after) in [(0, 0, 1), (1, 0, 1), (1, 1, 2), (5, 4, 5), (5, 5, 6), (5, 9, 10)] {
             let mut clock = at(start);
             clock.witness(LamportTime(seen));
@@ -133,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn the_first_time_of_a_fresh_clock_is_one() {
+    fn the_first_time_of_a_new_clock_is_one() {
         assert_eq!(LamportClock::default().increment(), LamportTime(1));
     }
 
     #[test]
     fn how_far_a_clock_follows_at_once() {
-        for (start, seen, believed, after) in [
+        for (start, seen, accepted, after) in [
             (7, HALF - 1, true, HALF),
             (7, HALF, true, HALF + 1),
             (7, HALF + 1, false, 7),
@@ -158,15 +154,15 @@ mod tests {
             (LAST + 1, LAST + 1, false, LAST + 1),
         ] {
             let mut clock = at(start);
-            assert_eq!(clock.witness(LamportTime(seen)), believed, "{start} sees {seen}");
+            assert_eq!(clock.witness(LamportTime(seen)), accepted, "{start} sees {seen}");
             assert_eq!(clock.now(), LamportTime(after), "{start} sees {seen}");
         }
     }
 
     #[test]
-    fn what_it_has_refused_lets_a_clock_believe_more() {
+    fn refusals_widen_the_accepted_range() {
         let mut clock = at(7);
-        for (seen, believed, after) in [
+        for (seen, accepted, after) in [
             (HALF + STEP + 1, false, 7),
             (HALF + STEP + 1, false, 7),
             (u64::MAX, false, 7),
@@ -176,12 +172,12 @@ mod tests {
             (HALF + 3 * STEP + 1, false, HALF + STEP + 2),
             (HALF + 3 * STEP + 1, true, HALF + 3 * STEP + 2),
         ] {
-            assert_eq!(clock.witness(LamportTime(seen)), believed, "sees {seen}");
+            assert_eq!(clock.witness(LamportTime(seen)), accepted, "sees {seen}");
             assert_eq!(clock.now(), LamportTime(after), "sees {seen}");
         }
     }
 
-    /// Whatever is refused is not passed on, so it must not make what others say too old.
+    /// Refused times are not forwarded, so they must not make the messages of others too old.
     #[quickcheck]
     fn what_is_refused_moves_nothing(start: u64, seen: Vec<u64>) -> bool {
         let near = [start, HALF, HALF + STEP, LAST, u64::MAX];
@@ -194,24 +190,23 @@ mod tests {
         })
     }
 
-    /// Whatever one forged message does to those who hear it, the others believe what these say
-    /// next, if not at once then the second time.
+    /// After some members received a forged time, the others accept their second message at the latest.
     #[quickcheck]
-    fn no_message_parts_those_who_heard_it_from_those_who_did_not(honest: u32, forged: u64) -> bool {
+    fn no_message_separates_its_receivers_from_other_members(honest: u32, forged: u64) -> bool {
         let near = [1 << 63, 3 << 62, u64::MAX].map(|end: u64| end - 2 + forged % 4 % 3);
         [forged].into_iter().chain(near).all(|forged| {
-            let mut heard = at(honest.into());
-            heard.witness(LamportTime(forged));
+            let mut receiver = at(honest.into());
+            receiver.witness(LamportTime(forged));
             [0, u64::from(honest)].into_iter().all(|start| {
                 let mut missed = at(start);
-                missed.witness(heard.increment());
-                missed.witness(heard.increment())
+                missed.witness(receiver.increment());
+                missed.witness(receiver.increment())
             })
         })
     }
 
     #[test]
-    fn a_clock_goes_on_where_its_earlier_life_ended() {
+    fn a_clock_resumes_after_its_earlier_run() {
         for (recorded, after) in [(0, 1), (5, 6), ((1 << 63) + 9, (1 << 63) + 10), (u64::MAX, 0)] {
             let mut clock = LamportClock::default();
             clock.resume(LamportTime(recorded));

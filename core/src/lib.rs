@@ -1,17 +1,15 @@
 //! Cluster membership as a pure state machine: SWIM with Lifeguard, and the events and queries of
 //! Serf, wire-compatible with both.
 //!
-//! A [`Node`] is one member of a cluster. It owns every decision of the protocol (probing,
-//! suspicion, gossip, full-state exchange, events, queries, keys) and touches nothing: no clock,
-//! no socket, no thread, no environment, no global. What happens outside is handed in as an
-//! [`Input`], what is to be done outside comes out as an [`Output`], and time is a number the
-//! caller gives.
+//! A [`Node`] is one member of a cluster. It makes every decision of the protocol (probing, suspicion, gossip,
+//! push/pull, events, queries, keys) and does no I/O: no clock, socket, thread, environment or global. The caller
+//! passes in each [`Input`] with the current time, and executes each [`Output`].
 //!
-//! # The law
+//! # Driving a node
 //!
-//! 1. Hand in what happened: [`Node::handle_input`], with a time that never decreases.
-//! 2. Take out what there is to do: [`Node::poll_output`], until it says `None`.
-//! 3. Come back at [`Node::poll_timeout`] at the latest, with [`Input::Timeout`].
+//! 1. Pass each input to [`Node::handle_input`], with a time that never decreases.
+//! 2. Call [`Node::poll_output`] until it returns `None`, and execute the outputs.
+//! 3. Pass [`Input::Timeout`] no later than [`Node::poll_timeout`].
 //!
 //! Several inputs before one drain are legal, draining is always legal, and superfluous time-outs
 //! are harmless. The same configuration, seed and inputs give the same outputs, byte for byte.
@@ -37,7 +35,7 @@
 //!     Node::new(Config::lan("b", addrs[1]), [2; 32], now)?,
 //! ];
 //!
-//! // "b" wants to join through "a". The answer will carry the token.
+//! // "b" joins through "a". The reply will carry the token.
 //! let command = Command::Join { addresses: vec!["10.0.0.1".into()], replay: false };
 //! nodes[1].handle_input(now, Input::Command { token: Token(7), command })?;
 //!
@@ -45,7 +43,7 @@
 //! let mut streams: Vec<[(usize, StreamId); 2]> = Vec::new();
 //! let mut joined = None;
 //! while now < Time::ZERO + Duration::from_secs(5) {
-//!     // Drain: what each node wants done is done at once, by handing it to the other.
+//!     // Drain each node, and pass its output to the other at once.
 //!     for me in 0..2 {
 //!         while let Some(output) = nodes[me].poll_output() {
 //!             match output {
@@ -92,10 +90,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! [`embedding`] has whole programs: a loop of one's own, one with a fixed tick, a simulator, and when to
-//! take a driver instead.
+//! [`embedding`] has complete programs (an event loop, a fixed tick, a simulator), and explains when to use a driver
+//! instead.
 //!
-//! # The parts, and the way of the data
+//! # Layers and data flow
 //!
 //! ```text
 //!  scripts, programs          your program            your tests
@@ -127,22 +125,20 @@
 //!  +------------------------------------------------------------+
 //! ```
 //!
-//! A datagram goes up: the adapter reads it and hands it in; `wire` opens and decodes it, or it is refused
-//! and counted; `swim` merges what it says of members, or passes it to `serf`, where duplicates end, and
-//! that to `registry`. What is decided goes down the same layers into the queue of outputs: news for the
-//! others wait in `swim` for room in the packets that are sent anyway; news for the application come out
-//! as [`Event`]s.
+//! A received datagram moves up, starting in `datagram.rs`: `wire` decrypts and decodes it, or it is refused and
+//! counted; `swim` merges its claims about members; `serf` deduplicates intents, events and queries; `registry` merges
+//! records. Decisions move down into the output queue: updates for other members wait in `swim` for room in a packet,
+//! and the application receives [`Event`]s.
 //!
-//! Each layer knows only those below it. The types of the border ([`Command`], [`Input`], [`Output`],
-//! [`Event`], [`Trace`], [`Config`], [`View`]) carry data of all layers, such as a [`Member`], so they import
-//! these types, but nothing that decides. [`View`] is what readers get: immutable, copied in O(1), and shared
-//! by nodes of one process that agree ([`Node::handle_input_with`]).
+//! Each layer imports only those below it, which `core/tests/layers.rs` enforces. The interface types ([`Command`],
+//! [`Input`], [`Output`], [`Event`], [`Trace`], [`Config`], [`View`]) import data types of all layers, such as
+//! [`Member`], but no logic. Readers get a [`View`]: immutable, copied in O(1), and shared by the nodes of one process
+//! that agree ([`Node::handle_input_with`]).
 //!
-//! # What is bounded
+//! # Resource limits
 //!
-//! Everything a peer can grow: members, intents, events, queries, streams and their buffers,
-//! forwarded pings, queues. Bytes from outside are refused and counted, never trusted; see
-//! [`Refusal`] and [`Metrics`].
+//! Everything that a peer can grow is bounded: members, intents, events, queries, streams and their buffers, forwarded
+//! pings, queues. Invalid input is refused and counted; see [`Refusal`] and [`Metrics`].
 //!
 //! # Features
 //!
@@ -151,11 +147,11 @@
 //! - `testing`: the bodies of fuzz targets, and the names of deliberate bugs and rare branches, which builds
 //!   with debug assertions have then; see [`testing`].
 //!
-//! # What stays
+//! # Compatibility
 //!
-//! A program written against a released version keeps working with every later one: what is replaced is marked as
-//! deprecated and not removed. The structures of [`config`] get new fields without breaking anybody: start from a
-//! preset such as [`Config::lan`] and set what differs.
+//! A program written against a released version keeps working with every later one: replaced items are deprecated, not
+//! removed. The structs of [`config`] may gain fields: start from a preset such as [`Config::lan`] and set what
+//! differs.
 //!
 //! Modules that are hidden from this documentation serve the other Tidings crates. What a release has documented in
 //! them keeps working; new programs should not build on them.
@@ -248,7 +244,7 @@ pub use crate::time::Time;
 pub use crate::trace::{Cause, Decision, ProbeResult, Trace};
 pub use crate::view::View;
 
-/// The README's code is tried with the tests.
+/// Runs the README's code as a doc test.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct ReadMe;

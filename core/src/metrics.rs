@@ -1,6 +1,6 @@
-//! Plain counters: the core counts, whoever drives it publishes.
+//! Plain counters: the core counts, the driver publishes.
 
-/// What a node has done since it was made. Every field only grows.
+/// Counters since the node was created. Every field only grows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metrics {
@@ -30,9 +30,9 @@ pub struct Metrics {
     pub dead_in: u64,
     /// Probes started.
     pub probes: u64,
-    /// Probes nobody answered.
+    /// Probes without an ack.
     pub probes_failed: u64,
-    /// Probes that only a stream got through.
+    /// Probes acked only over a stream.
     pub probes_by_stream: u64,
     /// Accusations against this node that it refuted.
     pub refutations: u64,
@@ -40,18 +40,17 @@ pub struct Metrics {
     pub gossip_packets: u64,
     /// Copies of updates sent in rounds on the rings.
     pub updates_told: u64,
-    /// Updates that came by datagram and were news, while the rings are on.
+    /// Previously unknown updates received by datagram, while ring gossip is on.
     pub news: u64,
-    /// Their ages at arrival together, in milliseconds: from the first member that said them, without the time on
-    /// the way.
+    /// Sum of their ages at arrival, in milliseconds since the originator sent them, excluding network time.
     pub news_millis: u64,
-    /// Members that had passed them on, together.
+    /// Sum of their hops.
     pub news_hops: u64,
-    /// Digests of what is new that were sent in packets of their own.
+    /// Digests of recent updates sent in packets of their own.
     pub digests: u64,
-    /// Updates asked for because a digest named them, each time that they were.
+    /// Requests for updates that a digest advertised, including retries.
     pub updates_missed: u64,
-    /// Updates sent to members that asked.
+    /// Updates resent on request.
     pub updates_given: u64,
     /// Push/pulls completed.
     pub push_pulls: u64,
@@ -63,7 +62,7 @@ pub struct Metrics {
     pub members_failed: u64,
     /// Members that changed.
     pub members_updated: u64,
-    /// Members that were forgotten.
+    /// Members that were reaped.
     pub members_reaped: u64,
     /// Members that came back soon after they failed.
     pub members_flapped: u64,
@@ -83,13 +82,13 @@ pub struct Metrics {
     pub too_old: u64,
     /// Broadcasts dropped because a queue was full.
     pub broadcasts_dropped: u64,
-    /// Comparisons of the registry with another member's that this node began.
+    /// Anti-entropy sessions of the registry that this node started.
     pub registry_syncs: u64,
     /// Coordinates refused.
     pub coordinates_rejected: u64,
 }
 
-/// How a node stands now, in the words of Serf's `info`.
+/// The current state of a node, as in Serf's `info`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stats {
@@ -107,7 +106,7 @@ pub struct Stats {
     pub event_time: u64,
     /// The query clock.
     pub query_time: u64,
-    /// News of members waiting to be sent: alive, suspect, dead.
+    /// Member updates waiting to be sent: alive, suspect, dead.
     pub member_queue: usize,
     /// Intents waiting to be sent.
     pub intent_queue: usize,
@@ -117,6 +116,6 @@ pub struct Stats {
     pub query_queue: usize,
     /// Whether there is a keyring.
     pub encrypted: bool,
-    /// How often the own coordinate had to start afresh; `None`: coordinates are off.
+    /// How often this node's coordinate was reset; `None`: coordinates are off.
     pub coordinate_resets: Option<u64>,
 }

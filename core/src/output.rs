@@ -1,4 +1,4 @@
-//! What comes out of a node: bytes to send, work for the adapter, news for the application.
+//! The outputs of a node: bytes to send, work for the adapter, events for the application.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -14,7 +14,7 @@ use crate::registry::check::CheckSpec;
 use crate::requests::{RequestEvent, RequestId};
 use crate::trace::Trace;
 
-/// One thing the outside has to do or may want to know, in the order it was decided.
+/// An action for the adapter or a notification, in the order in which the node decided it.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Output {
@@ -36,10 +36,10 @@ pub enum Output {
     Reply {
         /// As given with the command.
         token: Token,
-        /// What the command came to, or why it failed.
+        /// The command's result.
         result: Result<Reply, CommandError>,
     },
-    /// News for the application.
+    /// An event for the application.
     Event(Event),
     /// Look up a host name and hand back [`Input::Resolved`](crate::Input::Resolved).
     Resolve {
@@ -50,27 +50,27 @@ pub enum Output {
         /// The port to put into the addresses found.
         port: u16,
     },
-    /// Write to stable storage and, where asked, hand back
+    /// Write to stable storage and, if the request has an ID, hand back
     /// [`Input::Persisted`](crate::Input::Persisted).
     Persist(Persist),
-    /// Do what a check asks for and hand back [`Input::CheckResult`](crate::Input::CheckResult).
+    /// Run a health probe and hand back [`Input::CheckResult`](crate::Input::CheckResult).
     RunCheck {
         /// Names this request.
         id: CheckId,
         /// What to do: its [`Probe::Run`](crate::registry::check::Probe::Run).
         spec: Arc<CheckSpec>,
     },
-    /// Something about a request to another member, or of one: at this moment, in this order, and for one reader.
+    /// Progress of a request to or from another member. Deliver it at once, in order, and to one reader.
     Request {
         /// The request.
         id: RequestId,
         /// What has happened.
         news: RequestEvent,
     },
-    /// Tell the time of day by [`Input::Clock`](crate::Input::Clock), to be compared with that of other members. Who
-    /// has no clock may pass it over.
+    /// Report the wall-clock time as [`Input::Clock`](crate::Input::Clock), for comparison with other members. An
+    /// adapter without a clock may ignore this.
     ReadClock,
-    /// A decision and its cause; only when [`Config::trace`](crate::Config::trace) asks for it.
+    /// A decision and its cause; only if [`Config::trace`](crate::Config::trace) is set.
     Trace(Box<Trace>),
 }
 
@@ -96,26 +96,25 @@ pub enum StreamAction {
 pub enum Persist {
     /// Append lines to the snapshot.
     Append {
-        /// Whole lines, each ending in `\n`.
+        /// Complete lines, each ending in `\n`.
         lines: Bytes,
         /// `true`: flush now (leaving, shutting down); `false`: whenever convenient.
         flush: bool,
     },
-    /// Replace the snapshot as a whole (atomically, by a temporary file and a rename).
+    /// Replace the snapshot (atomically, by a temporary file and a rename).
     Replace {
-        /// The whole new content, in lines that end in `\n`.
+        /// The new content, in lines that end in `\n`.
         lines: Bytes,
     },
-    /// Append lines to the snapshot that say which user events are told. They are told once it is reported that the
-    /// lines are on disk. Only asked for with [`events.order_within`](crate::config::Events::order_within).
+    /// Append lines to the snapshot that record delivered user events. The node delivers the events once the lines are
+    /// reported durable. Only used with [`events.order_within`](crate::config::Events::order_within).
     Events {
         /// Names this request; report it with [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
-        /// Whole lines, each ending in `\n`.
+        /// Complete lines, each ending in `\n`.
         lines: Bytes,
     },
-    /// Append to the log of registrations, or replace it as a whole. It must be on disk before that
-    /// is reported.
+    /// Append to the log of registrations, or replace it. Report it only once it is durable.
     Registry {
         /// Names this request; report it with [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,
@@ -124,7 +123,7 @@ pub enum Persist {
         /// It is the new content (to be put in place atomically).
         replace: bool,
     },
-    /// Replace the keyring file as a whole; its outcome decides what the asker is told.
+    /// Replace the keyring file; the outcome decides the response to the key query.
     Keyring {
         /// Names this request; report it with [`Input::Persisted`](crate::Input::Persisted).
         id: PersistId,

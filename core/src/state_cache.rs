@@ -1,10 +1,9 @@
 //! Encoded states that the nodes of one process share, for simulators that hold a whole cluster.
 //!
-//! A full-state exchange between nodes that know the same is work for nothing: a thousand records
-//! encoded, compressed, expanded, decoded and found to be known. Here the encoded state is made
-//! once for all nodes that would send the same bytes, together with the view it was made from. A
-//! node that is handed those very bytes (the same memory, not just equal ones) compares views
-//! instead, and takes from the message only what can matter to it. What it does is the same.
+//! A push/pull between nodes that agree is wasted work: a thousand records are encoded, compressed, decoded and found
+//! to be known. The cache encodes a state once for all nodes that would send the same bytes, and stores it with its
+//! view. A node that receives those bytes (the same memory, not an equal copy) compares the views instead, and merges
+//! only the relevant records. Its behaviour is the same.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -22,40 +21,39 @@ use crate::wire::frame::{PushPull, Side};
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{self, encode_push_pull};
 
-/// States kept, at most: those on their way, and those that many nodes send.
+/// Maximum cached states: those in flight, and those that many nodes send.
 const STATES_MAX: usize = 32;
 /// Bytes of encoded states kept; the newest is kept whatever its size.
 const STATE_BYTES_MAX: usize = 128 << 20;
 
-/// States as they were sent lately.
+/// Recently sent states.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StateCache {
-    /// The one used last at the end.
+    /// The most recently used is last.
     states: VecDeque<Arc<SentState>>,
     /// Bytes of all their encoded forms.
     bytes: usize,
 }
 
 impl StateCache {
-    /// The encoded state that was made of this, if it is still here.
-    pub(crate) fn sent(&mut self, view: &View, making: &CacheKey<'_>) -> Option<Bytes> {
-        let place = self.states.iter().rposition(|state| state.is_made_of(view, making))?;
-        Some(self.used(place)?.frame.clone())
+    /// The cached encoding for this view and key.
+    pub(crate) fn sent(&mut self, view: &View, key: &CacheKey<'_>) -> Option<Bytes> {
+        let index = self.states.iter().rposition(|state| state.matches(view, key))?;
+        Some(self.used(index)?.frame.clone())
     }
 
     /// The state whose encoded form is this very memory.
     pub(crate) fn received(&mut self, frame: &[u8]) -> Option<Arc<SentState>> {
         let same = |state: &Arc<SentState>| core::ptr::eq::<[u8]>(&*state.frame, frame);
-        let place = self.states.iter().rposition(same)?;
-        self.used(place)
+        let index = self.states.iter().rposition(same)?;
+        self.used(index)
     }
 
-    /// Keeps a state that was just encoded.
-    pub(crate) fn keep(&mut self, state: SentState) {
+    pub(crate) fn insert(&mut self, state: SentState) {
         self.bytes += state.frame.len();
         self.states.push_back(Arc::new(state));
-        let is_over = |kept: &Self| {
-            kept.states.len() > STATES_MAX || kept.states.len() > 1 && kept.bytes > STATE_BYTES_MAX
+        let is_over = |cache: &Self| {
+            cache.states.len() > STATES_MAX || cache.states.len() > 1 && cache.bytes > STATE_BYTES_MAX
         };
         while is_over(self)
             && let Some(oldest) = self.states.pop_front()
@@ -64,21 +62,21 @@ impl StateCache {
         }
     }
 
-    fn used(&mut self, place: usize) -> Option<Arc<SentState>> {
-        let state = self.states.remove(place)?;
+    fn used(&mut self, index: usize) -> Option<Arc<SentState>> {
+        let state = self.states.remove(index)?;
         self.states.push_back(state.clone());
         Some(state)
     }
 }
 
-/// What the bytes of a state are made of, beside the view.
+/// Everything besides the view that determines a state's bytes.
 #[derive(Clone, Debug)]
 pub(crate) struct CacheKey<'a> {
     pub(crate) join: bool,
     pub(crate) side: Side,
     pub(crate) config: &'a Config,
     /// The state of the Serf layer without the members: clocks, events and registry, encoded.
-    pub(crate) heard: Vec<u8>,
+    pub(crate) serf_state: Vec<u8>,
 }
 
 /// A state as it was sent, and what it was made of.
@@ -94,17 +92,17 @@ pub(crate) struct SentState {
     compressed: bool,
     /// Slots of the ring of events, most of them empty.
     event_slots: usize,
-    heard: Vec<u8>,
+    serf_state: Vec<u8>,
     view: Trie<Member>,
     hash_seed: u64,
     counts: Counts,
-    /// Members that left: to hear of one again moves its time even where it is known.
+    /// Members that left: merging one advances its time even if it is known.
     left: Vec<Member>,
-    /// The latest time of any member's status, which whoever reads the state witnesses.
+    /// The latest status time of any member, which the receiver witnesses.
     latest: LamportTime,
 }
 
-/// Member records of a state by what they say.
+/// Number of member records by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) alive: u64,
@@ -138,8 +136,8 @@ impl Counts {
 
 impl SentState {
     /// Remembers what `frame` (before compression `len` bytes long) was made of.
-    pub(crate) fn new(frame: Bytes, len: usize, view: &View, making: CacheKey<'_>) -> Self {
-        let CacheKey { join, side, config, heard } = making;
+    pub(crate) fn new(frame: Bytes, len: usize, view: &View, key: CacheKey<'_>) -> Self {
+        let CacheKey { join, side, config, serf_state } = key;
         let members = || view.all().iter();
         SentState {
             frame,
@@ -149,7 +147,7 @@ impl SentState {
             label: config.security.label.clone(),
             compressed: config.packet.compression,
             event_slots: config.events.buffer,
-            heard,
+            serf_state,
             view: view.all().clone(),
             hash_seed: view.hash_seed(),
             counts: Counts::of(members()),
@@ -158,19 +156,19 @@ impl SentState {
         }
     }
 
-    fn is_made_of(&self, view: &View, making: &CacheKey<'_>) -> bool {
-        let CacheKey { join, side, config, heard } = making;
+    fn matches(&self, view: &View, key: &CacheKey<'_>) -> bool {
+        let CacheKey { join, side, config, serf_state } = key;
         self.view.digest() == view.all().digest()
             && self.view.len() == view.all().len()
             && self.hash_seed == view.hash_seed()
             && (self.join, self.side) == (*join, *side)
             && (self.compressed, self.event_slots) == (config.packet.compression, config.events.buffer)
-            && self.heard == *heard
+            && self.serf_state == *serf_state
             && self.label == config.security.label
     }
 
-    /// Whether a node with this configuration and view, which does not encrypt, may take it as it
-    /// is: nothing in it would be refused, as far as views can tell.
+    /// Whether an unencrypted node with this configuration and view can skip decoding: as far as the views show, it
+    /// would refuse nothing.
     pub(crate) fn is_compatible(&self, side: Side, config: &Config, view: &View) -> bool {
         let (security, stream) = (&config.security, &config.stream);
         let labelled = if security.skip_inbound_label_check { "" } else { &security.label };
@@ -183,33 +181,32 @@ impl SentState {
             && self.latest <= LamportTime::LAST_AT_ONCE
     }
 
-    /// The records that can matter to a node with this view: those it does not hold just so, those
-    /// of members that left, and those of members it suspects, since they may confirm that. In the
-    /// order of the state.
+    /// The records that can affect a node with this view, in the state's order: those that differ, those of members
+    /// that left, and those of its suspects, which may be confirmations.
     pub(crate) fn relevant_members<'a>(
         &self,
         view: &View,
         suspects: impl Iterator<Item = &'a str>,
     ) -> Vec<Member> {
-        let mut news = self.left.clone();
-        view.all().diff(&self.view, |_, theirs| news.extend(theirs.cloned()));
-        news.extend(suspects.filter_map(|name| self.view.get(view.hash_of(name), name)).cloned());
-        news.sort_unstable_by(|a, b| (a.hash, a.name()).cmp(&(b.hash, b.name())));
-        news.dedup_by(|a, b| a.name() == b.name());
-        news
+        let mut relevant = self.left.clone();
+        view.all().diff(&self.view, |_, theirs| relevant.extend(theirs.cloned()));
+        relevant.extend(suspects.filter_map(|name| self.view.get(view.hash_of(name), name)).cloned());
+        relevant.sort_unstable_by(|a, b| (a.hash, a.name()).cmp(&(b.hash, b.name())));
+        relevant.dedup_by(|a, b| a.name() == b.name());
+        relevant
     }
 
-    /// A state with these of its records, and all that its sender's Serf layer had heard.
+    /// The state reduced to these members, with the rest of the sender's Serf state.
     pub(crate) fn with_members(&self, members: &[Member]) -> Option<crate::wire::frame::Frame> {
-        let heard = serf_message::PushPull::decode(self.heard.get(1..)?).ok()?;
-        let told = || members.iter().filter(|member| member.status != Status::None);
+        let serf_state = serf_message::PushPull::decode(self.serf_state.get(1..)?).ok()?;
+        let listed = || members.iter().filter(|member| member.status != Status::None);
         let mut user_state = Vec::new();
         encode_push_pull(
-            [heard.ltime, heard.event_ltime, heard.query_ltime],
-            told().map(|member| (member.name(), member.status_ltime)),
-            told().filter(|member| member.status == Status::Left).map(Member::name),
-            heard.events.flatten().map(|slot| Some((slot.ltime, slot.events))),
-            heard.registry,
+            [serf_state.ltime, serf_state.event_ltime, serf_state.query_ltime],
+            listed().map(|member| (member.name(), member.status_ltime)),
+            listed().filter(|member| member.status == Status::Left).map(Member::name),
+            serf_state.events.flatten().map(|slot| Some((slot.ltime, slot.events))),
+            serf_state.registry,
             &mut user_state,
         );
         let nodes = members.iter().filter_map(PushNode::of);

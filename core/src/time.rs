@@ -6,7 +6,7 @@ use core::time::Duration;
 
 /// A moment, in nanoseconds since an origin the caller picks.
 ///
-/// The core compares moments and adds to them; it never asks for the current one.
+/// The core compares moments and adds to them; it never reads a clock.
 /// Arithmetic saturates, so no input can make it wrap.
 ///
 /// ```

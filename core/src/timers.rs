@@ -1,4 +1,4 @@
-//! Deadlines: a fixed row for what every node always has, a heap with cancellation for the rest.
+//! Deadlines: an array for those that every node has, a heap with cancellation for the rest.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,35 +13,35 @@ use crate::time::Time;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub(crate) enum Tick {
-    /// The ack of the running probe is late: ask helpers.
+    /// The ack of the current probe is late: start indirect probes.
     ProbeLate,
     /// The running probe ends.
     ProbeEnd,
     /// Start a probe.
     Probe,
-    /// Tell some members what is new.
+    /// Send a round of random gossip.
     Gossip,
-    /// Tell the next members on the rings, or ask for what is missing.
+    /// Gossip to the ring successors, or request missing updates.
     Rings,
-    /// Exchange full state with somebody.
+    /// Push/pull with a member.
     PushPull,
     /// Exchange state once more after a join.
     AfterJoin,
     /// The running leave enters its next stage.
     Leave,
-    /// Forget members whose time is over.
+    /// Reap members whose time-out has passed.
     Reap,
-    /// Try a failed member.
+    /// Reconnect to a failed member.
     Reconnect,
-    /// Look at the queues' depth.
+    /// Check the queue depths.
     QueueCheck,
     /// Write the clocks into the snapshot.
     SnapshotClock,
-    /// Tell coalesced member events.
+    /// Deliver coalesced member events.
     MemberEvents,
-    /// Tell coalesced user events.
+    /// Deliver coalesced user events.
     UserEvents,
-    /// Compare the registry with somebody's.
+    /// Run the registry's anti-entropy with a member.
     RegistrySync,
     /// Look for the cluster at the seeds.
     Seeds,
@@ -71,51 +71,50 @@ const _: () = assert!(TICKS[TICKS.len() - 1] as usize == TICKS.len() - 1);
 /// Deadlines of which there may be many, named by what they are about.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Key {
-    /// A suspicion runs out.
+    /// A suspicion times out.
     Suspicion(Arc<str>),
     /// A member has announced a restart: until then fast detection does not apply to it.
     Restart(Arc<str>),
     /// SWIM forgets a dead or left member.
     Forget(Arc<str>),
-    /// A name went to another address: until then older claims to it do not count.
+    /// A name has moved to another address: older claims to it are ignored until then.
     AddressChanged(Arc<str>),
-    /// Whoever had a name that is claimed elsewhere is asked again, or has not answered.
+    /// The old address of a contested name is pinged again, or has not answered.
     AddressConflict(Arc<str>),
-    /// A ping sent for somebody else, by our sequence number, was not answered.
+    /// An indirect probe for another member times out; keyed by our sequence number.
     Forward(u32),
-    /// A stream must be done.
+    /// A stream times out.
     Stream(StreamId),
-    /// Who asks on a stream is told that this node is still there.
+    /// A keep-alive is due on a request stream.
     KeepAlive(StreamId),
-    /// A name look-up must be done.
+    /// A name look-up times out.
     Resolve(ResolveId),
-    /// Something must be written.
+    /// A write to disk times out.
     Persist(PersistId),
-    /// A query this node asked is over.
+    /// A query of this node ends.
     OpenQuery(QueryId),
     /// A received query may no longer be answered.
     PendingQuery(QueryId),
-    /// Something is to be done about a message that fits no datagram, by its hash.
+    /// The next step for a message too large for a datagram is due; keyed by its hash.
     Large(u64),
     /// A message waits to be sent on a stream.
     Transfers,
-    /// The next step of a checkup is due.
+    /// The next step of a diagnostic probe is due.
     DiagnosticProbe,
     /// The wait for a broadcast is over.
     Wait(u64),
-    /// The turn of a removal has come.
+    /// A queued removal is due.
     Removals,
-    /// A member that is leaving should be gone.
+    /// A leaving member should have left by now.
     StuckLeaving(Arc<str>),
-    /// A check's time has come.
+    /// A health check is due.
     Check(u64),
-    /// A check's output is told.
+    /// A check's new output is gossiped.
     Output(u64),
     /// An instance has been critical for too long, by this check.
     Deregister(u64),
 }
 
-/// What is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Due {
     Tick(Tick),
@@ -137,16 +136,16 @@ impl Entry {
 }
 
 /// All deadlines of a node.
-// What is asked for with each input comes first.
+// The fields that every input uses come first.
 #[repr(C)]
 #[derive(Clone, Debug)]
 pub(crate) struct Timers {
-    /// The earliest of `ticks`: asked for far more often than one changes.
+    /// The earliest of `ticks`, which is read far more often than it changes.
     first_tick: Time,
-    /// A binary heap whose entries know their place through `places`.
+    /// A binary heap; `indexes` maps each key to its entry.
     heap: Vec<Entry>,
     ticks: [Time; TICKS.len()],
-    places: HashMap<Key, usize, foldhash::fast::FixedState>,
+    indexes: HashMap<Key, usize, foldhash::fast::FixedState>,
     next_order: u64,
 }
 
@@ -156,15 +155,15 @@ impl Timers {
             ticks: [Time::MAX; TICKS.len()],
             first_tick: Time::MAX,
             heap: Vec::new(),
-            places: HashMap::with_hasher(foldhash::fast::FixedState::with_seed(hash_seed)),
+            indexes: HashMap::with_hasher(foldhash::fast::FixedState::with_seed(hash_seed)),
             next_order: 0,
         }
     }
 
-    /// Gives back memory that busier times needed.
+    /// Frees memory left from busier times.
     pub(crate) fn release_memory(&mut self) {
         self.heap.shrink_to(0);
-        self.places.shrink_to(0);
+        self.indexes.shrink_to(0);
     }
 
     /// The earliest deadline.
@@ -174,7 +173,7 @@ impl Timers {
         Some(self.first_tick.min(keyed)).filter(|at| *at != Time::MAX)
     }
 
-    /// Whether a deadline is at or before `now`. Asked with each input; mostly none is.
+    /// Whether a deadline is at or before `now`. Called for each input, and usually false.
     #[inline]
     pub(crate) fn is_due(&self, now: Time) -> bool {
         self.next().is_some_and(|at| at <= now)
@@ -203,29 +202,28 @@ impl Timers {
         self.cancel(&key);
         let order = self.next_order;
         self.next_order += 1;
-        let place = self.heap.len();
-        self.places.insert(key.clone(), place);
+        let index = self.heap.len();
+        self.indexes.insert(key.clone(), index);
         self.heap.push(Entry { at, order, key });
-        self.sift_up(place);
+        self.sift_up(index);
     }
 
-    /// Whether a deadline is set.
     pub(crate) fn is_set(&self, key: &Key) -> bool {
-        self.places.contains_key(key)
+        self.indexes.contains_key(key)
     }
 
     /// Drops a deadline; does nothing if it is not set.
     pub(crate) fn cancel(&mut self, key: &Key) {
-        let Some(place) = self.places.remove(key) else { return };
-        self.heap.swap_remove(place);
-        if place < self.heap.len() {
-            self.places.insert(self.heap[place].key.clone(), place);
-            let place = self.sift_up(place);
-            self.sift_down(place);
+        let Some(index) = self.indexes.remove(key) else { return };
+        self.heap.swap_remove(index);
+        if index < self.heap.len() {
+            self.indexes.insert(self.heap[index].key.clone(), index);
+            let index = self.sift_up(index);
+            self.sift_down(index);
         }
         if self.heap.is_empty() && self.heap.capacity() > 16 {
             self.heap = Vec::new();
-            self.places.shrink_to(0);
+            self.indexes.shrink_to(0);
         }
     }
 
@@ -236,8 +234,8 @@ impl Timers {
         }
         let keyed = self.heap.first().map_or(Time::MAX, |entry| entry.at);
         if self.first_tick <= keyed {
-            let place = self.ticks.iter().position(|at| *at == self.first_tick)?;
-            let tick = TICKS[place];
+            let index = self.ticks.iter().position(|at| *at == self.first_tick)?;
+            let tick = TICKS[index];
             self.clear_tick(tick);
             return Some(Due::Tick(tick));
         }
@@ -248,38 +246,38 @@ impl Timers {
 
     fn swap(&mut self, a: usize, b: usize) {
         self.heap.swap(a, b);
-        for place in [a, b] {
-            if let Some(known) = self.places.get_mut(&self.heap[place].key) {
-                *known = place;
+        for index in [a, b] {
+            if let Some(known) = self.indexes.get_mut(&self.heap[index].key) {
+                *known = index;
             }
         }
     }
 
-    fn sift_up(&mut self, mut place: usize) -> usize {
-        while place > 0 {
-            let parent = (place - 1) / 2;
-            if self.heap[parent].rank() <= self.heap[place].rank() {
+    fn sift_up(&mut self, mut index: usize) -> usize {
+        while index > 0 {
+            let parent = (index - 1) / 2;
+            if self.heap[parent].rank() <= self.heap[index].rank() {
                 break;
             }
-            self.swap(parent, place);
-            place = parent;
+            self.swap(parent, index);
+            index = parent;
         }
-        place
+        index
     }
 
-    fn sift_down(&mut self, mut place: usize) {
+    fn sift_down(&mut self, mut index: usize) {
         loop {
-            let children = [2 * place + 1, 2 * place + 2];
+            let children = [2 * index + 1, 2 * index + 2];
             let Some(least) =
                 children.into_iter().filter(|c| *c < self.heap.len()).min_by_key(|c| self.heap[*c].rank())
             else {
                 return;
             };
-            if self.heap[place].rank() <= self.heap[least].rank() {
+            if self.heap[index].rank() <= self.heap[least].rank() {
                 return;
             }
-            self.swap(place, least);
-            place = least;
+            self.swap(index, least);
+            index = least;
         }
     }
 }

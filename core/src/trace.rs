@@ -44,9 +44,9 @@ pub enum ProbeResult {
     AckedByStream,
     /// No ack came in time.
     Failed {
-        /// Helpers that said in time that they failed too.
+        /// Helpers that sent a nack in time.
         nacks: u8,
-        /// Helpers that were asked and understand nacks.
+        /// Helpers of this probe that support nacks.
         expected: u8,
     },
 }
@@ -62,7 +62,7 @@ pub enum Decision {
         /// The number that its ack has to carry.
         seq: u32,
     },
-    /// The target's ack is late: helpers are asked, and a stream is tried.
+    /// The target's ack is late: indirect probes and a ping over TCP start.
     ProbeLate {
         /// The member probed.
         target: Arc<str>,
@@ -90,9 +90,9 @@ pub enum Decision {
         /// Whether it was answered, and how.
         result: ProbeResult,
     },
-    /// SWIM's opinion of a member changed.
+    /// A member's SWIM state changed.
     State {
-        /// The member that the opinion is of.
+        /// The member's name.
         member: Arc<str>,
         /// The state held before; `None`: the member was unknown.
         before: Option<State>,
@@ -105,7 +105,7 @@ pub enum Decision {
     },
     /// The Serf layer's status of a member changed.
     Status {
-        /// The member that the status is of.
+        /// The member's name.
         member: Arc<str>,
         /// The status held before.
         before: Status,
@@ -146,16 +146,16 @@ pub enum Decision {
         /// Other members that had suspected it since the first.
         confirmations: u32,
     },
-    /// A name is claimed at another address, and nobody answers at the one that had it: it is free.
+    /// A name is claimed at another address, and its old address does not answer: the name is free.
     Silent {
         /// The name.
         member: Arc<str>,
         /// The address that does not answer.
         addr: SocketAddr,
     },
-    /// This node refuted what was said of it.
+    /// This node refuted a claim about itself.
     Refuted {
-        /// Who accused it; its own name where somebody holds another description of it.
+        /// The accuser; this node's own name if the claim was a differing alive message.
         from: Arc<str>,
         /// The state claimed; [`State::Alive`]: alive, but not as it describes itself.
         accusation: State,
@@ -177,15 +177,15 @@ pub enum Decision {
         member: Option<Arc<str>>,
         /// Packets that carried it.
         transmits: u32,
-        /// It was replaced by a newer one or found no room, rather than sent often enough.
+        /// It was superseded or evicted before it reached its retransmit limit.
         dropped: bool,
     },
-    /// SWIM has forgotten a member that was gone for long.
+    /// SWIM has forgotten a member that died or left long ago.
     Forgotten {
         /// The member forgotten.
         member: Arc<str>,
     },
-    /// This node wrote a record of its registry, and tells the others of it.
+    /// This node wrote a registry record, and gossips it.
     RecordWritten {
         /// The record's key.
         key: Box<Key>,
@@ -196,12 +196,12 @@ pub enum Decision {
     },
     /// A query about the cluster's keys arrived, to be answered by the node itself.
     KeyQuery {
-        /// What is asked for: `install-key`, `use-key`, `remove-key` or `list-keys`.
+        /// The operation: `install-key`, `use-key`, `remove-key` or `list-keys`.
         operation: &'static str,
     },
-    /// A change of keys that a query asked for was not made, or could not be kept.
+    /// A requested key change failed, or could not be persisted.
     KeyQueryFailed {
-        /// The error that the asker is told.
+        /// The error in the response.
         reason: Arc<str>,
     },
 }

@@ -1,6 +1,6 @@
-//! What a node remembers of trouble, for who looks for its cause (`core/docs/serf.md#evidence`).
+//! A node's log of recent problems, for diagnosis (`core/docs/serf.md#evidence`).
 //!
-//! A node that is well has nothing to remember, and no memory for it.
+//! A healthy node allocates nothing for it.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -14,11 +14,11 @@ use crate::evidence::Mismatch;
 use crate::holdings::ResourceUsage;
 use crate::time::Time;
 
-/// Members remembered at most. Whoever had trouble longest ago makes room.
+/// Maximum members in the log. The one with the oldest problem is evicted.
 const PEERS_MAX: usize = 32;
-/// Senders of refused input remembered at most. Whoever was refused least makes room, so that a flood with forged
-/// senders does not wash away who tries again and again.
-const MISFITS_MAX: usize = 16;
+/// Maximum senders of refused input. The least refused is evicted, so that a flood with forged senders does not
+/// displace a persistent one.
+const REFUSED_MAX: usize = 16;
 /// Bytes of a name that is remembered with a refusal.
 const ABOUT_MAX: usize = 64;
 /// How long trouble is remembered.
@@ -47,8 +47,8 @@ pub(crate) struct History(u32);
 impl History {
     const PROBES: u32 = 8;
 
-    const fn push(&mut self, answered: ProbeOutcome) {
-        self.0 = self.0 << 4 | answered as u32;
+    const fn push(&mut self, outcome: ProbeOutcome) {
+        self.0 = self.0 << 4 | outcome as u32;
     }
 
     /// Whether the member itself answered the last one.
@@ -56,9 +56,9 @@ impl History {
         self.0 & 0xf <= ProbeOutcome::Late as u32
     }
 
-    /// How many of them were answered so.
-    pub(crate) fn count(self, answered: ProbeOutcome) -> u8 {
-        let of = |nth: &u32| self.0 >> (4 * nth) & 0xf == answered as u32;
+    /// How many of them had this outcome.
+    pub(crate) fn count(self, outcome: ProbeOutcome) -> u8 {
+        let of = |nth: &u32| self.0 >> (4 * nth) & 0xf == outcome as u32;
         (0..Self::PROBES).filter(of).count() as u8
     }
 }
@@ -67,29 +67,29 @@ impl History {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Peer {
     pub(crate) history: History,
-    /// How often it held this node for failed.
+    /// How often it accused this node of having failed.
     pub(crate) accusations: u8,
     /// Whether it has pinged this node since the last probe that it did not answer, and before that: a bit each.
-    heard: u8,
+    pinged: u8,
     last: Time,
 }
 
 impl Peer {
-    fn probed(&mut self, answered: ProbeOutcome) {
-        self.history.push(answered);
-        self.heard = if self.history.is_direct() { 0 } else { self.heard << 1 & 0b11 };
+    fn probed(&mut self, outcome: ProbeOutcome) {
+        self.history.push(outcome);
+        self.pinged = if self.history.is_direct() { 0 } else { self.pinged << 1 & 0b11 };
     }
 
     /// Whether it pings this node, though it does not answer.
     pub(crate) const fn is_heard(&self) -> bool {
-        self.heard != 0
+        self.pinged != 0
     }
 }
 
-/// Somebody whose input was refused for what it is.
+/// A sender whose input was refused as incompatible.
 #[derive(Clone, Debug)]
 pub(crate) struct Refused {
-    /// Port 0: it came by a stream, whose port says nothing.
+    /// Port 0: it came over a stream, whose source port is ephemeral.
     pub(crate) source: SocketAddr,
     pub(crate) why: Mismatch,
     /// The member that it was about; empty: none.
@@ -98,7 +98,7 @@ pub(crate) struct Refused {
     last: Time,
 }
 
-/// When the process did not get to run.
+/// Periods in which the process was not scheduled.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stalls {
     pub(crate) longest: Duration,
@@ -106,9 +106,8 @@ pub(crate) struct Stalls {
     last: Time,
 }
 
-/// What there is to remember.
 #[derive(Clone, Debug, Default)]
-struct Book {
+struct Entries {
     peers: BTreeMap<Arc<str>, Peer>,
     refused: Vec<Refused>,
     stalls: Stalls,
@@ -116,33 +115,33 @@ struct Book {
 
 /// The trouble of the last minutes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct TroubleLog(Option<Box<Book>>);
+pub(crate) struct TroubleLog(Option<Box<Entries>>);
 
 impl TroubleLog {
     /// A probe has ended. Good answers count only where there was trouble.
-    pub(crate) fn probed(&mut self, now: Time, member: &Arc<str>, answered: ProbeOutcome) {
-        if answered != ProbeOutcome::InTime {
-            return self.trouble(now, member).probed(answered);
+    pub(crate) fn probed(&mut self, now: Time, member: &Arc<str>, outcome: ProbeOutcome) {
+        if outcome != ProbeOutcome::InTime {
+            return self.trouble(now, member).probed(outcome);
         }
-        let Some(book) = &mut self.0 else { return };
-        let Some(peer) = book.peers.get_mut(member) else { return };
-        peer.probed(answered);
+        let Some(entries) = &mut self.0 else { return };
+        let Some(peer) = entries.peers.get_mut(member) else { return };
+        peer.probed(outcome);
         if peer.history == History::default() && peer.accusations == 0 {
-            book.peers.remove(member);
+            entries.peers.remove(member);
         }
     }
 
     /// A member has pinged this node.
     pub(crate) fn heard(&mut self, member: &str) {
-        if let Some(book) = &mut self.0
-            && let Some(peer) = book.peers.get_mut(member)
+        if let Some(entries) = &mut self.0
+            && let Some(peer) = entries.peers.get_mut(member)
         {
-            // What comes from somebody who still answers says nothing of the time after.
-            peer.heard |= u8::from(!peer.history.is_direct());
+            // A ping from a member that still answers is no evidence about later failures.
+            peer.pinged |= u8::from(!peer.history.is_direct());
         }
     }
 
-    /// A member held this node for failed.
+    /// A member accused this node of having failed.
     pub(crate) fn accused(&mut self, now: Time, by: &Arc<str>) {
         let peer = self.trouble(now, by);
         peer.accusations = peer.accusations.saturating_add(1);
@@ -159,7 +158,6 @@ impl TroubleLog {
         peer
     }
 
-    /// Something was refused.
     pub(crate) fn refused(&mut self, now: Time, source: SocketAddr, reason: &Refusal) {
         let (why, about) = match reason {
             Refusal::Decrypt => (Mismatch::Key, ""),
@@ -175,15 +173,15 @@ impl TroubleLog {
             }
             _ => return,
         };
-        self.misfit(now, source, why, about);
+        self.record_mismatch(now, source, why, about);
     }
 
-    /// Somebody at another address has a member's name.
+    /// Another address claims a member's name.
     pub(crate) fn claimed(&mut self, now: Time, name: &str, at: SocketAddr) {
-        self.misfit(now, at, Mismatch::Name, name);
+        self.record_mismatch(now, at, Mismatch::Name, name);
     }
 
-    fn misfit(&mut self, now: Time, source: SocketAddr, why: Mismatch, about: &str) {
+    fn record_mismatch(&mut self, now: Time, source: SocketAddr, why: Mismatch, about: &str) {
         let about = if about.len() > ABOUT_MAX { "" } else { about };
         let refused = &mut self.0.get_or_insert_default().refused;
         let known = |it: &&mut Refused| it.source == source && it.why == why && *it.about == *about;
@@ -192,7 +190,7 @@ impl TroubleLog {
             known.last = now;
             return;
         }
-        if refused.len() >= MISFITS_MAX {
+        if refused.len() >= REFUSED_MAX {
             let rank = |nth: &usize| (refused[*nth].count, refused[*nth].last);
             let least = (0..refused.len()).min_by_key(rank);
             least.map(|least| refused.swap_remove(least));
@@ -200,7 +198,7 @@ impl TroubleLog {
         refused.push(Refused { source, why, about: about.into(), count: 1, last: now });
     }
 
-    /// The process did not get to run for so long, though something was due.
+    /// The process was not scheduled for this long while a timer was due.
     pub(crate) fn stalled(&mut self, now: Time, time: Duration) {
         let stalls = &mut self.0.get_or_insert_default().stalls;
         stalls.longest = stalls.longest.max(time);
@@ -208,43 +206,41 @@ impl TroubleLog {
         stalls.last = now;
     }
 
-    /// Forgets what is over, and gives back its memory.
+    /// Drops expired entries and frees their memory.
     pub(crate) fn release_memory(&mut self, now: Time) {
-        let Some(book) = &mut self.0 else { return };
+        let Some(entries) = &mut self.0 else { return };
         let is_kept = |last: Time| now.since(last) <= RETENTION;
-        book.peers.retain(|_, peer| is_kept(peer.last));
-        book.refused.retain(|refused| is_kept(refused.last));
-        if !is_kept(book.stalls.last) {
-            book.stalls = Stalls::default();
+        entries.peers.retain(|_, peer| is_kept(peer.last));
+        entries.refused.retain(|refused| is_kept(refused.last));
+        if !is_kept(entries.stalls.last) {
+            entries.stalls = Stalls::default();
         }
-        if book.peers.is_empty() && book.refused.is_empty() && book.stalls.count == 0 {
+        if entries.peers.is_empty() && entries.refused.is_empty() && entries.stalls.count == 0 {
             self.0 = None;
         }
     }
 
     /// The members with whom there was trouble, by name.
     pub(crate) fn peers(&self) -> impl Iterator<Item = (&Arc<str>, &Peer)> {
-        self.0.iter().flat_map(|book| &book.peers)
+        self.0.iter().flat_map(|entries| &entries.peers)
     }
 
-    /// What is known of a member.
     pub(crate) fn peer(&self, name: &str) -> Option<&Peer> {
         self.0.as_ref()?.peers.get(name)
     }
 
-    /// Whose input was refused.
     pub(crate) fn misfits(&self) -> &[Refused] {
-        self.0.as_ref().map_or(&[], |book| &book.refused)
+        self.0.as_ref().map_or(&[], |entries| &entries.refused)
     }
 
     pub(crate) fn stalls(&self) -> Stalls {
-        self.0.as_ref().map_or_else(Stalls::default, |book| book.stalls)
+        self.0.as_ref().map_or_else(Stalls::default, |entries| entries.stalls)
     }
 
     pub(crate) fn holdings(&self) -> [ResourceUsage; 2] {
         [
             ResourceUsage::new("members with trouble", self.peers().count(), PEERS_MAX),
-            ResourceUsage::new("senders of refused input", self.misfits().len(), MISFITS_MAX),
+            ResourceUsage::new("senders of refused input", self.misfits().len(), REFUSED_MAX),
         ]
     }
 }
@@ -265,70 +261,66 @@ mod tests {
 
     #[test]
     fn only_trouble_takes_memory_and_good_answers_end_it() {
-        let (mut notes, b): (TroubleLog, Arc<str>) = (TroubleLog::default(), "b".into());
-        notes.probed(secs(1), &b, ProbeOutcome::InTime);
-        notes.heard("b");
-        assert!(notes.0.is_none(), "nothing happened");
-        notes.probed(secs(2), &b, ProbeOutcome::Late);
-        notes.heard("b");
-        assert!(!notes.peer("b").unwrap().is_heard(), "it answers");
-        notes.probed(secs(3), &b, ProbeOutcome::ByHelper);
-        assert!(!notes.peer("b").unwrap().is_heard(), "it was heard while it answered");
-        notes.heard("b");
-        let peer = *notes.peer("b").expect("it had trouble");
+        let (mut log, b): (TroubleLog, Arc<str>) = (TroubleLog::default(), "b".into());
+        log.probed(secs(1), &b, ProbeOutcome::InTime);
+        log.heard("b");
+        assert!(log.0.is_none(), "nothing happened");
+        log.probed(secs(2), &b, ProbeOutcome::Late);
+        log.heard("b");
+        assert!(!log.peer("b").unwrap().is_heard(), "it answers");
+        log.probed(secs(3), &b, ProbeOutcome::ByHelper);
+        assert!(!log.peer("b").unwrap().is_heard(), "it pinged while it still answered");
+        log.heard("b");
+        let peer = *log.peer("b").expect("it had trouble");
         let counts = [ProbeOutcome::InTime, ProbeOutcome::Late, ProbeOutcome::ByHelper]
             .map(|it| peer.history.count(it));
         assert_eq!((counts, peer.is_heard()), ([6, 1, 1], true));
-        let heard = [(); 2].map(|()| {
-            notes.probed(secs(3), &b, ProbeOutcome::ByHelper);
-            notes.peer("b").unwrap().is_heard()
+        let pinged = [(); 2].map(|()| {
+            log.probed(secs(3), &b, ProbeOutcome::ByHelper);
+            log.peer("b").unwrap().is_heard()
         });
-        assert_eq!(heard, [true, false], "who has not been heard for two probes is not");
-        (0..8).for_each(|n| notes.probed(secs(4 + n), &b, ProbeOutcome::InTime));
-        assert!(notes.peer("b").is_none(), "eight good answers in a row");
-        notes.release_memory(secs(12));
-        assert!(notes.0.is_none());
+        assert_eq!(pinged, [true, false], "a ping counts for two probes");
+        (0..8).for_each(|n| log.probed(secs(4 + n), &b, ProbeOutcome::InTime));
+        assert!(log.peer("b").is_none(), "eight good answers in a row");
+        log.release_memory(secs(12));
+        assert!(log.0.is_none());
     }
 
     #[test]
     fn it_is_over_after_three_minutes() {
-        let mut notes = TroubleLog::default();
-        notes.accused(secs(1), &"b".into());
-        notes.refused(secs(2), addr(9), &Refusal::Decrypt);
-        notes.stalled(secs(3), Duration::from_secs(2));
-        notes.release_memory(secs(181));
-        assert_eq!((notes.peers().count(), notes.misfits().len(), notes.stalls().count), (1, 1, 1));
-        notes.release_memory(secs(182));
-        assert_eq!((notes.peers().count(), notes.misfits().len(), notes.stalls().count), (0, 1, 1));
-        notes.release_memory(secs(184));
-        assert!(notes.0.is_none());
+        let mut log = TroubleLog::default();
+        log.accused(secs(1), &"b".into());
+        log.refused(secs(2), addr(9), &Refusal::Decrypt);
+        log.stalled(secs(3), Duration::from_secs(2));
+        log.release_memory(secs(181));
+        assert_eq!((log.peers().count(), log.misfits().len(), log.stalls().count), (1, 1, 1));
+        log.release_memory(secs(182));
+        assert_eq!((log.peers().count(), log.misfits().len(), log.stalls().count), (0, 1, 1));
+        log.release_memory(secs(184));
+        assert!(log.0.is_none());
     }
 
-    /// Whoever knocks again and again is known in spite of a flood with forged senders.
+    /// A persistent sender stays in the log despite a flood with forged senders.
     #[test]
     fn what_others_can_make_grow_is_bounded() {
-        let mut notes = TroubleLog::default();
+        let mut log = TroubleLog::default();
         for n in 0..10 {
-            notes.refused(secs(n), addr(7), &Refusal::Decrypt);
+            log.refused(secs(n), addr(7), &Refusal::Decrypt);
         }
         for n in 0..1000 {
-            notes.refused(secs(10), addr(1000 + n), &Refusal::Label);
-            notes.accused(secs(10 + n as u64), &format!("n{n}").as_str().into());
+            log.refused(secs(10), addr(1000 + n), &Refusal::Label);
+            log.accused(secs(10 + n as u64), &format!("n{n}").as_str().into());
         }
-        assert!(notes.misfits().iter().any(|it| it.source == addr(7) && it.count == 10));
-        assert!(
-            notes.holdings().iter().all(|holding| holding.held == holding.most),
-            "{:?}",
-            notes.holdings()
-        );
-        assert!(notes.peer("n999").is_some() && notes.peer("n0").is_none());
+        assert!(log.misfits().iter().any(|it| it.source == addr(7) && it.count == 10));
+        assert!(log.holdings().iter().all(|holding| holding.held == holding.most), "{:?}", log.holdings());
+        assert!(log.peer("n999").is_some() && log.peer("n0").is_none());
     }
 
     #[test]
-    fn refusals_of_a_busy_node_say_nothing_of_their_senders() {
-        let mut notes = TroubleLog::default();
-        notes.refused(secs(1), addr(1), &Refusal::Full("the table of streams"));
-        notes.refused(secs(1), addr(1), &Refusal::StreamTimedOut);
-        assert!(notes.0.is_none());
+    fn refusals_of_a_busy_node_are_not_logged() {
+        let mut log = TroubleLog::default();
+        log.refused(secs(1), addr(1), &Refusal::Full("the table of streams"));
+        log.refused(secs(1), addr(1), &Refusal::StreamTimedOut);
+        assert!(log.0.is_none());
     }
 }

@@ -19,7 +19,7 @@ pub struct View {
     members: Trie<Member>,
     /// How many members have a status other than `None`.
     known: usize,
-    /// How many members are alive or suspect and told on the rings.
+    /// How many members are alive or suspect and take part in ring gossip.
     on_rings: u32,
     /// How many of those take part in fast failure detection.
     with_fast_detection: u32,
@@ -30,7 +30,7 @@ pub struct View {
 }
 
 impl View {
-    /// The view of a node that knows nobody, not even itself.
+    /// An empty view, without even the local node.
     pub(crate) fn new(hash_seed: u64, local: Arc<str>) -> Self {
         View {
             members: Trie::new(),
@@ -73,7 +73,7 @@ impl View {
         self.find(name).filter(|member| known(member))
     }
 
-    /// All members the application knows of. Their order is another one at each member: to choose members by their order, use
+    /// All members the application knows of. The order differs between members: to choose members by their order, use
     /// [`ranked`](Self::ranked).
     #[must_use]
     pub fn iter(&self) -> Members<'_> {
@@ -116,7 +116,7 @@ impl View {
         self.members.same(&other.members)
     }
 
-    /// How many members are alive or suspect and told on the rings.
+    /// How many members are alive or suspect and take part in ring gossip.
     pub(crate) const fn on_rings(&self) -> usize {
         self.on_rings as usize
     }
@@ -143,7 +143,7 @@ impl View {
         View { local, ..self.clone() }
     }
 
-    /// The place of a name, for [`Member`]s to be put in.
+    /// The hash that a [`Member`] of this name must have in this view.
     pub(crate) fn hash_of(&self, name: &str) -> u64 {
         name_hash(self.hash_seed, name)
     }
@@ -153,8 +153,7 @@ impl View {
         self.members.get(self.hash_of(name), name)
     }
 
-    /// Puts a member in the place of the one of its name, and returns that one. An equal member
-    /// changes nothing.
+    /// Inserts a member, and returns the one that it replaces. An equal member changes nothing.
     pub(crate) fn upsert(&mut self, member: Member, pool: Option<&mut Pool<Member>>) -> Option<Member> {
         debug_assert_eq!(member.hash, self.hash_of(member.name()), "the hash of another seed");
         self.known += usize::from(known(&member));
@@ -166,7 +165,6 @@ impl View {
         old
     }
 
-    /// Forgets a member.
     pub(crate) fn remove(&mut self, name: &str, pool: Option<&mut Pool<Member>>) -> Option<Member> {
         let old = self.members.remove(self.hash_of(name), name, pool);
         self.uncount(old.as_ref());
@@ -355,13 +353,13 @@ mod tests {
         assert!(!published.same(&view));
         assert_eq!((published.len(), view.len()), (100, 50));
         assert_eq!(published.iter().count(), 100);
-        let mut gone = 0;
-        published.all().diff(view.all(), |old, new| gone += u32::from(old.is_some() && new.is_none()));
-        assert_eq!(gone, 50);
+        let mut removed = 0;
+        published.all().diff(view.all(), |old, new| removed += u32::from(old.is_some() && new.is_none()));
+        assert_eq!(removed, 50);
     }
 
     #[test]
-    fn whatever_tells_members_apart_tells_their_digests_apart() {
+    fn members_that_differ_have_different_digests() {
         let view = View::new(1, "a".into());
         let base = member(&view, "a", State::Alive, Status::Alive);
         let who = |change: &dyn Fn(&mut Identity)| {

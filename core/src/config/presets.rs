@@ -22,7 +22,7 @@ const fn secs(n: u64) -> Duration {
 pub(super) const DAY: Duration = secs(24 * 60 * 60);
 
 impl Config {
-    /// For one local network: the original's `lan` profile.
+    /// For one local network: Serf's `lan` profile.
     #[must_use]
     pub fn lan(name: impl Into<String>, advertise: SocketAddr) -> Self {
         Config {
@@ -139,7 +139,7 @@ impl Config {
         }
     }
 
-    /// For networks between sites: the original's `wan` profile.
+    /// For networks between sites: Serf's `wan` profile.
     #[must_use]
     pub fn wan(name: impl Into<String>, advertise: SocketAddr) -> Self {
         let mut config = Self::lan(name, advertise);
@@ -155,7 +155,7 @@ impl Config {
         config
     }
 
-    /// For one host: the original's `local` profile.
+    /// For one host: Serf's `local` profile.
     #[must_use]
     pub fn local(name: impl Into<String>, advertise: SocketAddr) -> Self {
         let mut config = Self::lan(name, advertise);

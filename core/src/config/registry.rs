@@ -1,4 +1,4 @@
-//! What the registry can be told.
+//! Settings of the registry.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -11,37 +11,35 @@ use crate::registry::service::Text;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Registry {
-    /// Keep a registry, and exchange it with those members that do too; default off: without it a
-    /// node says and sends exactly what a Serf agent does, which is what recordings of agents and
-    /// digests of simulated clusters hold it to. On, three bytes behind the tags tell the others.
+    /// Replicate a registry with the members that also have one, default off. Without it a node sends exactly what a
+    /// Serf agent does, as recorded traffic and simulation digests verify. With it, three bytes after the tags announce
+    /// the registry.
     pub enabled: bool,
-    /// Number of this run: greater than that of any run before; default 0. Best is the time of day in milliseconds
-    /// at the start, which `tidings-tokio` takes in place of 0: then the time of TTL checks goes on while the agent
-    /// is off.
+    /// Number of this run, greater than that of any earlier run; default 0. Use the wall-clock start time in
+    /// milliseconds, as `tidings-tokio` does instead of 0: then TTL checks count the agent's downtime.
     pub generation: u64,
-    /// Have each registration written (as [`Persist::Registry`](crate::Persist::Registry)) before it
-    /// is confirmed, default off: with the process goes what was registered.
+    /// Persist each registration (as [`Persist::Registry`](crate::Persist::Registry)) before confirming it, default
+    /// off: registrations end with the process.
     pub durable: bool,
-    /// What this agent says of itself.
+    /// This agent's node record.
     pub node: Option<Box<NodeInfo>>,
     /// IDs and names of instances, default none, that only
     /// [`Announce`](crate::registry::command::RegistryCommand::Announce) registers here.
     pub reserved: Vec<Text>,
-    /// Records held at most, default 1,048,576; what is registered here finds room beyond that.
+    /// Maximum number of records, default 1,048,576; local registrations may exceed it.
     pub records_max: usize,
-    /// Bytes that records may take in memory, default 512 MiB; what is registered here finds room beyond that.
+    /// Maximum bytes of records in memory, default 512 MiB; local registrations may exceed it.
     pub records_bytes_max: usize,
     /// Records registered at this agent at most, default 65,536.
     pub own_records_max: usize,
-    /// Deletions remembered at most, default 65,536; the oldest go first.
+    /// Maximum number of tombstones, default 65,536; the oldest are evicted first.
     pub tombstones_max: usize,
-    /// How long deletions are remembered, default 72 h: longer than any partition that is to heal
-    /// without what was deleted coming back for a moment.
+    /// Lifetime of tombstones, default 72 h. After a longer partition, deleted records may briefly reappear.
     pub tombstone_for: Duration,
-    /// What comes of checks besides their states is not kept, default off.
+    /// Store only the status of checks, not their output, default off.
     pub discard_output: bool,
-    /// How long a change of a check's output alone may wait to be told, default 5 min. Only those of a check whose
-    /// output changes all the time do.
+    /// Longest delay before a change of only a check's output is gossiped, default 5 min. It applies only to output
+    /// that changes constantly.
     pub output_interval: Duration,
 }
 

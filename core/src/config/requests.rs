@@ -5,10 +5,10 @@
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Requests {
-    /// Ask others and be asked, default off. The others are told so beside that there is a registry, so that one is
-    /// needed ([`registry.enabled`](super::Registry::enabled)).
+    /// Send and accept requests, default off. Support is announced in the registry's marker, so this needs
+    /// [`registry.enabled`](super::Registry::enabled).
     pub enabled: bool,
-    /// Own requests that may be under way, and as many of others, default 1024; more are refused.
+    /// Maximum open requests in each direction, default 1024; more are refused.
     pub open_max: u16,
     /// Those among them that go to one member, or come from one, default 256.
     pub per_member_max: u16,

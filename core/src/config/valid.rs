@@ -1,4 +1,4 @@
-//! What each setting may be.
+//! Validation of settings.
 
 use alloc::format;
 
@@ -7,14 +7,14 @@ use super::{Config, valid_name};
 use crate::error::ConfigError;
 use crate::wire::limits::{LARGE_MAX, USER_EVENT_MAX};
 
-/// Bytes that an event takes at most beside its name and payload where it is remembered.
+/// Maximum bytes that a buffered event takes besides its name and payload.
 const EVENT_OVERHEAD: usize = 256;
 
 impl Config {
-    /// Checks every field against what it may be.
+    /// Checks that every field is within its range.
     ///
     /// # Errors
-    /// The first field that cannot work, with what is allowed.
+    /// The first invalid field, with its allowed values.
     pub fn validate(&self) -> Result<(), ConfigError> {
         match self.protocol {
             0..2 => return Err(ConfigError::ProtocolTooLow(self.protocol)),
@@ -71,7 +71,7 @@ impl Config {
         if self.probe.timeout > self.probe.interval {
             return field("probe.timeout", "must not be longer than `probe.interval`");
         }
-        // A label stands in every packet, beside the least that must fit.
+        // Every packet carries the label in addition to the minimum payload.
         let packet_min = 256 + crate::wire::label::overhead(&self.security.label);
         let counts: [(&'static str, usize, usize, usize); 14] = [
             ("probe.indirect_checks", self.probe.indirect_checks, 0, 64),
@@ -97,7 +97,7 @@ impl Config {
                 });
             }
         }
-        // An event that cannot be remembered is not delivered either.
+        // An event that does not fit the buffer is not delivered.
         let needed = self.events.size_limit + EVENT_OVERHEAD;
         if self.events.size_limit > USER_EVENT_MAX && self.events.buffer_bytes_max < needed {
             let held = self.events.buffer_bytes_max;

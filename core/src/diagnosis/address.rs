@@ -7,107 +7,111 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv4Addr};
 
-use super::case::{Analysis, Report};
-use super::reachability::is_deaf;
+use super::analysis::{Analysis, Report};
+use super::reachability::is_unacked;
 use super::{HostNetwork, ProblemKind, StreamTrial};
 
 /// The address that Debian and Ubuntu give the host's own name in `/etc/hosts`.
 const DEBIAN_HOSTNAME: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 1, 1));
 
-pub(super) fn judge(case: &mut Analysis<'_>) {
-    lost(case);
-    loopback(case);
-    foreign(case);
-    families(case);
+pub(super) fn judge(analysis: &mut Analysis<'_>) {
+    lost(analysis);
+    loopback(analysis);
+    foreign(analysis);
+    families(analysis);
 }
 
-fn ip(case: &Analysis<'_>, who: usize) -> IpAddr {
-    case.member(who).addr.ip()
+fn ip(analysis: &Analysis<'_>, who: usize) -> IpAddr {
+    analysis.member(who).addr.ip()
 }
 
-fn network(case: &Analysis<'_>, who: usize) -> HostNetwork {
-    case.said.get(&who).map(|said| said.network).unwrap_or_default()
+fn network(analysis: &Analysis<'_>, who: usize) -> HostNetwork {
+    analysis.by_member.get(&who).map(|report| report.network).unwrap_or_default()
 }
 
-fn find(case: &mut Analysis<'_>, who: usize, by: usize, seen: String, advice: &str) {
-    case.find(ProblemKind::Address, &[who], &[by], seen, advice.to_owned());
-    case.discredit(who);
+fn find(analysis: &mut Analysis<'_>, who: usize, by: usize, seen: String, advice: &str) {
+    analysis.find(ProblemKind::Address, &[who], &[by], seen, advice.to_owned());
+    analysis.discredit(who);
 }
 
 /// Hosts that no longer have the address that their agent uses.
-fn lost(case: &mut Analysis<'_>) {
-    for (who, _) in case.present() {
-        let Some(lost) = network(case, who).lost else { continue };
+fn lost(analysis: &mut Analysis<'_>) {
+    for (who, _) in analysis.present() {
+        let Some(lost) = network(analysis, who).lost else { continue };
         let seen = format!("Its host no longer has the address {lost}, which its agent uses.");
         let advice = "Give the address back to the host, or restart the agent with the new one (-bind, -advertise). \
                       An agent that is given no address follows that of its host.";
-        find(case, who, who, seen, advice);
+        find(analysis, who, who, seen, advice);
     }
 }
 
 /// Loopback addresses, unless the cluster runs on one host.
-fn loopback(case: &mut Analysis<'_>) {
-    let is_local = |who: &usize| ip(case, *who).is_loopback();
+fn loopback(analysis: &mut Analysis<'_>) {
+    let is_local = |who: &usize| ip(analysis, *who).is_loopback();
     let (mut local, remote): (Vec<usize>, Vec<usize>) =
-        case.present().map(|(who, _)| who).partition(is_local);
-    let mut answered = case.reports.iter().filter(|it| it.peer.small > 0);
+        analysis.present().map(|(who, _)| who).partition(is_local);
+    let mut answered = analysis.reports.iter().filter(|it| it.peer.small > 0);
     if answered.any(|it| remote.is_empty() || is_local(&it.from) != is_local(&it.about)) {
         return;
     }
     if remote.is_empty() {
         // Any other loopback address was chosen on purpose.
-        local.retain(|who| ip(case, *who) == DEBIAN_HOSTNAME);
+        local.retain(|who| ip(analysis, *who) == DEBIAN_HOSTNAME);
     }
     for who in local {
-        let seen =
-            format!("It advertises the loopback address {}, which no other host can reach.", ip(case, who));
+        let seen = format!(
+            "It advertises the loopback address {}, which no other host can reach.",
+            ip(analysis, who)
+        );
         let advice = "Restart its agent with an address of its network (-bind, -advertise). If a host name is given \
                       there, /etc/hosts resolves it to this address, as Debian and Ubuntu do by default.";
-        find(case, who, case.asker, seen, advice);
+        find(analysis, who, analysis.originator, seen, advice);
     }
 }
 
 /// Addresses that are not the host's own, and that nothing forwards to it.
-fn foreign(case: &mut Analysis<'_>) {
-    for (who, member) in case.present() {
-        if !network(case, who).advertises_foreign || case.blamed.contains(&who) {
+fn foreign(analysis: &mut Analysis<'_>) {
+    for (who, member) in analysis.present() {
+        if !network(analysis, who).advertises_foreign || analysis.blamed.contains(&who) {
             continue;
         }
         // Acks go to the advertised address; the answer on a connection does not.
-        let misses_acks =
-            |it: &Report<'_>| it.from == who && is_deaf(it.peer) && it.peer.stream == StreamTrial::Answered;
-        if case.open_reports().any(misses_acks) && case.partners(who).is_empty() {
+        let misses_acks = |it: &Report<'_>| {
+            it.from == who && is_unacked(it.peer) && it.peer.stream == StreamTrial::Answered
+        };
+        if analysis.open_reports().any(misses_acks) && analysis.partners(who).is_empty() {
             let addr = member.addr;
             let seen =
                 format!("It advertises {addr}, which is no address of its host, and receives no acks there.");
             let advice = "Correct its -advertise. Behind NAT or in a container, forward that port to it for UDP and TCP.";
-            find(case, who, who, seen, advice);
+            find(analysis, who, who, seen, advice);
         }
     }
 }
 
 /// IPv4 and IPv6 members that cannot reach each other. Those of the rarer family are at fault.
-fn families(case: &mut Analysis<'_>) {
-    let is_v6 = |who: usize| ip(case, who).is_ipv6();
+fn families(analysis: &mut Analysis<'_>) {
+    let is_v6 = |who: usize| ip(analysis, who).is_ipv6();
     let cannot_send = |from: usize, to: usize| {
-        let network = network(case, from);
+        let network = network(analysis, from);
         if is_v6(to) { network.lacks_ipv6 } else { network.lacks_ipv4 }
     };
     let mixed: Vec<&Report<'_>> =
-        case.open_reports().filter(|it| is_v6(it.from) != is_v6(it.about)).collect();
+        analysis.open_reports().filter(|it| is_v6(it.from) != is_v6(it.about)).collect();
     let dual_stack: BTreeSet<usize> =
         mixed.iter().filter(|it| it.peer.small > 0).flat_map(|it| [it.from, it.about]).collect();
-    // A member that lacks the family of the one that asked cannot send it its testimony either.
+    // A member without the originator's address family cannot send it a report either.
     let seems_single_stack = |it: &Report<'_>| {
         it.peer.stream == StreamTrial::Answered
-            && !case.said.contains_key(&it.about)
+            && !analysis.by_member.contains_key(&it.about)
             && !dual_stack.contains(&it.about)
-            && case.witnesses(it.about, is_deaf).iter().all(|by| is_v6(*by) != is_v6(it.about))
+            && analysis.reporters_of(it.about, is_unacked).iter().all(|by| is_v6(*by) != is_v6(it.about))
     };
-    let (v6, v4): (Vec<usize>, Vec<usize>) = case.present().map(|(who, _)| who).partition(|who| is_v6(*who));
+    let (v6, v4): (Vec<usize>, Vec<usize>) =
+        analysis.present().map(|(who, _)| who).partition(|who| is_v6(*who));
     let is_v6_rare = v6.len() <= v4.len();
     let (mut odd, mut others, mut by) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    for it in mixed.into_iter().filter(|it| is_deaf(it.peer)) {
+    for it in mixed.into_iter().filter(|it| is_unacked(it.peer)) {
         if cannot_send(it.from, it.about) || cannot_send(it.about, it.from) || seems_single_stack(it) {
             for end in [it.from, it.about] {
                 if is_v6(end) == is_v6_rare { &mut odd } else { &mut others }.insert(end);
@@ -120,14 +124,14 @@ fn families(case: &mut Analysis<'_>) {
     }
     let (odd, others) = (Vec::from_iter(odd), Vec::from_iter(others));
     let (rare, common) = if is_v6_rare { ("IPv6", "IPv4") } else { ("IPv4", "IPv6") };
-    let (few, many) = (case.listed(&odd), case.listed(&others));
+    let (few, many) = (analysis.listed(&odd), analysis.listed(&others));
     let seen = format!("No datagram passes between {rare} ({few}) and {common} ({many}).");
     let advice = format!(
         "Have {few} advertise {common} as well (-bind, -advertise), or give all hosts both kinds of address and \
          let their agents listen on both (-bind=[::])."
     );
-    case.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
+    analysis.find(ProblemKind::AddressFamily, &odd, &by, seen, advice);
     for who in odd {
-        case.discredit(who);
+        analysis.discredit(who);
     }
 }

@@ -1,13 +1,13 @@
-//! Who is at fault, if some pairs do not get on.
+//! Finds the faulty members, given the pairs that fail to communicate.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// Those that are found guilty at most, and pairs beside them. Beyond that the whole network is at fault.
-const GUILTY_MAX: usize = 64;
+/// Maximum number of faulty members, and of faulty links. Beyond that the entire network is at fault.
+const FAULTY_MAX: usize = 64;
 
-/// Two that have to do with each other, and how often that failed.
+/// Two members, and how often their communication failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pair {
     pub(super) a: usize,
@@ -16,13 +16,13 @@ pub(super) struct Pair {
     pub(super) tried: u32,
 }
 
-/// Takes out, one after the other, whoever fails most with others, so that those are cleared whose only trouble was
-/// with it: it fails with two at least, and in a share of its trials that is not `small`. Returns the guilty, and the
-/// pairs that fail for a reason of their own.
+/// Repeatedly removes the member that fails most, which clears those that failed only with it. It must fail with at
+/// least two others, and in a share of attempts that is not `small`. Returns the faulty members and the pairs that
+/// still fail.
 pub(super) fn find_faulty(mut pairs: Vec<Pair>, small: impl Fn(u32, u32) -> bool) -> (Vec<usize>, Vec<Pair>) {
-    let mut guilty = Vec::new();
-    while guilty.len() < GUILTY_MAX {
-        // With how many it fails; failures and trials in all.
+    let mut faulty = Vec::new();
+    while faulty.len() < FAULTY_MAX {
+        // Per member: failing partners, failures, attempts.
         let mut records: BTreeMap<usize, (u32, u32, u32)> = BTreeMap::new();
         for Pair { a, b, failed, tried } in &pairs {
             for one in [a, b] {
@@ -41,11 +41,11 @@ pub(super) fn find_faulty(mut pairs: Vec<Pair>, small: impl Fn(u32, u32) -> bool
             .max_by_key(|(one, (with, failed, tried))| (share(*failed, *tried), *with, Reverse(*one)));
         let Some((worst, _)) = worst else { break };
         pairs.retain(|pair| pair.a != worst && pair.b != worst);
-        guilty.push(worst);
+        faulty.push(worst);
     }
     pairs.retain(|pair| pair.failed > 0 && !small(pair.failed, pair.tried));
-    pairs.truncate(GUILTY_MAX);
-    (guilty, pairs)
+    pairs.truncate(FAULTY_MAX);
+    (faulty, pairs)
 }
 
 /// Less than half: for trials that either work or do not.
@@ -57,14 +57,14 @@ pub(super) const fn minority(failed: u32, tried: u32) -> bool {
 mod tests {
     use super::*;
 
-    /// All pairs among `n`, of which those fail that `fails` says.
+    /// All pairs among `n` members; `fails` selects the failing ones.
     fn pairs(n: usize, fails: impl Fn(usize, usize) -> bool) -> Vec<Pair> {
         let all = (0..n).flat_map(|a| (a + 1..n).map(move |b| (a, b)));
         all.map(|(a, b)| Pair { a, b, failed: u32::from(fails(a, b)), tried: 1 }).collect()
     }
 
     #[test]
-    fn who_fails_with_many_is_guilty_and_others_are_cleared() {
+    fn a_member_that_fails_with_many_is_faulty_and_clears_the_others() {
         type Fails = fn(usize, usize) -> bool;
         let cases: [(usize, Fails, &[usize], usize); 7] = [
             (5, |_, _| false, &[], 0),
@@ -75,10 +75,10 @@ mod tests {
             (5, |a, b| (a, b) == (1, 3), &[], 1),
             (7, |a, b| b == 6 || (a, b) == (1, 3), &[6], 1),
         ];
-        for (n, fails, guilty, links) in cases {
+        for (n, fails, faulty, links) in cases {
             let (mut found, left) = find_faulty(pairs(n, fails), minority);
             found.sort_unstable();
-            assert_eq!((&found[..], left.len()), (guilty, links), "{n} members");
+            assert_eq!((&found[..], left.len()), (faulty, links), "{n} members");
         }
     }
 
@@ -88,9 +88,9 @@ mod tests {
         let few = |failed: u32, tried: u32| failed < 3 || 10 * failed < tried;
         // Half of all that 2 sends or gets is lost; a single packet between others.
         let all = [pair(0, 1, 1), pair(0, 2, 6), pair(1, 2, 5), pair(0, 3, 0), pair(1, 3, 0), pair(2, 3, 7)];
-        let (guilty, links) = find_faulty(all.into(), few);
-        assert_eq!((&guilty[..], links.len()), (&[2][..], 0));
-        let (guilty, links) = find_faulty([pair(0, 1, 6), pair(0, 2, 0), pair(1, 2, 0)].into(), few);
-        assert_eq!((guilty.len(), links.len()), (0, 1));
+        let (faulty, links) = find_faulty(all.into(), few);
+        assert_eq!((&faulty[..], links.len()), (&[2][..], 0));
+        let (faulty, links) = find_faulty([pair(0, 1, 6), pair(0, 2, 0), pair(1, 2, 0)].into(), few);
+        assert_eq!((faulty.len(), links.len()), (0, 1));
     }
 }

@@ -1,15 +1,15 @@
-//! A finding: what is wrong, with whom, on what it rests, and what to do about it.
+//! A finding: the problem, the affected members, the evidence and the advice.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// Something that is wrong.
+/// A diagnosed problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What it is.
+    /// The kind of problem.
     pub trouble: ProblemKind,
-    /// With whom: names of members, or the address of somebody who is none. Where two are named, it is between them.
+    /// Names of the affected members, or the address of a non-member. Two names mean the link between them.
     pub members: Vec<String>,
     /// What was seen, as a sentence.
     pub seen: String,
@@ -17,27 +17,27 @@ pub struct Finding {
     pub by: Vec<String>,
     /// What to do about it, in a sentence.
     pub advice: String,
-    /// It was so in the last minutes, and is no longer.
+    /// The problem occurred in the last minutes, and has ended.
     pub past: bool,
 }
 
-/// The kinds of trouble, in the order in which to look into them; those about addresses come before all others.
+/// The kinds of problems, in the order in which to investigate them; address problems come before all others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum ProblemKind {
-    /// The member that asked reaches nobody.
+    /// The originator reaches no member.
     Isolated,
-    /// Nobody reaches the member, in any way.
+    /// No member reaches this one, by UDP or TCP.
     Unreachable,
     /// The member's host answers, its agent does not run.
     Down,
-    /// The member's agent accepts connections and says nothing.
+    /// The member's agent accepts connections and does not answer.
     Hangs,
-    /// Two have one name.
+    /// Two hosts use one name.
     SharedName,
-    /// Two advertise one address.
+    /// Two members advertise one address.
     SharedAddress,
-    /// Somebody's encryption keys are not those of the others.
+    /// A sender's encryption keys differ from those of the others.
     Keys,
     /// Datagrams do not pass.
     Udp,
@@ -53,11 +53,11 @@ pub enum ProblemKind {
     Slow,
     /// A queue or table is nearly full.
     Queue,
-    /// The time of day is not that of the others.
+    /// The member's clock is skewed.
     Clock,
-    /// Somebody is refused: another version, label, data centre or network.
+    /// A sender is refused for its version, label, data centre or network.
     Refused,
-    /// A member is held failed whose address another one has now.
+    /// Another member now has the address of a failed one.
     FormerName,
     /// Members were not reached at times.
     Unsteady,

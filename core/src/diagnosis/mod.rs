@@ -1,9 +1,9 @@
-//! What is wrong with a cluster, and with whom.
+//! Diagnoses cluster problems, and names the members at fault.
 //!
-//! [`Command::Examine`](crate::Command::Examine) gathers the [`Evidence`]: each member tries others and says how it
-//! reaches them, and what it has noticed in the last minutes. [`diagnose`] joins what all of them say: whoever is
-//! accused by many is guilty, and so is who accuses many; trouble that only two know of is between them. Members that
-//! say nothing, as Serf's own agents do, are judged by what others say of them.
+//! [`Command::Examine`](crate::Command::Examine) collects the [`Evidence`]: each member probes others, and reports the
+//! results with its problems of the last minutes. [`diagnose`] combines the reports: a member is at fault if many
+//! accuse it or if it accuses many; a problem that only two report is in their link. Members that send no report, such
+//! as Serf's, are judged by the reports of others.
 //!
 //! ```
 //! use tidings_core::diagnosis::{Evidence, diagnose};
@@ -13,8 +13,8 @@
 //! ```
 
 mod address;
+mod analysis;
 mod blame;
-mod case;
 mod finding;
 mod mismatch;
 mod overload;
@@ -24,7 +24,7 @@ mod refusals;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use self::case::Analysis;
+use self::analysis::Analysis;
 #[doc(hidden)]
 pub use self::finding::Trouble;
 pub use self::finding::{Finding, ProblemKind};
@@ -47,39 +47,39 @@ pub use self::Mismatch as Misfit;
 #[doc(hidden)]
 pub use self::short_hash as mark;
 
-/// Findings in one diagnosis at most; those that weigh least are left out.
+/// Maximum findings in one diagnosis; the least important are omitted.
 const FINDINGS_MAX: usize = 64;
 
-/// What the evidence comes to.
+/// The result of [`diagnose`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Diagnosis {
-    /// What is wrong, what weighs most first.
+    /// The problems, most important first.
     pub findings: Vec<Finding>,
-    /// Findings that were left out, since there are so many.
+    /// Number of findings omitted for the limit.
     pub more: usize,
-    /// Members that should be there: neither left nor forgotten.
+    /// Members that have neither left nor been reaped.
     pub members: usize,
     /// Members that answered.
     pub witnesses: usize,
     /// Members that should have answered and did not, though no finding is about them.
     pub silent: Vec<String>,
-    /// Members that say nothing of themselves, as Serf's own agents do not.
+    /// Members that do not support reports, such as Serf's.
     pub mute: Vec<String>,
-    /// Members that nobody tried to reach: in a large cluster each tries a few others.
+    /// Members that were not probed: in a large cluster each member probes only a few.
     pub untried: Vec<String>,
 }
 
 /// Judges the evidence. The same evidence gives the same diagnosis.
 #[must_use]
 pub fn diagnose(evidence: &Evidence) -> Diagnosis {
-    let mut case = Analysis::new(evidence);
-    address::judge(&mut case);
-    refusals::judge(&mut case);
-    mismatch::judge(&mut case);
-    reachability::judge(&mut case);
-    overload::judge(&mut case);
-    case.close(FINDINGS_MAX)
+    let mut analysis = Analysis::new(evidence);
+    address::judge(&mut analysis);
+    refusals::judge(&mut analysis);
+    mismatch::judge(&mut analysis);
+    reachability::judge(&mut analysis);
+    overload::judge(&mut analysis);
+    analysis.close(FINDINGS_MAX)
 }
 
 #[cfg(test)]

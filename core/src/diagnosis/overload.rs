@@ -1,58 +1,59 @@
-//! Members that are slow or overloaded, by what they say themselves and what others see.
+//! Members that are slow or overloaded, by their own reports and those of others.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::analysis::Analysis;
 use super::blame::{find_faulty, minority};
-use super::case::Analysis;
 use super::{Peer, ProblemKind};
 
-/// Live members that one held for failed, from which on it is at fault.
+/// A member that accused this many live members is itself at fault.
 const ACCUSED_MIN: usize = 2;
-/// Stalls in three minutes that happen to every host, unless one of them is longer than so many time-outs.
+/// Stalls in three minutes that are normal, unless one is longer than `STALL_TIMEOUTS_MAX` probe time-outs.
 const STALLS_MAX: u32 = 2;
 const STALL_TIMEOUTS_MAX: u32 = 4;
 
-pub(super) fn judge(case: &mut Analysis<'_>) {
-    slow(case);
-    full(case);
+pub(super) fn judge(analysis: &mut Analysis<'_>) {
+    slow(analysis);
+    full(analysis);
 }
 
-/// Members that answer late, did not get to run, or miss much of what they should hear.
-fn slow(case: &mut Analysis<'_>) {
-    let patience = case.evidence.patience;
-    let is_slow = |peer: &Peer| peer.slowest * 2 >= patience && !patience.is_zero() || peer.late > 1;
-    let (late, _) = find_faulty(case.pairs_where(is_slow), minority);
+/// Members that answer late, stall, or have bad local health.
+fn slow(analysis: &mut Analysis<'_>) {
+    let timeout = analysis.evidence.patience;
+    let is_slow = |peer: &Peer| peer.slowest * 2 >= timeout && !timeout.is_zero() || peer.late > 1;
+    let (late, _) = find_faulty(analysis.pairs_where(is_slow), minority);
     let open: Vec<usize> =
-        case.present().map(|(index, _)| index).filter(|index| !case.blamed.contains(index)).collect();
+        analysis.present().map(|(index, _)| index).filter(|index| !analysis.blamed.contains(index)).collect();
     for who in open {
         let mut seen: Vec<String> = Vec::new();
         let mut by = Vec::new();
         if late.contains(&who) {
-            by = case.witnesses(who, is_slow);
-            let slowest = case.reports.iter().filter(|it| it.about == who).map(|it| it.peer.slowest).max();
+            by = analysis.reporters_of(who, is_slow);
+            let slowest =
+                analysis.reports.iter().filter(|it| it.about == who).map(|it| it.peer.slowest).max();
             let millis = slowest.unwrap_or_default().as_millis();
             seen.push(format!("Its answers come late; the slowest just now took {millis} ms."));
         }
-        if let Some(said) = case.said.get(&who) {
-            if said.stalls > STALLS_MAX || said.stalled > patience * STALL_TIMEOUTS_MAX {
-                let (longest, times) = (said.stalled.as_millis(), said.stalls);
+        if let Some(report) = analysis.by_member.get(&who) {
+            if report.stalls > STALLS_MAX || report.stalled > timeout * STALL_TIMEOUTS_MAX {
+                let (longest, times) = (report.stalled.as_millis(), report.stalls);
                 seen.push(format!(
                     "Its process did not get to run {times} times in the last minutes, for up to {longest} ms."
                 ));
             }
-            if said.health * 2 > said.health_max {
-                let (score, most) = (said.health, said.health_max);
+            if report.health * 2 > report.health_max {
+                let (score, most) = (report.health, report.health_max);
                 seen.push(format!(
-                    "It misses much of what it should hear: its health score is {score} of {most}."
+                    "It misses many expected messages: its health score is {score} of {most}."
                 ));
             }
         }
         let past = seen.is_empty();
-        let accused = case.accused_by(who);
+        let accused = analysis.accused_by(who);
         if accused.len() >= ACCUSED_MIN {
-            seen.push(format!("It held {} members for failed that live.", accused.len()));
+            seen.push(format!("It accused {} live members of having failed.", accused.len()));
             by.extend(accused);
         }
         if seen.is_empty() {
@@ -62,18 +63,18 @@ fn slow(case: &mut Analysis<'_>) {
             by.push(who);
         }
         let advice = "See how busy the host is: processor, memory, disk, and limits of its container.";
-        case.note(ProblemKind::Slow, &[who], &by, seen.join(" "), advice.into(), past);
+        analysis.note(ProblemKind::Slow, &[who], &by, seen.join(" "), advice.into(), past);
     }
 }
 
 /// Queues and tables near their bounds.
-fn full(case: &mut Analysis<'_>) {
-    let said: Vec<_> = case.said.iter().map(|(who, said)| (*who, *said)).collect();
-    for (who, said) in said.into_iter().filter(|(_, said)| !said.full.is_empty()) {
-        let full = said.full.iter().map(|it| format!("{}: {} of at most {}", it.what, it.held, it.most));
+fn full(analysis: &mut Analysis<'_>) {
+    let report: Vec<_> = analysis.by_member.iter().map(|(who, report)| (*who, *report)).collect();
+    for (who, report) in report.into_iter().filter(|(_, report)| !report.full.is_empty()) {
+        let full = report.full.iter().map(|it| format!("{}: {} of at most {}", it.what, it.held, it.most));
         let seen = format!("Nearly full: {}.", full.collect::<Vec<_>>().join(", "));
-        let advice = "What is beyond the bound is dropped. Look for who sends so much (tidings monitor), or whether the \
+        let advice = "What is beyond the bound is dropped. Look for the sender (tidings monitor), or whether the \
                       member is cut off.";
-        case.note(ProblemKind::Queue, &[who], &[who], seen, advice.into(), false);
+        analysis.note(ProblemKind::Queue, &[who], &[who], seen, advice.into(), false);
     }
 }

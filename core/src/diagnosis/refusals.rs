@@ -7,35 +7,35 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::{MemberReport, Mismatch, ProblemKind, Refused};
 
 /// Damaged input of one sender that may be an accident.
 const DAMAGED_MAX: u32 = 2;
 
-pub(super) fn judge(case: &mut Analysis<'_>) {
-    let outvoted = outvoted_witnesses(case);
-    senders(case, &outvoted);
+pub(super) fn judge(analysis: &mut Analysis<'_>) {
+    let outvoted = outvoted_reporters(analysis);
+    senders(analysis, &outvoted);
 }
 
 /// The likely cause of a refusal. To a member with a key a plain datagram looks like a wrong key, and to one without, an
 /// encrypted datagram looks damaged.
-fn cause(witness: &MemberReport, refusal: &Refused) -> Mismatch {
+fn cause(reporter: &MemberReport, refusal: &Refused) -> Mismatch {
     match refusal.why {
         Mismatch::Plain => Mismatch::Key,
-        Mismatch::Damaged if witness.keys.is_empty() && refusal.count > DAMAGED_MAX => Mismatch::Encrypted,
+        Mismatch::Damaged if reporter.keys.is_empty() && refusal.count > DAMAGED_MAX => Mismatch::Encrypted,
         why => why,
     }
 }
 
 /// Whether a refusal only repeats another one of the same host that names the cause.
-fn is_redundant(witness: &MemberReport, refusal: &Refused) -> bool {
+fn is_redundant(reporter: &MemberReport, refusal: &Refused) -> bool {
     let clearer = match refusal.why {
         Mismatch::Key => Mismatch::Plain,
         Mismatch::Damaged => Mismatch::Encrypted,
         _ => return false,
     };
-    witness.refused.iter().any(|it| it.why == clearer && it.source.ip() == refusal.source.ip())
+    reporter.refused.iter().any(|it| it.why == clearer && it.source.ip() == refusal.source.ip())
 }
 
 /// How many agents these refusals are about at least. A stream has no port, and may be from the sender of a datagram.
@@ -47,29 +47,36 @@ fn count_senders<'r>(refusals: impl Iterator<Item = &'r Refused>) -> usize {
     hosts.values().map(|ports| ports.len().max(1)).sum()
 }
 
-/// Witnesses that refuse several senders for one reason, and have no member on their side. Returns them with the reason.
-fn outvoted_witnesses(case: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)> {
+/// Reporters that refuse several senders for one reason, and have no member on their side. Returns them with the
+/// reason.
+fn outvoted_reporters(analysis: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)> {
     let mut outvoted = BTreeSet::new();
-    for (who, said) in case.said.clone() {
-        for why in said.refused.iter().map(|it| cause(said, it)).collect::<BTreeSet<_>>() {
-            let Some((trouble, reason, advice)) = own_misfit(why) else { continue };
-            let count = count_senders(said.refused.iter().filter(|it| cause(said, it) == why));
-            if count < 2 || !case.partners(who).is_empty() {
+    for (who, report) in analysis.by_member.clone() {
+        for why in report.refused.iter().map(|it| cause(report, it)).collect::<BTreeSet<_>>() {
+            let Some((trouble, reason, advice)) = describe_outvoted(why) else { continue };
+            let count = count_senders(report.refused.iter().filter(|it| cause(report, it) == why));
+            if count < 2 || !analysis.partners(who).is_empty() {
                 continue;
             }
             let seen = format!(
                 "It refuses what {count} others send, and exchanges gossip with no member: {reason}."
             );
-            case.find(trouble, &[who], &[who], seen, format!("If it belongs to their cluster, {advice}."));
-            case.discredit(who);
+            analysis.find(
+                trouble,
+                &[who],
+                &[who],
+                seen,
+                format!("If it belongs to their cluster, {advice}."),
+            );
+            analysis.discredit(who);
             outvoted.insert((who, why));
         }
     }
     outvoted
 }
 
-/// What is wrong with a witness that refuses all others, and what to do.
-fn own_misfit(why: Mismatch) -> Option<(ProblemKind, &'static str, &'static str)> {
+/// Problem and advice for a reporter that refuses all others.
+fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'static str)> {
     Some(match why {
         Mismatch::Key => (
             ProblemKind::Keys,
@@ -97,21 +104,21 @@ fn own_misfit(why: Mismatch) -> Option<(ProblemKind, &'static str, &'static str)
     })
 }
 
-/// Senders whose input was refused by witnesses that are not at fault themselves.
-fn senders(case: &mut Analysis<'_>, outvoted: &BTreeSet<(usize, Mismatch)>) {
+/// Senders whose input was refused by reporters that are not at fault themselves.
+fn senders(analysis: &mut Analysis<'_>, outvoted: &BTreeSet<(usize, Mismatch)>) {
     let mut all: BTreeMap<(Mismatch, SocketAddr, &str), (Vec<usize>, u32)> = BTreeMap::new();
-    for (witness, said) in &case.said {
-        for it in said
+    for (reporter, report) in &analysis.by_member {
+        for it in report
             .refused
             .iter()
-            .filter(|it| !is_redundant(said, it) && !outvoted.contains(&(*witness, cause(said, it))))
+            .filter(|it| !is_redundant(report, it) && !outvoted.contains(&(*reporter, cause(report, it))))
         {
             // The datagrams and the streams of one member make one finding.
-            let member = case.at(it.source).filter(|_| it.why != Mismatch::Name);
-            let source = member.map_or(it.source, |member| case.member(member).addr);
+            let member = analysis.at(it.source).filter(|_| it.why != Mismatch::Name);
+            let source = member.map_or(it.source, |member| analysis.member(member).addr);
             let (by, count) = all.entry((it.why, source, it.about.as_str())).or_default();
-            if by.last() != Some(witness) {
-                by.push(*witness);
+            if by.last() != Some(reporter) {
+                by.push(*reporter);
             }
             *count = count.saturating_add(it.count);
         }
@@ -120,30 +127,33 @@ fn senders(case: &mut Analysis<'_>, outvoted: &BTreeSet<(usize, Mismatch)>) {
         if why == Mismatch::Damaged && count <= DAMAGED_MAX {
             continue;
         }
-        let member = case.at(source);
-        let place = if source.port() == 0 { source.ip().to_string() } else { source.to_string() };
-        let who = member.map_or_else(|| place.clone(), |member| case.name(member));
-        let Some((trouble, seen, advice)) = misfit(why, &who, &place, about, &case.listed(&by)) else {
+        let member = analysis.at(source);
+        let endpoint = if source.port() == 0 { source.ip().to_string() } else { source.to_string() };
+        let who = member.map_or_else(|| endpoint.clone(), |member| analysis.name(member));
+        let Some((trouble, seen, advice)) =
+            describe_mismatch(why, &who, &endpoint, about, &analysis.listed(&by))
+        else {
             continue;
         };
-        // Whoever answers by now has mended it.
+        // If the member answers now, the problem is fixed.
         let past = member.is_some_and(|member| {
-            case.said.contains_key(&member) || !case.witnesses(member, |peer| peer.small > 0).is_empty()
+            analysis.by_member.contains_key(&member)
+                || !analysis.reporters_of(member, |peer| peer.small > 0).is_empty()
         });
         let named = if why == Mismatch::Name { about.to_owned() } else { who };
-        case.note_of(trouble, [named].into(), &by, seen, advice, past && why != Mismatch::Name);
+        analysis.note_of(trouble, [named].into(), &by, seen, advice, past && why != Mismatch::Name);
         if let Some(member) = member.filter(|_| !past && trouble == ProblemKind::Keys) {
-            // That nobody gets on with it follows from this.
-            case.blamed.insert(member);
+            // This explains why no member reaches it.
+            analysis.blamed.insert(member);
         }
     }
 }
 
-/// What is wrong with `who` at `place`, and what to do.
-fn misfit(
+/// Problem and advice for the sender `who` at `endpoint`.
+fn describe_mismatch(
     why: Mismatch,
     who: &str,
-    place: &str,
+    endpoint: &str,
     about: &str,
     by: &str,
 ) -> Option<(ProblemKind, String, String)> {
@@ -171,7 +181,7 @@ fn misfit(
         ),
         Mismatch::Name => (
             ProblemKind::SharedName,
-            format!("Another host, at {place}, calls itself {about}, too."),
+            format!("Another host, at {endpoint}, calls itself {about}, too."),
             "Give each host a name of its own (-node).".to_owned(),
         ),
         Mismatch::Label => (
@@ -183,16 +193,14 @@ fn misfit(
         ),
         Mismatch::Version => (
             ProblemKind::Refused,
-            format!(
-                "{about}, of which {who} tells, speaks no protocol version that everybody here understands."
-            ),
+            format!("{about}, gossiped by {who}, speaks no protocol version that all members understand."),
             format!(
                 "Start {about} with a -protocol that the others have; tidings members -detailed shows theirs."
             ),
         ),
         Mismatch::Datacenter => (
             ProblemKind::Refused,
-            format!("{who} tells of {about}, which is of another data centre."),
+            format!("{who} gossips about {about}, which belongs to another data centre."),
             format!(
                 "Two clusters know an address of each other: take those of this one out of what {who} joins."
             ),
@@ -207,7 +215,7 @@ fn misfit(
             ProblemKind::Refused,
             format!("What {who} sends to {by} is no gossip, or arrives damaged."),
             format!(
-                "See what runs at {place}. If it is an agent, it encrypts with a key that is missing here, or \
+                "See what runs at {endpoint}. If it is an agent, it encrypts with a key that is missing here, or \
                  something on the way damages packets."
             ),
         ),

@@ -1,4 +1,4 @@
-//! Pauses between attempts.
+//! Exponential back-off with jitter.
 
 use core::time::Duration;
 
@@ -7,11 +7,11 @@ use crate::rng::Rng;
 
 /// The first pause.
 const FIRST: Duration = Duration::from_millis(100);
-/// The longest, before chance makes it longer or shorter.
+/// The longest pause, before jitter.
 const LONGEST: Duration = Duration::from_millis(3500);
 
-/// When to try again: 0.1 s after an attempt, then twice as long each time up to 3.5 s, a fifth more or less, so that not
-/// all clients of a store that comes back ask it at once.
+/// When to retry: 0.1 s after an attempt, doubling up to 3.5 s, with 20 % jitter so that the clients of a recovering
+/// store do not all retry at once.
 ///
 /// A pause counts from when the attempt began. So no two attempts are more than 4.2 s apart, however long they wait for
 /// an answer, if they end within 4 s; and less than 5 s also by a clock that is a tenth slow.
@@ -23,7 +23,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Pauses that depend on the seed.
+    /// Creates a back-off with this RNG seed for its jitter.
     #[must_use]
     pub fn new(seed: [u8; 32]) -> Self {
         Backoff { doubled: 0, rng: Rng::new(seed) }
@@ -43,7 +43,7 @@ impl Backoff {
         self.doubled > 0
     }
 
-    /// An attempt has worked.
+    /// Resets the pause after a successful attempt.
     pub fn reset(&mut self) {
         self.doubled = 0;
     }

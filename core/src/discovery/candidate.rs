@@ -1,4 +1,4 @@
-//! Standing for an election, and knowing how long one may believe that one leads.
+//! Leader election: a candidate's lease, and how long it may safely lead.
 
 use core::time::Duration;
 
@@ -6,40 +6,40 @@ use super::backoff::Backoff;
 use super::{Outcome, REQUEST_TIMEOUT};
 use crate::Time;
 
-/// Renewals of a seat in its TTL.
+/// Renewals of a lease per TTL.
 const RENEWALS: u32 = 5;
-/// For so long after the last confirmed renewal the store is asked to take a seat back. A store that was away longer than a
-/// TTL and then starts again gives all seats their full time, so that this still lets the next candidate lead sooner.
+/// How long after the last confirmed renewal a release is retried. A store that restarts after more than a TTL gives
+/// all leases their full time, so a late release still lets the next candidate lead sooner.
 const RESIGN_TIME: Duration = Duration::from_secs(3600);
 
-/// What to ask the store for.
+/// The next request to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionRequest {
-    /// Take a seat behind all others. What was asked about an earlier seat is of no interest any more.
+    /// Acquire a lease at the end of the queue. Pending requests about an earlier lease are obsolete.
     Stand,
-    /// Wait until the seat is the first one, which may take for ever: other requests are made meanwhile. Its answer goes
-    /// to [`Candidate::handle_turn`]. It takes the place of an earlier one, whose answer may never come.
+    /// Wait until the lease is first in the queue, without a time-out and concurrently with other requests. The
+    /// response goes to [`Candidate::handle_turn`]. Replaces an earlier wait, which may never be answered.
     Turn,
-    /// Renew the seat, where the answer counts only if a quorum still has it.
+    /// Renew the lease. The response counts only if a quorum still has the lease.
     Hold,
-    /// Give the seat up. The wait for its turn ends.
+    /// Release the lease, and stop waiting for leadership.
     Resign,
 }
 
 #[doc(hidden)]
 pub use self::ElectionRequest as Bid;
 
-/// How a candidate stands.
+/// The state of a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionState {
-    /// Others lead, or nobody.
+    /// It does not lead yet.
     Waiting,
     /// It leads.
     Leading {
-        /// Grows with every leader: who writes shows it, and what is written to refuses smaller ones.
+        /// The fencing token. It grows with every leader; storage must reject writes with a smaller one.
         token: u64,
-        /// Nobody else leads until then, unless the store forgets what it has confirmed. It moves on with each renewal;
-        /// when it has come, the leader has to have stopped.
+        /// No other candidate leads until then, unless the store loses confirmed writes. Each renewal extends it; the
+        /// leader must stop when it is reached.
         sure_until: Time,
     },
     /// It must not lead any longer, and its work has to end by [`Candidate::end_by`].
@@ -51,49 +51,48 @@ pub enum ElectionState {
 #[doc(hidden)]
 pub use self::ElectionState as Standing;
 
-/// Stands for one election until it has led and lost, or resigns.
+/// Takes part in one election until it loses leadership or resigns.
 ///
-/// The store keeps a seat for one TTL after it *receives* a renewal. The leader counts from the moment at which it *sent*
+/// The store keeps a lease for one TTL after it *receives* a renewal. The leader counts from the moment at which it *sent*
 /// the last renewal that a quorum has confirmed, which is earlier:
 ///
 /// | part of the TTL | what has happened by then |
 /// |---|---|
-/// | 2/3 | [`ElectionState::Lost`]: the work is asked to end |
+/// | 2/3 | [`ElectionState::Lost`]: the work is signalled to stop |
 /// | 4/5 | [`end_by`](Self::end_by): it has ended, by force if need be |
-/// | 1 | the store gives the seat to the next candidate |
+/// | 1 | the lease expires, and the next candidate leads |
 ///
 /// So no two leaders work at a time, even if the clock of one runs 10 % slow and the store's 10 % fast.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     ttl: Duration,
     backoff: Backoff,
-    /// Sent when the store last confirmed the seat. `None`: there is no seat.
+    /// When the last confirmed request for the lease was sent. `None`: there is no lease.
     confirmed: Option<Time>,
-    /// The same for the lead, whatever has become of the seat since. `None`: it has never led.
+    /// The same while leading; it outlives the lease. `None`: it has never led.
     led: Option<Time>,
-    /// The next request about the seat itself is due.
+    /// When the next request about the lease is due.
     due: Time,
     pending: Option<(ElectionRequest, Time)>,
-    turn: LeadState,
-    turn_backoff: Backoff,
+    lead: LeadState,
+    lead_backoff: Backoff,
     standing: ElectionState,
     is_resigning: bool,
 }
 
-/// Whether it is our turn.
+/// The wait for leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeadState {
-    /// To be asked at this moment.
+    /// The request is due at this time.
     Due(Time),
-    /// Asked then.
-    Asked(Time),
-    /// It has come, with this token.
-    Come(u64),
+    /// The request was sent at this time.
+    Requested(Time),
+    /// Leadership was granted, with this fencing token.
+    Granted(u64),
 }
 
 impl Candidate {
-    /// A candidate whose seat is free again `ttl` after the last sign of life. The seed is for the pauses between
-    /// attempts.
+    /// Creates a candidate whose lease expires `ttl` after the last renewal. The RNG seed is for back-off jitter.
     #[must_use]
     pub fn new(ttl: Duration, seed: [u8; 32], now: Time) -> Self {
         let mut other = seed;
@@ -105,22 +104,22 @@ impl Candidate {
             led: None,
             due: now,
             pending: None,
-            turn: LeadState::Due(now),
-            turn_backoff: Backoff::new(other),
+            lead: LeadState::Due(now),
+            lead_backoff: Backoff::new(other),
             standing: ElectionState::Waiting,
             is_resigning: false,
         }
     }
 
-    /// How long an answer is to be awaited, except to [`ElectionRequest::LeadState`]; after that it is [`Outcome::Failed`].
+    /// The time-out of all requests except [`ElectionRequest::Turn`]; after it, report [`Outcome::Failed`].
     #[must_use]
     pub fn patience(&self) -> Duration {
         REQUEST_TIMEOUT.min(self.ttl / RENEWALS).max(Duration::from_millis(500))
     }
 
-    /// Gives the seat up, and with it the lead. What it did as the leader has ended before this is called.
+    /// Releases the lease and leadership. The leader's work must have ended before this call.
     ///
-    /// A lead that is [lost](ElectionState::Lost) cannot be given up: see [`work_ended`](Self::work_ended).
+    /// Has no effect once leadership is [lost](ElectionState::Lost): see [`work_ended`](Self::work_ended).
     pub fn resign(&mut self, now: Time) {
         self.lose_in_time(now);
         if !self.is_resigning && self.standing != ElectionState::Lost {
@@ -128,74 +127,74 @@ impl Candidate {
         }
     }
 
-    /// What it did as the leader has ended, after the lead was [lost](ElectionState::Lost): the seat is given back, so that the
-    /// next candidate leads at once. Without this the seat is kept until its TTL ends.
+    /// Reports that the work has ended after leadership was [lost](ElectionState::Lost). This releases the lease, so
+    /// that the next candidate need not wait for it to expire.
     pub fn work_ended(&mut self, now: Time) {
         if !self.is_resigning && self.standing(now) == ElectionState::Lost {
             (self.is_resigning, self.due, self.standing) = (true, now, ElectionState::Lost);
         }
     }
 
-    /// By when all that it did as the leader must have ended. It moves on with each renewal, and is still known after the
-    /// lead is lost. `None`: it has not led.
+    /// The deadline for all of the leader's work. Each renewal extends it, and it remains after leadership is lost.
+    /// `None`: it has not led.
     #[must_use]
     pub fn end_by(&self) -> Option<Time> {
         self.led.map(|sent| sent + self.ttl * 4 / 5)
     }
 
-    /// What to ask the store for now. It counts as sent. Call it until it says `None`: two requests may go side by side.
+    /// The next request, which counts as sent. Call this until it returns `None`: two requests may be concurrent.
     pub fn poll_request(&mut self, now: Time) -> Option<ElectionRequest> {
         self.lose_in_time(now);
         if self.pending.is_none() && self.awaits_end() {
-            // The work may still be ending. The seat is not renewed, and not given away before its time.
+            // The work may still be ending, so the lease is neither renewed nor released.
             if self.confirmed.is_some_and(|sent| now >= sent + self.ttl) {
                 self.confirmed = None;
             }
             return None;
         }
         if self.pending.is_none() && now >= self.due && !self.is_over() {
-            let bid = match (self.is_resigning, self.confirmed) {
+            let request = match (self.is_resigning, self.confirmed) {
                 (true, _) => ElectionRequest::Resign,
                 (false, None) => ElectionRequest::Stand,
                 (false, Some(_)) => ElectionRequest::Hold,
             };
-            if bid != ElectionRequest::Hold {
-                self.turn = LeadState::Due(Time::MAX);
+            if request != ElectionRequest::Hold {
+                self.lead = LeadState::Due(Time::MAX);
             }
-            self.pending = Some((bid, now));
-            return Some(bid);
+            self.pending = Some((request, now));
+            return Some(request);
         }
-        match self.turn {
+        match self.lead {
             LeadState::Due(due) if now >= due && self.confirmed.is_some() && !self.is_resigning => {
-                self.turn = LeadState::Asked(now);
+                self.lead = LeadState::Requested(now);
                 Some(ElectionRequest::Turn)
             }
             _ => None,
         }
     }
 
-    /// What came of the last request other than [`ElectionRequest::LeadState`].
+    /// Handles the outcome of the last request other than [`ElectionRequest::Turn`].
     ///
-    /// [`Outcome::Refused`] changes nothing here: whether to go on is up to whoever asked, since the next attempt will be
-    /// refused as well.
+    /// [`Outcome::Refused`] does not end the candidacy: the caller decides whether to continue, since the next attempt
+    /// will be refused too.
     pub fn handle_outcome(&mut self, now: Time, outcome: Outcome) {
-        let Some((bid, sent)) = self.pending.take() else { return };
-        match (bid, outcome) {
+        let Some((request, sent)) = self.pending.take() else { return };
+        match (request, outcome) {
             (ElectionRequest::Resign, Outcome::Done | Outcome::Gone | Outcome::Refused) => {
                 self.confirmed = None
             }
             (ElectionRequest::Stand | ElectionRequest::Hold, Outcome::Done) => {
                 self.confirmed = Some(sent);
                 self.due = if self.is_resigning { now } else { sent + self.ttl / RENEWALS };
-                // A store that was away may know nothing of the wait, and never answer it.
-                let is_forgotten = self.backoff.has_failed() && matches!(self.turn, LeadState::Asked(_));
-                if bid == ElectionRequest::Stand || is_forgotten {
-                    self.turn = LeadState::Due(now);
+                // A store that was unavailable may have lost the wait, and never answer it.
+                let is_forgotten = self.backoff.has_failed() && matches!(self.lead, LeadState::Requested(_));
+                if request == ElectionRequest::Stand || is_forgotten {
+                    self.lead = LeadState::Due(now);
                 }
                 self.backoff.reset();
-                self.lead_if_sure(now);
+                self.lead_if_safe(now);
             }
-            (ElectionRequest::Hold, Outcome::Gone) => self.lose_seat(now),
+            (ElectionRequest::Hold, Outcome::Gone) => self.lose_lease(now),
             (ElectionRequest::Resign, _)
                 if self.confirmed.is_none_or(|sent| now.since(sent) > RESIGN_TIME) =>
             {
@@ -206,35 +205,35 @@ impl Candidate {
         self.lose_in_time(now);
     }
 
-    /// What came of [`ElectionRequest::LeadState`]: the token, once the seat is the first one.
-    pub fn handle_turn(&mut self, now: Time, turn: Result<u64, Outcome>) {
-        let LeadState::Asked(sent) = self.turn else { return };
-        match turn {
+    /// Handles the outcome of [`ElectionRequest::Turn`]: the fencing token, once the lease is first in the queue.
+    pub fn handle_turn(&mut self, now: Time, lead: Result<u64, Outcome>) {
+        let LeadState::Requested(sent) = self.lead else { return };
+        match lead {
             Ok(token) => {
-                self.turn = LeadState::Come(token);
-                self.turn_backoff.reset();
+                self.lead = LeadState::Granted(token);
+                self.lead_backoff.reset();
                 if self.backoff.has_failed() {
-                    // The store is there again: the seat need not wait for the end of a pause.
+                    // The store is available again, so skip the back-off.
                     self.due = self.due.min(now);
                 }
-                self.lead_if_sure(now);
+                self.lead_if_safe(now);
             }
-            Err(Outcome::Gone) => self.lose_seat(now),
-            Err(_) => self.turn = LeadState::Due(self.turn_backoff.retry(sent).max(now)),
+            Err(Outcome::Gone) => self.lose_lease(now),
+            Err(_) => self.lead = LeadState::Due(self.lead_backoff.retry(sent).max(now)),
         }
     }
 
-    /// The lead begins, or goes on for longer.
-    fn lead_if_sure(&mut self, now: Time) {
-        let (LeadState::Come(token), Some(sent)) = (self.turn, self.confirmed) else { return };
+    /// Starts or extends leadership if the last renewal is recent enough.
+    fn lead_if_safe(&mut self, now: Time) {
+        let (LeadState::Granted(token), Some(sent)) = (self.lead, self.confirmed) else { return };
         let sure_until = sent + self.ttl * 2 / 3;
-        let is_sure = match self.standing {
-            // Who began with an older renewal could lose the lead before the next one is confirmed.
+        let is_safe = match self.standing {
+            // With an older renewal, leadership could end before the next one is confirmed.
             ElectionState::Waiting => now < sent + self.ttl * 2 / RENEWALS,
             ElectionState::Leading { .. } => now < sure_until,
             ElectionState::Lost | ElectionState::Resigned => return,
         };
-        if is_sure {
+        if is_safe {
             self.standing = ElectionState::Leading { token, sure_until };
             self.led = self.confirmed;
         } else if self.pending.is_none() {
@@ -242,12 +241,12 @@ impl Candidate {
         }
     }
 
-    /// The seat is gone: somebody else may sit in front by now.
-    fn lose_seat(&mut self, now: Time) {
-        // The store is there: what failed before is no reason for a longer pause.
+    /// The lease has ended, and another candidate may lead by now.
+    fn lose_lease(&mut self, now: Time) {
+        // The store has answered, so earlier failures no longer count.
         self.backoff.reset();
         (self.confirmed, self.due) = (None, self.backoff.retry(now));
-        self.turn = LeadState::Due(Time::MAX);
+        self.lead = LeadState::Due(Time::MAX);
         if let ElectionState::Leading { .. } = self.standing {
             self.standing = ElectionState::Lost;
         }
@@ -261,12 +260,12 @@ impl Candidate {
         }
     }
 
-    /// The lead is lost, and nobody has said that the work has ended.
+    /// Leadership is lost, and the end of the work has not been reported.
     fn awaits_end(&self) -> bool {
         self.standing == ElectionState::Lost && !self.is_resigning
     }
 
-    /// How the candidate stands. It has to be asked again at [`poll_timeout`](Self::poll_timeout).
+    /// The candidate's state. Check it again at [`poll_timeout`](Self::poll_timeout).
     #[must_use]
     pub fn standing(&self, now: Time) -> ElectionState {
         match self.standing {
@@ -275,7 +274,7 @@ impl Candidate {
         }
     }
 
-    /// Whether there is nothing more to do: the lead is lost or given up, and the seat as well.
+    /// Whether the candidacy has ended: both leadership and the lease are lost or released.
     #[must_use]
     pub fn is_over(&self) -> bool {
         matches!(self.standing, ElectionState::Lost | ElectionState::Resigned)
@@ -294,7 +293,7 @@ impl Candidate {
             _ => Some(self.due),
         };
         let due = due.filter(|_| self.pending.is_none());
-        let turn = match self.turn {
+        let lead = match self.lead {
             LeadState::Due(due) if due < Time::MAX && self.confirmed.is_some() && !self.is_resigning => {
                 Some(due)
             }
@@ -304,6 +303,6 @@ impl Candidate {
             ElectionState::Leading { sure_until, .. } => Some(sure_until),
             _ => None,
         };
-        [due, turn, sure_until].into_iter().flatten().min()
+        [due, lead, sure_until].into_iter().flatten().min()
     }
 }

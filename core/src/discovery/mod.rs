@@ -1,18 +1,18 @@
-//! What a program does when, that registers itself with a store or leads others by one: state machines without I/O.
+//! Service registration and leader election against a store, as state machines without I/O.
 //!
-//! A store keeps registrations and seats for as long as it is told so often enough: etcd, ZooKeeper, Consul, an agent.
-//! [`Registrar`] keeps one registration there, [`Candidate`] stands for an election and knows how long it may believe that
-//! it leads. Both say what to ask the store for, are told what came of it, and do the rest by the clock that they are
-//! given. The client library drives them; the simulator does the same in virtual time.
+//! A store (etcd, ZooKeeper, Consul, an agent) holds leases for as long as they are renewed. [`Registrar`] maintains
+//! one registration; [`Candidate`] takes part in an election and tracks how long it may safely lead. Both emit
+//! requests, and take the outcomes and the time as input. The client library drives them, and so does the simulator in
+//! virtual time.
 //!
-//! The law is that of a [`Node`](crate::Node): hand in what happened, take out what there is to do until there is
-//! nothing more, come back at `poll_timeout` at the latest. Superfluous calls are harmless.
+//! Drive them like a [`Node`](crate::Node): pass inputs, drain the requests, and come back no later than
+//! `poll_timeout`. Superfluous calls are harmless.
 //!
 //! The rules, with their bounds: `core/docs/discovery.md`.
 
 mod backoff;
 mod candidate;
-mod keeper;
+mod registrar;
 #[cfg(test)]
 mod tests;
 
@@ -26,28 +26,27 @@ pub use self::candidate::Standing;
 pub use self::candidate::{Candidate, ElectionRequest, ElectionState};
 #[doc(hidden)]
 #[allow(deprecated)]
-pub use self::keeper::Keeper;
+pub use self::registrar::Keeper;
 #[doc(hidden)]
-pub use self::keeper::Link;
+pub use self::registrar::Link;
 #[doc(hidden)]
-pub use self::keeper::Upkeep;
-pub use self::keeper::{Registrar, RegistrationRequest, RegistrationStatus};
+pub use self::registrar::Upkeep;
+pub use self::registrar::{Registrar, RegistrationRequest, RegistrationStatus};
 
-/// What came of a request to a store.
+/// The outcome of a request to a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It was done.
     Done,
-    /// What the request is about is not there any more: the lease, the record or the seat.
+    /// The lease or the record no longer exists.
     Gone,
-    /// The store says no, and would say so again: credentials, a quota, a name it does not take.
+    /// The store rejected it and would do so again: credentials, a quota, an invalid name.
     Refused,
     /// There is no answer, or none that counts. The request may have been carried out.
     Failed,
 }
 
-/// An answer that takes longer than this is none. With the longest pause between attempts it bounds how soon a store
-/// that is back is asked again.
+/// Together with the longest back-off, this bounds how soon a recovered store is contacted again.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
-/// Time between attempts at what a store refuses.
+/// Pause before a refused request is retried.
 const REFUSED_PAUSE: Duration = Duration::from_secs(30);

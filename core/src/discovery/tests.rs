@@ -1,4 +1,4 @@
-//! What a keeper and a candidate ask for, and when.
+//! The requests of a registrar and a candidate, and their timing.
 
 use core::time::Duration;
 use std::vec::Vec;
@@ -17,12 +17,12 @@ fn at(secs: f64) -> Time {
     Time::ZERO + Duration::from_secs_f64(secs)
 }
 
-/// A keeper whose record is there since the start.
-fn kept() -> Registrar {
-    let mut keeper = Registrar::new(TTL, [1; 32], at(0.0));
-    assert_eq!(keeper.poll_request(at(0.0)), Some(RegistrationRequest::Put));
-    keeper.handle_outcome(at(0.1), Outcome::Done);
-    keeper
+/// A registrar whose record was written at the start.
+fn registered() -> Registrar {
+    let mut registrar = Registrar::new(TTL, [1; 32], at(0.0));
+    assert_eq!(registrar.poll_request(at(0.0)), Some(RegistrationRequest::Put));
+    registrar.handle_outcome(at(0.1), Outcome::Done);
+    registrar
 }
 
 /// A candidate that leads since the start, with the token 7.
@@ -38,39 +38,39 @@ fn leading() -> Candidate {
 
 #[test]
 fn a_record_that_is_lost_is_put_there_again_at_once() {
-    let mut keeper = kept();
-    assert_eq!(keeper.poll_timeout(), Some(at(5.0)));
-    assert_eq!(keeper.poll_request(at(4.9)), None);
-    assert_eq!(keeper.poll_request(at(5.0)), Some(RegistrationRequest::Keep));
-    keeper.handle_outcome(at(5.1), Outcome::Gone);
+    let mut registrar = registered();
+    assert_eq!(registrar.poll_timeout(), Some(at(5.0)));
+    assert_eq!(registrar.poll_request(at(4.9)), None);
+    assert_eq!(registrar.poll_request(at(5.0)), Some(RegistrationRequest::Keep));
+    registrar.handle_outcome(at(5.1), Outcome::Gone);
     assert_eq!(
-        (keeper.link(at(5.1)), keeper.poll_request(at(5.1))),
+        (registrar.link(at(5.1)), registrar.poll_request(at(5.1))),
         (RegistrationStatus::Doubtful, Some(RegistrationRequest::Put))
     );
-    keeper.handle_outcome(at(5.2), Outcome::Done);
-    assert_eq!(keeper.link(at(5.2)), RegistrationStatus::Up);
+    registrar.handle_outcome(at(5.2), Outcome::Done);
+    assert_eq!(registrar.link(at(5.2)), RegistrationStatus::Up);
 }
 
 #[test]
 fn what_changes_while_it_is_written_is_written_after_that() {
-    let mut keeper = Registrar::new(TTL, [1; 32], at(0.0));
-    assert_eq!(keeper.poll_request(at(0.0)), Some(RegistrationRequest::Put));
-    keeper.replace(at(0.1));
-    keeper.handle_outcome(at(0.2), Outcome::Done);
-    assert_eq!(keeper.poll_request(at(0.2)), Some(RegistrationRequest::Put));
-    keeper.handle_outcome(at(0.3), Outcome::Done);
-    assert_eq!(keeper.poll_request(at(0.3)), None);
+    let mut registrar = Registrar::new(TTL, [1; 32], at(0.0));
+    assert_eq!(registrar.poll_request(at(0.0)), Some(RegistrationRequest::Put));
+    registrar.replace(at(0.1));
+    registrar.handle_outcome(at(0.2), Outcome::Done);
+    assert_eq!(registrar.poll_request(at(0.2)), Some(RegistrationRequest::Put));
+    registrar.handle_outcome(at(0.3), Outcome::Done);
+    assert_eq!(registrar.poll_request(at(0.3)), None);
 }
 
 #[test]
-fn a_store_that_refuses_is_asked_each_half_minute() {
-    let mut keeper = Registrar::new(TTL, [1; 32], at(0.0));
-    for turn in 0..3 {
-        let now = at(f64::from(turn) * 30.0);
-        assert_eq!(keeper.poll_request(now), Some(RegistrationRequest::Put));
-        keeper.handle_outcome(now, Outcome::Refused);
+fn a_refused_request_is_retried_every_half_minute() {
+    let mut registrar = Registrar::new(TTL, [1; 32], at(0.0));
+    for attempt in 0..3 {
+        let now = at(f64::from(attempt) * 30.0);
+        assert_eq!(registrar.poll_request(now), Some(RegistrationRequest::Put));
+        registrar.handle_outcome(now, Outcome::Refused);
         assert_eq!(
-            (keeper.link(now), keeper.poll_timeout()),
+            (registrar.link(now), registrar.poll_timeout()),
             (RegistrationStatus::Starting, Some(now + at(30.0).since(at(0.0))))
         );
     }
@@ -78,33 +78,33 @@ fn a_store_that_refuses_is_asked_each_half_minute() {
 
 #[test]
 fn what_was_never_there_is_not_withdrawn() {
-    let mut keeper = Registrar::new(TTL, [1; 32], at(0.0));
-    keeper.leave(at(0.0));
-    assert!(keeper.is_over() && keeper.poll_request(at(0.0)).is_none());
+    let mut registrar = Registrar::new(TTL, [1; 32], at(0.0));
+    registrar.leave(at(0.0));
+    assert!(registrar.is_over() && registrar.poll_request(at(0.0)).is_none());
 
-    let mut keeper = kept();
-    keeper.leave(at(1.0));
-    assert_eq!(keeper.poll_request(at(1.0)), Some(RegistrationRequest::Remove));
-    keeper.handle_outcome(at(1.1), Outcome::Done);
-    assert!(keeper.is_over());
+    let mut registrar = registered();
+    registrar.leave(at(1.0));
+    assert_eq!(registrar.poll_request(at(1.0)), Some(RegistrationRequest::Remove));
+    registrar.handle_outcome(at(1.1), Outcome::Done);
+    assert!(registrar.is_over());
 }
 
 #[test]
-fn whoever_cannot_withdraw_gives_up_when_the_store_has_forgotten() {
-    let (mut keeper, mut now) = (kept(), at(1.0));
-    keeper.leave(now);
-    while !keeper.is_over() {
+fn a_failing_withdrawal_ends_when_the_record_expires() {
+    let (mut registrar, mut now) = (registered(), at(1.0));
+    registrar.leave(now);
+    while !registrar.is_over() {
         assert!(now < at(21.0), "it goes on for ever");
-        now = keeper.poll_timeout().map_or(now, |next| next.max(now));
-        if keeper.poll_request(now).is_some() {
-            keeper.handle_outcome(now, Outcome::Failed);
+        now = registrar.poll_timeout().map_or(now, |next| next.max(now));
+        if registrar.poll_request(now).is_some() {
+            registrar.handle_outcome(now, Outcome::Failed);
         }
     }
     assert!(now > at(15.0), "{now}");
 }
 
 #[test]
-fn a_lead_is_sure_from_the_moment_a_renewal_was_sent() {
+fn leadership_counts_from_the_sending_of_a_renewal() {
     let mut candidate = leading();
     assert_eq!(candidate.poll_request(at(3.0)), Some(ElectionRequest::Hold));
     candidate.handle_outcome(at(5.5), Outcome::Done);
@@ -113,19 +113,19 @@ fn a_lead_is_sure_from_the_moment_a_renewal_was_sent() {
 }
 
 #[test]
-fn a_seat_is_given_back_once_the_work_of_its_leader_has_ended() {
+fn a_lease_is_released_once_the_work_has_ended() {
     let mut candidate = leading();
     candidate.work_ended(at(9.9));
     assert_eq!(candidate.standing(at(9.9)), ElectionState::Leading { token: 7, sure_until: at(10.0) });
     candidate.poll_request(at(9.9));
     candidate.handle_outcome(at(9.9), Outcome::Failed);
-    // To resign says that the lead was given up in time, which it was not.
+    // Resigning would claim that leadership was given up in time, which it was not.
     candidate.resign(at(10.0));
     assert_eq!((candidate.standing(at(10.0)), candidate.poll_request(at(10.0))), (ElectionState::Lost, None));
     assert_eq!(candidate.end_by(), Some(at(12.0)));
     candidate.work_ended(at(11.5));
     assert_eq!(candidate.poll_request(at(11.5)), Some(ElectionRequest::Resign));
-    // The store may be away for long, and give all seats their time again when it is back.
+    // The store may be unavailable for long, and restart all leases when it recovers.
     candidate.handle_outcome(at(15.5), Outcome::Failed);
     let next = candidate.poll_timeout().expect("it tries again");
     assert_eq!(candidate.poll_request(next), Some(ElectionRequest::Resign));
@@ -134,7 +134,7 @@ fn a_seat_is_given_back_once_the_work_of_its_leader_has_ended() {
 }
 
 #[test]
-fn a_seat_runs_out_if_nobody_says_that_the_work_has_ended() {
+fn a_lease_expires_if_the_end_of_the_work_is_not_reported() {
     let mut candidate = leading();
     assert_eq!(candidate.poll_request(at(10.0)), None);
     assert_eq!((candidate.is_over(), candidate.poll_timeout()), (false, Some(at(15.0))));
@@ -150,12 +150,12 @@ fn clocks_may_run_a_tenth_wrong() {
 }
 
 #[test]
-fn whose_turn_comes_late_has_the_seat_confirmed_first() {
+fn a_paused_candidate_renews_before_it_leads() {
     let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
     candidate.poll_request(at(0.0));
     candidate.handle_outcome(at(0.0), Outcome::Done);
     assert_eq!(candidate.poll_request(at(0.0)), Some(ElectionRequest::Turn));
-    // The process stood still, and then hears this first.
+    // The process was paused, and receives this first.
     candidate.handle_turn(at(12.0), Ok(7));
     assert_eq!(candidate.standing(at(12.0)), ElectionState::Waiting);
     assert_eq!(candidate.poll_request(at(12.0)), Some(ElectionRequest::Hold));
@@ -165,7 +165,7 @@ fn whose_turn_comes_late_has_the_seat_confirmed_first() {
 
 /// Else it would lead for a second only, as the next renewal comes after a pause.
 #[test]
-fn whose_turn_comes_when_the_store_is_back_has_the_seat_confirmed_first() {
+fn after_an_outage_a_candidate_renews_before_it_leads() {
     let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
     candidate.poll_request(at(0.0));
     candidate.handle_outcome(at(0.0), Outcome::Done);
@@ -184,7 +184,7 @@ fn whose_turn_comes_when_the_store_is_back_has_the_seat_confirmed_first() {
 }
 
 #[test]
-fn a_lost_seat_ends_a_lead_and_begins_another_wait() {
+fn a_lost_lease_ends_leadership_or_restarts_the_wait() {
     let mut candidate = leading();
     candidate.poll_request(at(3.0));
     candidate.handle_outcome(at(3.1), Outcome::Gone);
@@ -200,7 +200,7 @@ fn a_lost_seat_ends_a_lead_and_begins_another_wait() {
 }
 
 #[test]
-fn whoever_resigns_lets_go_of_a_seat_that_is_still_under_way() {
+fn resigning_releases_a_lease_that_is_still_being_acquired() {
     let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
     candidate.poll_request(at(0.0));
     candidate.resign(at(0.1));
@@ -211,7 +211,7 @@ fn whoever_resigns_lets_go_of_a_seat_that_is_still_under_way() {
     assert!(candidate.is_over());
 }
 
-/// A store that loses its power does not say so to those that wait, which only their other requests notice.
+/// A store that loses power does not notify waiting clients; only their other requests fail.
 #[test]
 fn a_wait_is_repeated_once_the_store_is_back() {
     let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
@@ -232,7 +232,7 @@ fn a_wait_is_repeated_once_the_store_is_back() {
 }
 
 #[test]
-fn a_store_that_is_back_without_the_seat_is_asked_for_one_at_once() {
+fn a_lease_that_the_store_lost_is_acquired_again_at_once() {
     let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
     candidate.poll_request(at(0.0));
     candidate.handle_outcome(at(0.1), Outcome::Done);
@@ -267,39 +267,39 @@ fn outcome(draw: u8) -> Outcome {
     }
 }
 
-/// Whatever comes of requests, and whenever: who has done all there is to do waits for a moment that is still to come.
+/// For any outcomes and timing, the deadline after a drain is in the future.
 #[quickcheck]
-fn nobody_turns_in_circles(steps: Vec<(u8, u8, u16)>) {
-    let (mut keeper, mut candidate) =
+fn no_input_causes_a_busy_loop(steps: Vec<(u8, u8, u16)>) {
+    let (mut registrar, mut candidate) =
         (Registrar::new(TTL, [1; 32], at(0.0)), Candidate::new(TTL, [2; 32], at(0.0)));
-    let (mut now, mut sent, mut turn) = (at(0.0), at(0.0), false);
+    let (mut now, mut sent, mut is_waiting) = (at(0.0), at(0.0), false);
     for (kind, draw, millis) in steps {
         now += Duration::from_millis(u64::from(millis) / 8);
         match kind % 8 {
-            0 => keeper.replace(now),
-            1 if draw < 20 => keeper.leave(now),
+            0 => registrar.replace(now),
+            1 if draw < 20 => registrar.leave(now),
             2 if draw < 20 => candidate.resign(now),
-            3 if turn => {
-                turn = false;
+            3 if is_waiting => {
+                is_waiting = false;
                 let first = outcome(draw) == Outcome::Done;
                 candidate.handle_turn(now, if first { Ok(1) } else { Err(outcome(draw)) });
             }
-            4 | 5 => keeper.handle_outcome(now, outcome(draw)),
+            4 | 5 => registrar.handle_outcome(now, outcome(draw)),
             _ => candidate.handle_outcome(now, outcome(draw)),
         }
-        keeper.poll_request(now);
-        let mut asked = 0;
-        while let Some(bid) = candidate.poll_request(now) {
-            asked += 1;
-            assert!(asked <= 2);
-            if bid == ElectionRequest::Turn { turn = true } else { sent = now }
+        registrar.poll_request(now);
+        let mut requests = 0;
+        while let Some(request) = candidate.poll_request(now) {
+            requests += 1;
+            assert!(requests <= 2);
+            if request == ElectionRequest::Turn { is_waiting = true } else { sent = now }
         }
         if let ElectionState::Leading { sure_until, .. } = candidate.standing(now) {
             assert!(sure_until > now && sure_until <= sent + TTL * 2 / 3);
         }
-        for next in [keeper.poll_timeout(), candidate.poll_timeout()].into_iter().flatten() {
+        for next in [registrar.poll_timeout(), candidate.poll_timeout()].into_iter().flatten() {
             assert!(next > now, "{next} at {now}");
         }
-        assert!(!keeper.is_over() || keeper.poll_timeout().is_none());
+        assert!(!registrar.is_over() || registrar.poll_timeout().is_none());
     }
 }

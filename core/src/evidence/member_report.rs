@@ -1,4 +1,4 @@
-//! What a member says of itself and of others, and its form on the wire (`core/docs/serf.md#evidence`).
+//! A member's report about itself and its peers, and its wire format (`core/docs/serf.md#evidence`).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use crate::error::Malformed;
 use crate::hash;
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
-/// Entries of a list that are read; nobody sends as many.
+/// Maximum list entries decoded; no member sends as many.
 const LIST_MAX: usize = 64;
 
 /// What a member has noticed in the last three minutes, and how it reaches others now.
@@ -26,17 +26,17 @@ pub struct MemberReport {
     pub stalled: Duration,
     /// How often that was longer than an ack may take.
     pub stalls: u32,
-    /// Its time of day when it said this, since 1970, in whole milliseconds; zero: its driver does not tell.
+    /// Its wall-clock time of the report, since the Unix epoch, truncated to milliseconds; zero: unknown.
     pub clock: Duration,
-    /// [Marks](short_hash) of its encryption keys, the primary one first; none: it does not encrypt.
+    /// [Hashes](short_hash) of its encryption keys, the primary one first; none: it does not encrypt.
     pub keys: Vec<u32>,
-    /// What it holds nearly as much of as it may.
+    /// Its resources that are near their limits.
     pub full: Vec<FullResource>,
-    /// Whose input it refused.
+    /// Senders whose input it refused.
     pub refused: Vec<Refused>,
     /// How it reaches others, those with trouble first.
     pub peers: Vec<Peer>,
-    /// Entries that found no room in its answer.
+    /// Number of entries that did not fit the response.
     pub left_out: u32,
     /// What its host knows about its own addresses.
     pub network: HostNetwork,
@@ -59,15 +59,15 @@ pub struct HostNetwork {
 /// A queue or table that is nearly full.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FullResource {
-    /// What it is: `event queue`.
+    /// The resource: `event queue`.
     pub what: String,
-    /// How much is in it.
+    /// The current amount.
     pub held: u64,
-    /// How much there may be.
+    /// The limit.
     pub most: u64,
 }
 
-/// Somebody whose input was refused.
+/// A sender whose input was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// Where it came from; with port 0 it came by a stream.
@@ -80,7 +80,7 @@ pub struct Refused {
     pub count: u32,
 }
 
-/// Why somebody does not fit in.
+/// Why a sender is incompatible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 #[repr(u8)]
@@ -89,17 +89,17 @@ pub enum Mismatch {
     Key = 1,
     /// It does not encrypt.
     Plain = 2,
-    /// It encrypts where nobody else does.
+    /// It encrypts, and the reporter has no key.
     Encrypted = 3,
     /// It has another label.
     Label = 4,
     /// It speaks no common version.
     Version = 5,
-    /// It is of another data centre.
+    /// It belongs to another data centre.
     Datacenter = 6,
     /// It is in a network that is not allowed.
     Network = 7,
-    /// It looks for another member at the witness's own address.
+    /// It expects another member at the reporter's address.
     Address = 8,
     /// It has a name that a member has.
     Name = 9,
@@ -122,11 +122,11 @@ impl Mismatch {
     ];
 }
 
-/// How a witness reaches a member.
+/// How the reporter reaches a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Peer {
-    /// The [mark](short_hash) of the member's name.
+    /// The [hash](short_hash) of the member's name.
     pub member: u32,
     /// How many small and as many full datagrams were sent to it just now; zero: it was not tried.
     pub tries: u8,
@@ -134,11 +134,11 @@ pub struct Peer {
     pub small: u8,
     /// Full ones that were answered.
     pub full: u8,
-    /// What came of a connection.
+    /// The outcome of a TCP ping.
     pub stream: StreamTrial,
     /// The longest time that an answer took, in whole milliseconds.
     pub slowest: Duration,
-    /// It pings the witness, though it does not answer.
+    /// It pings the reporter, although it does not answer.
     pub heard: bool,
     /// Of its last eight probes, those that it answered late.
     pub late: u8,
@@ -148,22 +148,22 @@ pub struct Peer {
     pub by_stream: u8,
     /// Those that it did not answer.
     pub never: u8,
-    /// How often it held the witness for failed.
+    /// How often it accused the reporter of having failed.
     pub accusations: u8,
 }
 
-/// What came of a connection to a member.
+/// The outcome of a TCP ping to a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum StreamTrial {
-    /// There was none.
+    /// None was attempted.
     #[default]
     None = 0,
     /// The member answered.
     Answered = 1,
-    /// It stood, and nobody answered.
+    /// The connection was established, but the ping was not answered.
     Unanswered = 2,
-    /// The host refused it: nobody listens there.
+    /// The host refused the connection: the port is closed.
     Refused = 3,
     /// Nothing came back.
     Silent = 4,
@@ -180,7 +180,7 @@ impl Peer {
         self.trouble() == 0
     }
 
-    /// How much is wrong, for an order.
+    /// A severity score, for sorting.
     pub(crate) fn trouble(&self) -> u32 {
         let lost = 2 * u32::from(self.tries) - u32::from(self.small) - u32::from(self.full);
         let stream = !matches!(self.stream, StreamTrial::None | StreamTrial::Answered);
@@ -196,7 +196,7 @@ pub fn short_hash(bytes: &[u8]) -> u32 {
 }
 
 impl MemberReport {
-    /// Its parts in their order. What later versions add stands behind them.
+    /// The fields in wire order. Later versions append theirs.
     const FIELDS: [&'static str; 11] = [
         "health",
         "health max",
@@ -251,7 +251,7 @@ impl MemberReport {
         }
         w.array(self.refused.len());
         for Refused { source, why, about, count } in &self.refused {
-            w.array(4).bytes(&place(*source)).uint(*why as u64).str(about).uint((*count).into());
+            w.array(4).bytes(&encode_addr(*source)).uint(*why as u64).str(about).uint((*count).into());
         }
         w.array(self.peers.len());
         for peer in &self.peers {
@@ -261,7 +261,7 @@ impl MemberReport {
         self.network.write(&mut w);
     }
 
-    /// Encodes as much of it as `most` bytes hold: what is wrong before what is well.
+    /// Encodes at most `most` bytes, dropping healthy entries first.
     pub(crate) fn encode_within(mut self, most: usize) -> Vec<u8> {
         let mut out = Vec::new();
         loop {
@@ -284,7 +284,7 @@ impl HostNetwork {
     const FIELDS: [&'static str; 4] = ["lost", "foreign", "lacks IPv4", "lacks IPv6"];
 
     fn write<B: BufMut>(&self, w: &mut Writer<'_, B>) {
-        let lost = self.lost.map(|ip| place(SocketAddr::new(ip, 0))).unwrap_or_default();
+        let lost = self.lost.map(|ip| encode_addr(SocketAddr::new(ip, 0))).unwrap_or_default();
         w.array(Self::FIELDS.len()).bytes(&lost);
         for flag in [self.advertises_foreign, self.lacks_ipv4, self.lacks_ipv6] {
             w.uint(flag.into());
@@ -295,7 +295,7 @@ impl HostNetwork {
         let mut this = HostNetwork::default();
         r.fields(&Self::FIELDS, |index, r| {
             match index {
-                0 => this.lost = read_place(r.bytes()?).ok().map(|addr| addr.ip()),
+                0 => this.lost = decode_addr(r.bytes()?).ok().map(|addr| addr.ip()),
                 1 => this.advertises_foreign = r.bool()?,
                 2 => this.lacks_ipv4 = r.bool()?,
                 _ => this.lacks_ipv6 = r.bool()?,
@@ -327,7 +327,7 @@ impl Refused {
         let (mut source, mut why, mut about, mut count) = (None, 0, "", 0);
         r.fields(&["source", "why", "about", "count"], |index, r| {
             match index {
-                0 => source = Some(read_place(r.bytes()?)?),
+                0 => source = Some(decode_addr(r.bytes()?)?),
                 1 => why = r.u8()?,
                 2 => about = r.str()?,
                 _ => count = r.u32()?,
@@ -384,7 +384,7 @@ impl Peer {
             }
             Ok(())
         })?;
-        // Whoever says otherwise is not to be reckoned with.
+        // Clamp counts that no correct member sends.
         let eight = |count: u8| count.min(8);
         this.tries = eight(this.tries);
         (this.small, this.full) = (this.small.min(this.tries), this.full.min(this.tries));
@@ -413,7 +413,7 @@ fn millis(time: Duration) -> u64 {
 }
 
 /// An address: its bytes, and two of the port.
-fn place(addr: SocketAddr) -> Vec<u8> {
+fn encode_addr(addr: SocketAddr) -> Vec<u8> {
     let mut bytes = match addr {
         SocketAddr::V4(addr) => Vec::from(addr.ip().octets()),
         SocketAddr::V6(addr) => Vec::from(addr.ip().octets()),
@@ -422,7 +422,7 @@ fn place(addr: SocketAddr) -> Vec<u8> {
     bytes
 }
 
-fn read_place(bytes: &[u8]) -> Result<SocketAddr, Malformed> {
+fn decode_addr(bytes: &[u8]) -> Result<SocketAddr, Malformed> {
     let (ip, port) = bytes.split_last_chunk().ok_or(Malformed::Address)?;
     let port = u16::from_be_bytes(*port);
     if let Ok(octets) = <[u8; 4]>::try_from(ip) {
@@ -440,7 +440,7 @@ mod tests {
 
     use super::*;
 
-    fn whole(peers: usize) -> MemberReport {
+    fn sample(peers: usize) -> MemberReport {
         let peer = |n: usize| Peer {
             member: short_hash(format!("n{n}").as_bytes()),
             tries: 3,
@@ -482,28 +482,28 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read() {
-        let testimony = whole(12);
+        let report = sample(12);
         let mut bytes = Vec::new();
-        testimony.encode(&mut bytes);
-        assert_eq!(MemberReport::decode(&bytes), Ok(testimony));
+        report.encode(&mut bytes);
+        assert_eq!(MemberReport::decode(&bytes), Ok(report));
     }
 
-    /// The order is that in which they are to be kept.
+    /// Entries are ordered by priority.
     #[test]
     fn what_finds_no_room_is_counted() {
-        let testimony = whole(60);
-        let bytes = testimony.clone().encode_within(900);
+        let report = sample(60);
+        let bytes = report.clone().encode_within(900);
         let read = MemberReport::decode(&bytes).unwrap();
         assert!(bytes.len() <= 900 && bytes.len() > 860, "{} bytes", bytes.len());
-        assert_eq!(read.peers, testimony.peers[..read.peers.len()]);
+        assert_eq!(read.peers, report.peers[..read.peers.len()]);
         assert_eq!(read.left_out as usize, 3 + 60 - read.peers.len());
-        assert!(whole(5).encode_within(0).len() < 40, "little is left, and it ends");
+        assert!(sample(5).encode_within(0).len() < 40, "little is left, and it ends");
     }
 
     #[quickcheck]
     fn no_bytes_make_it_panic_or_grow(bytes: Vec<u8>, at: usize, byte: u8) -> bool {
         let mut damaged = Vec::new();
-        whole(9).encode(&mut damaged);
+        sample(9).encode(&mut damaged);
         let at = at % damaged.len();
         damaged[at] = byte;
         [bytes, damaged].iter().all(|bytes| match MemberReport::decode(bytes) {

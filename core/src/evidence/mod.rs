@@ -14,30 +14,30 @@ pub use self::member_report::{
     FullResource, HostNetwork, MemberReport, Mismatch, Peer, Refused, StreamTrial, short_hash,
 };
 
-/// What all members have said, and whom the one that asked them knows.
+/// The reports of all members, and the member list of the query's originator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The member that asked.
+    /// The originator's name.
     pub asker: String,
-    /// How long an ack may take before it is late.
+    /// The probe time-out: a slower ack is late.
     pub patience: Duration,
-    /// All members that the one that asked knows, itself included, by name.
+    /// All members that the originator knows, including itself, sorted by name.
     pub members: Vec<KnownMember>,
-    /// What was answered, in the order of arrival.
+    /// The responses, in order of arrival.
     pub witnesses: Vec<Reporter>,
 }
 
-/// A member as the one that asked knows it.
+/// A member in the originator's view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownMember {
     /// Its unique name.
     pub name: String,
-    /// Where its gossip port is.
+    /// Its gossip address.
     pub addr: SocketAddr,
-    /// What is thought of it.
+    /// Its status in that view.
     pub status: Status,
-    /// Whether it is certain that it answers such questions. Of others it is not known: they may be Serf's own.
+    /// Whether it is known to send reports. Otherwise it may be a Serf member.
     pub testifies: bool,
 }
 
@@ -48,6 +48,6 @@ pub struct Reporter {
     pub name: String,
     /// When its answer arrived.
     pub at: Time,
-    /// What it said.
+    /// Its report.
     pub said: MemberReport,
 }

@@ -1,4 +1,4 @@
-//! The node: sends each input to its part, keeps the output queue and the one deadline.
+//! The node: dispatches each input to its layer, and owns the output queue and the deadline.
 
 mod registry;
 
@@ -31,22 +31,20 @@ use crate::timers::{Due, Key, Tick};
 use crate::trace::Cause;
 use crate::view::View;
 
-/// Outputs a node that rests keeps room for: those of an idle second.
-const OUTPUTS_KEEP: usize = 2;
+/// Capacity of the output queue that an idle node retains: the outputs of one second.
+const IDLE_OUTPUTS_CAPACITY: usize = 2;
 
-/// One member of a cluster: inputs in, outputs out, nothing else touched.
+/// One member of a cluster, as a state machine without I/O.
 ///
-/// The law: hand in what happened with [`handle_input`](Self::handle_input), then take out what
-/// there is to do with [`poll_output`](Self::poll_output) until it says `None`, and come back at
-/// [`poll_timeout`](Self::poll_timeout) at the latest. Several inputs before one drain are legal,
+/// Pass each input to [`handle_input`](Self::handle_input), call [`poll_output`](Self::poll_output) until it returns
+/// `None`, and come back no later than [`poll_timeout`](Self::poll_timeout). Several inputs before one drain are legal,
 /// draining is always legal, and superfluous time-outs are harmless.
 ///
-/// A clone goes on from the same state with the same random numbers: given the same inputs it
-/// does the same. The members are shared, so that it costs what a node has beside them. It is for
-/// simulators that try several futures; with encryption keys, never let two clones send, since
-/// they would use the same nonces.
-// In this order, so that what each input needs lies side by side: of thousands of nodes, each is out of the
-// processor's cache when its turn comes.
+/// A clone has the same state and RNG, so the same inputs give the same outputs; it shares the member table. Clones are
+/// for simulators that explore several futures. With encryption keys, never let two clones send: they would use the
+/// same nonces.
+// The fields that every input uses are adjacent: in a simulation of thousands of nodes, each input finds its node
+// outside the CPU cache.
 #[repr(C)]
 #[derive(Clone, Debug)]
 pub struct Node {
@@ -58,16 +56,15 @@ pub struct Node {
     pub(crate) serf: Serf,
     pub(crate) requests: Option<Box<Requests>>,
     deferred: Deferred,
-    /// As it was made with.
+    /// The node's own configuration; that of `cx` may be shared.
     pub(crate) config: Arc<Config>,
 }
 
 impl Node {
-    /// Makes a node, alone in its cluster.
+    /// Creates a node, alone in its cluster.
     ///
-    /// Everything it will ever decide follows from `config`, `seed` and the inputs. With encryption
-    /// keys the seed must be fresh from a good source and never be used twice, since nonces come
-    /// from it.
+    /// All its decisions follow from `config`, the RNG `seed` and the inputs. With encryption keys the seed must come
+    /// from a secure source and never be reused, since nonces derive from it.
     ///
     /// # Errors
     /// What [`Config::validate`] finds.
@@ -75,9 +72,8 @@ impl Node {
         Self::restore(config, seed, now, &Restored::default())
     }
 
-    /// Makes a node that goes on where a snapshot ended: its clocks stand behind those recorded, so
-    /// that it takes no old event for new. To re-enter the cluster, hand in
-    /// [`Command::Rejoin`] with the members the snapshot knows.
+    /// Creates a node from a snapshot. Its clocks start after the recorded ones, so it does not mistake old events for
+    /// new ones. To rejoin the cluster, pass [`Command::Rejoin`] with the snapshot's members.
     ///
     /// # Errors
     /// What [`Config::validate`] finds.
@@ -111,13 +107,13 @@ impl Node {
         &self.config
     }
 
-    /// Takes in one thing that happened at `now`.
+    /// Handles one input that occurred at `now`.
     ///
     /// Changes what [`poll_output`](Self::poll_output) and [`poll_timeout`](Self::poll_timeout)
     /// answer.
     ///
     /// # Errors
-    /// [`Misuse`]: the caller broke the law of use; the node is as it was.
+    /// [`Misuse`]: the caller violated the contract; the node is unchanged.
     pub fn handle_input(&mut self, now: Time, input: Input<'_>) -> Result<(), Misuse> {
         if now < self.cx.now {
             return Err(Misuse::TimeWentBack);
@@ -174,14 +170,13 @@ impl Node {
         self.cx.poll_output()
     }
 
-    /// When to hand in [`Input::Timeout`]; `None`: not at all. Answers differently after each
-    /// input.
+    /// When to pass [`Input::Timeout`]; `None`: never. Any input may change it.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Time> {
         self.cx.timers.next()
     }
 
-    /// What this node has done so far.
+    /// The node's counters.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.cx.metrics
@@ -199,21 +194,20 @@ impl Node {
         self.swim.members.view()
     }
 
-    /// Whether [`view`](Self::view) would still be this one, or another clone of it: whether nothing
-    /// changed since. Asked without copying anything.
+    /// Whether `view` is still the current [`view`](Self::view). Copies nothing.
     #[must_use]
     pub fn shows(&self, view: &View) -> bool {
         self.swim.members.view().same(view)
     }
 
-    /// What the Lamport clocks of members, events and queries show.
+    /// The Lamport times of the member, event and query clocks.
     #[must_use]
     pub const fn clocks(&self) -> [u64; 3] {
         let clocks = &self.serf.clocks;
         [clocks.member.now().0, clocks.event.now().0, clocks.query.now().0]
     }
 
-    /// How this node stands.
+    /// Current member counts, clocks and queue depths.
     #[must_use]
     pub fn stats(&self) -> Stats {
         let (swim, serf) = (&self.swim, &self.serf);
@@ -242,7 +236,7 @@ impl Node {
         if *name == *self.swim.me { Some(client.coordinate()) } else { client.peer(name).copied() }
     }
 
-    /// Notes whether something was due for longer than an ack may take: then the process did not get to run.
+    /// Records a stall of the process if a timer is overdue by more than the probe time-out.
     fn note_stall(&mut self) {
         let late = self.cx.timers.next().map_or(Duration::ZERO, |due| self.cx.now.since(due));
         if late > self.cx.config.probe.timeout {
@@ -251,7 +245,6 @@ impl Node {
         }
     }
 
-    /// Does what is due.
     fn run_due(&mut self) {
         while let Some(due) = self.cx.timers.pop(self.cx.now) {
             self.cx.cause = Cause::Timer;
@@ -291,14 +284,13 @@ impl Node {
         }
     }
 
-    /// Gives back memory that busier times needed. What each second needs comes back with the next
-    /// packet and stays until the next rest.
+    /// Frees memory left from busier times. The next packet reallocates the buffers of normal operation.
     fn release_memory(&mut self) {
         let Node { cx, swim, serf, .. } = self;
         cx.notes.release_memory(cx.now);
         if swim.members.lent.is_none() {
-            // What is lent is not the node's to give back.
-            cx.outputs.shrink_to(OUTPUTS_KEEP);
+            // A borrowed queue is not this node's to shrink.
+            cx.outputs.shrink_to(IDLE_OUTPUTS_CAPACITY);
         }
         cx.timers.release_memory();
         swim.release_memory(cx.now);
@@ -310,7 +302,7 @@ impl Node {
         match key {
             Key::Suspicion(name) => swim.on_suspicion_due(cx, &name),
             Key::Forget(name) => swim.on_forget(cx, &name),
-            // That it was set is all there is to know.
+            // These timers only matter while they are set.
             Key::AddressChanged(_) | Key::Restart(_) => {}
             Key::AddressConflict(name) => swim.on_contest(cx, &name),
             Key::Forward(seq) => swim.on_forward_over(cx, seq),
@@ -341,11 +333,10 @@ impl Node {
         }
     }
 
-    /// Hands what SWIM noticed to the Serf layer and the registry, until nothing is left; tells the
-    /// others what the registry wrote.
+    /// Passes all of SWIM's notices to the Serf layer and the registry, then gossips the registry's writes.
     #[inline]
     pub(crate) fn deliver_notices(&mut self) {
-        // Asked after each message; mostly there is nothing.
+        // Called after each message, usually with nothing to do.
         if !self.swim.notices.is_empty() || self.swim.gossip.has_done() || self.registry.is_some() {
             self.deliver_all_notices();
         }
@@ -423,14 +414,15 @@ impl Node {
                 if serf.leaving.is_leaving() {
                     Err(CommandError::JoinAfterLeave)
                 } else {
-                    let wish = JoinRequest { token, replay, first_only: false, announce: true, seeds: false };
-                    return or_reply(cx, token, |cx| swim.join(cx, wish, &addresses));
+                    let request =
+                        JoinRequest { token, replay, first_only: false, announce: true, seeds: false };
+                    return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
                 }
             }
             Command::Rejoin { addresses } => {
-                let wish =
+                let request =
                     JoinRequest { token, replay: true, first_only: true, announce: false, seeds: false };
-                return or_reply(cx, token, |cx| swim.join(cx, wish, &addresses));
+                return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
             }
             Command::Seek(_) if serf.leaving.is_leaving() => Err(CommandError::JoinAfterLeave),
             Command::Seek(seeds) => {
@@ -496,7 +488,7 @@ impl Node {
     }
 }
 
-/// Runs what answers its command later, unless it fails at once.
+/// Runs a command that replies later, and replies now if it fails at once.
 fn or_reply(cx: &mut Context, token: Token, run: impl FnOnce(&mut Context) -> Result<(), CommandError>) {
     if let Err(error) = run(cx) {
         reply(cx, token, Err(error));

@@ -1,4 +1,4 @@
-//! What a node answers about its registry.
+//! Read access to a node's registry.
 
 use crate::node::Node;
 use crate::registry::command::RegistryCommand;
@@ -23,16 +23,15 @@ impl Node {
         self.registry.as_ref()?.check(id)
     }
 
-    /// Which other agent decides about a registry command: the one that a catalog write is about, or the one
-    /// that speaks for the external node it is about. `None`: this one does.
+    /// The agent to which a registry command is forwarded: the one that a catalog write is about, or the owner of its
+    /// external node. `None`: this agent executes it.
     #[must_use]
     pub fn decided_by(&self, command: &RegistryCommand) -> Option<Text> {
         self.registry.as_ref()?.decided_by(&self.swim, command)
     }
 
-    /// Whether this node has compared its registry with that of a member it joined, if others have one.
-    /// Before that, as after a restart, it may know of few services or of none, and whoever is told so
-    /// may take them for gone.
+    /// Whether this node has completed anti-entropy with a member that it joined, if any has a registry. Until then, as
+    /// after a restart, its catalog may be incomplete, and clients would treat missing services as removed.
     #[must_use]
     pub fn has_compared_registry(&self) -> bool {
         self.registry.as_ref().is_none_or(|registry| registry.has_compared())

@@ -1,9 +1,9 @@
-//! What a session compares: the records of a table as they were when it began.
+//! The snapshot of a table that an anti-entropy session compares.
 
 use alloc::vec::Vec;
 
 use super::record::Record;
-use super::table::{Table, WHOLE_KEY};
+use super::table::{FULL_KEY, Table};
 use crate::trie::Trie;
 
 /// The records that a node held when a session began, less those that the other side cannot have.
@@ -13,8 +13,7 @@ pub(crate) struct Baseline {
     /// Digests of records that there was no room for: they count as held, so that the other side does not
     /// send them each time.
     refused: Vec<u64>,
-    /// Digests, in ascending order, of the records of members that are gone so long that newcomers never
-    /// heard of them.
+    /// Sorted digests of the records of members that departed so long ago that new members do not know them.
     absent: Vec<u64>,
 }
 
@@ -22,7 +21,7 @@ impl Baseline {
     /// The baseline of a session whose sketches use this key.
     pub(crate) fn new(table: &Table, key: u32) -> Self {
         let mut absent = Vec::new();
-        if key != WHOLE_KEY {
+        if key != FULL_KEY {
             absent.extend(table.absent());
             absent.sort_unstable();
         }
@@ -44,7 +43,7 @@ impl Baseline {
         self.records.iter().filter(|record| !self.is_absent(record))
     }
 
-    /// The rank behind the last record.
+    /// The rank after the last record.
     pub(crate) fn end(&self) -> usize {
         self.records.len()
     }

@@ -1,17 +1,17 @@
-//! The index that readers look nodes, instances and checks up in.
+//! The catalog: the view of the registry in which clients look up nodes, instances and checks.
 //!
-//! [`Catalog::update`] brings a catalog up to date from a node's members and records, at the cost of what changed
-//! since, and says what that was. It decides what is shown:
+//! [`Catalog::update`] applies a node's current members and records, at a cost proportional to the changes, and returns
+//! those. It decides what is visible:
 //!
 //! - Every member is a node until it leaves, and so is every external node whose agent has not left. If two
-//!   agents speak for one external node, the later claim is shown, on all agents the same.
+//!  agents claim one external node, the later claim is shown, the same on all agents.
 //! - Each member has the check `serfHealth`, which is critical while the member is failed.
 //!
-//! Changes are counted. Everything shown has the count at which it was created and last changed, for
-//! readers that wait for the next change (`adapters/agent/docs/http.md#blocking-queries`).
+//! Each change raises the catalog's index. Every entry has the index of its creation and of its last change, for
+//! blocking queries (`adapters/agent/docs/http.md#blocking-queries`).
 
+mod addresses;
 mod index;
-mod places;
 mod update;
 
 use alloc::boxed::Box;
@@ -31,17 +31,17 @@ use crate::swim::table::member::{Member, Status};
 use crate::trie::Trie;
 use crate::view::View;
 
-use index::{Placed, Sorted, find};
-use places::AddressIndex;
+use addresses::AddressIndex;
+use index::{HasSortKey, Sorted, find};
 pub use update::Changes;
 
 /// A record as the catalog shows it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CatalogEntry {
     record: Record,
-    /// The [count](Catalog::index) at which the record came.
+    /// The [index](Catalog::index) at which the record was created.
     pub created: u64,
-    /// The count at which the record changed last.
+    /// The index of the record's last change.
     pub modified: u64,
 }
 
@@ -63,7 +63,7 @@ impl CatalogEntry {
     }
 }
 
-/// A node: a member of the cluster, or an external one that a member speaks for.
+/// A node: a member of the cluster, or an external node that a member owns.
 #[derive(Clone, Debug)]
 pub struct Node {
     name: Text,
@@ -72,14 +72,14 @@ pub struct Node {
     claims: SmallVec<[Claim; 1]>,
     shown: bool,
     /// The address under which look-ups find the node.
-    placed: Option<IpAddr>,
-    /// The [count](Catalog::index) at which the node came.
+    indexed_addr: Option<IpAddr>,
+    /// The [index](Catalog::index) at which the node was created.
     pub created: u64,
-    /// The count at which the node's address, meta data or membership changed last.
+    /// The index of the last change of the node's address, meta data or membership.
     pub modified: u64,
-    /// The count at which the status of its membership changed last.
+    /// The index of the last change of its membership status.
     pub status_modified: u64,
-    /// The count at which the node, an instance or a check on it changed last.
+    /// The index of the last change of the node, or of an instance or check on it.
     pub touched: u64,
 }
 
@@ -111,7 +111,7 @@ impl Node {
         self.claims.first()?.info.as_ref()?.node()
     }
 
-    /// The agent that owns the node's records: the node itself, or the agent that speaks for it.
+    /// The agent that owns the node's records: the node itself, unless it is external.
     #[must_use]
     pub fn owner(&self) -> &Text {
         let owner = self.claims.first().map(|claim| &claim.owner);
@@ -139,7 +139,7 @@ impl Node {
     /// The instance with this ID.
     #[must_use]
     pub fn service(&self, id: &str) -> Option<&CatalogEntry> {
-        let found = self.claims.first()?.services.get::<Sorted<dyn Placed>>(&Sorted(["", id, ""]))?;
+        let found = self.claims.first()?.services.get::<Sorted<dyn HasSortKey>>(&Sorted(["", id, ""]))?;
         Some(&found.0)
     }
 
@@ -151,11 +151,11 @@ impl Node {
     /// The checks of one of its instances; of the node itself for an empty ID, without `serfHealth`.
     pub fn checks_of<'a>(&'a self, service_id: &'a str) -> impl Iterator<Item = &'a CatalogEntry> {
         let from = move |claim: &'a Claim| {
-            let start: &Sorted<dyn Placed> = &Sorted(["", service_id, ""]);
-            claim.checks.range::<Sorted<dyn Placed>, _>((Bound::Included(start), Bound::Unbounded))
+            let start: &Sorted<dyn HasSortKey> = &Sorted(["", service_id, ""]);
+            claim.checks.range::<Sorted<dyn HasSortKey>, _>((Bound::Included(start), Bound::Unbounded))
         };
         let checks = self.claims.first().into_iter().flat_map(from).map(|it| &it.0);
-        checks.take_while(move |shown| shown.place()[1] == service_id)
+        checks.take_while(move |shown| shown.sort_key()[1] == service_id)
     }
 
     /// The worst status among the node's own checks and its membership.
@@ -236,17 +236,16 @@ struct ServiceIndex {
 pub struct Catalog {
     view: View,
     records: Trie<Record>,
-    /// The count of changes.
     index: u64,
     nodes: BTreeMap<Text, Box<Node>>,
-    /// Instances by the service's name in small letters.
+    /// Instances by lower-case service name.
     services: BTreeMap<Text, ServiceIndex>,
     /// The external nodes of each agent.
     external_nodes: BTreeMap<Text, BTreeSet<Text>>,
     /// Every check shown, by its status.
     by_health: [BTreeSet<Sorted<Arc<Entry>>>; 3],
-    places: AddressIndex,
-    /// The count at which a service lost its last instance.
+    addresses: AddressIndex,
+    /// The index at which a service last lost its last instance.
     removed: u64,
     nodes_modified: u64,
     services_modified: u64,
@@ -254,8 +253,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// Makes an empty catalog that counts changes from `start` on. If that is the time of day in milliseconds, the
-    /// count grows over restarts and is much the same at every agent.
+    /// Creates an empty catalog whose index starts at `start`. With the wall-clock time in milliseconds, the index
+    /// grows across restarts and is similar at all agents.
     #[must_use]
     pub fn new(start: u64) -> Self {
         let index = start.max(1);
@@ -267,7 +266,7 @@ impl Catalog {
             services: BTreeMap::new(),
             external_nodes: BTreeMap::new(),
             by_health: [const { BTreeSet::new() }; 3],
-            places: AddressIndex::default(),
+            addresses: AddressIndex::default(),
             removed: index,
             nodes_modified: index,
             services_modified: index,
@@ -275,38 +274,38 @@ impl Catalog {
         }
     }
 
-    /// The count of changes: never 0, never less than before.
+    /// The index, which grows with each change and is never 0.
     #[must_use]
     pub const fn index(&self) -> u64 {
         self.index
     }
 
-    /// The count at which a node came, went or changed last.
+    /// The index at which a node was last added, removed or changed.
     #[must_use]
     pub const fn nodes_index(&self) -> u64 {
         self.nodes_modified
     }
 
-    /// The count at which an instance came, went or changed last.
+    /// The index at which an instance was last added, removed or changed.
     #[must_use]
     pub const fn services_index(&self) -> u64 {
         self.services_modified
     }
 
-    /// The count at which a check came, went or changed last.
+    /// The index at which a check was last added, removed or changed.
     #[must_use]
     pub const fn checks_index(&self) -> u64 {
         self.checks_modified
     }
 
-    /// The count at which the result of a look-up of this service changed last. For a service without instances,
-    /// the count at which any service was removed last.
+    /// The index at which a look-up of this service last changed. For a service without instances, the index of the
+    /// last removal of any service.
     #[must_use]
     pub fn service_index(&self, name: &str) -> u64 {
         self.services.get(&*lower(name)).map_or(self.removed, |named| named.modified)
     }
 
-    /// The count at which anything on this node changed last; for an unknown node, the count at which any did.
+    /// The index of the last change on this node; for an unknown node, that of the last change of any node.
     #[must_use]
     pub fn node_index(&self, name: &str) -> u64 {
         self.node(name).map_or(self.nodes_modified, |node| node.touched)
@@ -323,7 +322,7 @@ impl Catalog {
         self.nodes.get(name).map(|node| &**node).filter(|node| node.shown)
     }
 
-    /// The instances of a service, by node and ID. Capital and small letters in the name are the same.
+    /// The instances of a service, by node and ID. The name is case-insensitive.
     pub fn service(&self, name: &str) -> impl Iterator<Item = Instance<'_>> {
         let named = self.services.get(&*lower(name));
         let instances = named.into_iter().flat_map(|named| &named.instances);

@@ -1,4 +1,4 @@
-//! Checks: what all members know of one, and how its owner carries it out.
+//! Health checks: the replicated record, and the definition that its owner runs.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -13,17 +13,17 @@ use super::service::Text;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Health {
-    /// All is well.
+    /// Healthy.
     Passing = 0,
-    /// Usable, but somebody should have a look.
+    /// Usable, but needs attention.
     Warning = 1,
-    /// Not to be used by anybody.
+    /// Unhealthy: must not receive traffic.
     #[default]
     Critical = 2,
 }
 
 impl Health {
-    /// The word for the status, in small letters.
+    /// The lower-case name of the status.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -33,7 +33,7 @@ impl Health {
         }
     }
 
-    /// The status that this word, in small letters, stands for.
+    /// Parses the lower-case name of a status.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
         [Health::Passing, Health::Warning, Health::Critical]
@@ -62,13 +62,13 @@ impl fmt::Display for Health {
 /// A check as all members know it. Its ID is in the record's key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Check {
-    /// A name for people.
+    /// A human-readable name.
     pub name: Text,
     /// The current status.
     pub status: Health,
-    /// The author's notes for people.
+    /// Human-readable notes.
     pub notes: Text,
-    /// The output of the last probe or report. While only this changes, other members hear of it late
+    /// The output of the last probe or report. If only this changes, other members receive it late
     /// ([`output_interval`](crate::config::Registry::output_interval)).
     pub output: Text,
     /// The ID of the instance that is checked; empty for the node.
@@ -79,7 +79,7 @@ pub struct Check {
     pub service_tags: Box<[Text]>,
     /// `ttl`, `http`, `tcp`, `script`, `grpc`, `alias`, `maintenance`, or nothing.
     pub kind: Text,
-    /// How the check is to be carried out, for whoever probes external nodes.
+    /// The definition, for programs that probe external nodes.
     pub definition: Option<Box<Definition>>,
 }
 
@@ -107,7 +107,7 @@ pub struct Definition {
     pub deregister_after: Duration,
 }
 
-/// Bytes of a check's output that are kept, unless [`CheckSpec::output_max`] says otherwise.
+/// The default of [`CheckSpec::output_max`], in bytes.
 pub const OUTPUT_MAX: usize = 4096;
 
 /// A check as it is registered at the agent that carries it out.
@@ -116,7 +116,7 @@ pub const OUTPUT_MAX: usize = 4096;
 /// use core::time::Duration;
 /// use tidings_core::registry::check::{CheckSpec, Probe};
 ///
-/// // Somebody reports every ten seconds, or it is critical.
+/// // Turns critical unless the program reports every ten seconds.
 /// let probe = Probe::Ttl(Duration::from_secs(10));
 /// let alive = CheckSpec { id: "web-alive".into(), name: "alive".into(), probe, ..CheckSpec::default() };
 /// assert_eq!(alive.status, None);
@@ -125,9 +125,9 @@ pub const OUTPUT_MAX: usize = 4096;
 pub struct CheckSpec {
     /// The check's ID, unique at its agent.
     pub id: Text,
-    /// A name for people.
+    /// A human-readable name.
     pub name: Text,
-    /// The author's notes for people.
+    /// Human-readable notes.
     pub notes: Text,
     /// The ID of the instance that is checked; empty for the node.
     pub service_id: Text,
@@ -150,7 +150,7 @@ pub struct CheckSpec {
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub enum Probe {
-    /// Somebody reports it. Without a report for this time the check is critical.
+    /// A TTL check: the program reports the status. Without a report for this time it turns critical.
     Ttl(Duration),
     /// The adapter probes it.
     Run {
@@ -210,7 +210,7 @@ pub enum Action {
     },
     /// Calls the gRPC health service.
     Grpc {
-        /// The address as `host:port`, or `host:port/service` to ask for one service.
+        /// The address as `host:port`, or `host:port/service` to check one service.
         target: String,
         /// Connect with TLS.
         tls: bool,
@@ -224,7 +224,7 @@ pub enum Action {
         /// The instance's ID; empty for the node itself.
         service: String,
     },
-    /// Does what [`Http`](Self::Http) or [`Grpc`](Self::Grpc) does, with more said about how.
+    /// An [`Http`](Self::Http) or [`Grpc`](Self::Grpc) action with further options.
     Tuned {
         /// One of those two.
         action: Box<Action>,

@@ -12,21 +12,20 @@ use crate::time::{Time, nanos};
 
 /// How long after its time-out a probe may still report that it timed out.
 const GRACE: Duration = Duration::from_secs(1);
-/// Bytes of output that an adapter may hand in beyond the limit, for the words that it puts before it.
+/// Bytes of output that an adapter may pass beyond the limit, for its own prefix.
 const OUTPUT_SLACK: usize = 1024;
 
-/// A check and how it fares.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckState {
     pub(crate) spec: Arc<CheckSpec>,
     pub(crate) status: Health,
     pub(crate) output: Text,
-    /// Outputs are not kept, as [`discard_output`](crate::config::Registry::discard_output) says.
+    /// Set by [`discard_output`](crate::config::Registry::discard_output).
     pub(crate) silent: bool,
     pub(crate) critical_since: Option<Time>,
     phase: Phase,
-    /// When it would be probed first if it were not probed ahead of its turn.
-    turn: Option<Time>,
+    /// The regular time of the first probe, if an extra one runs before it.
+    regular: Option<Time>,
     /// The latest results in a row that agree; `None` before the first one.
     streak: Option<Streak>,
 }
@@ -34,7 +33,7 @@ pub(crate) struct CheckState {
 /// What a check waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// Nothing. Its status is only ever written, or it has gone without a report for too long already.
+    /// Nothing: its status is fixed, or its TTL has expired.
     Idle,
     /// A report of a TTL check.
     Report { until: Time },
@@ -63,7 +62,7 @@ pub(crate) enum Due {
 impl CheckState {
     /// A check that was just registered. `before` is the one that it replaces: a check of the same kind keeps
     /// its status unless the new one comes with a status. One that is probed keeps it in any case, since a
-    /// probe knows better than whoever registers.
+    /// probe's result is more reliable than the client's claim.
     pub(crate) fn new(spec: Arc<CheckSpec>, before: Option<&CheckState>, now: Time, rng: &mut Rng) -> Self {
         let given = spec.status.is_some() && !matches!(spec.probe, Probe::Run { .. });
         let kept = before.filter(|old| !given && old.spec.probe.kind() == spec.probe.kind());
@@ -75,21 +74,21 @@ impl CheckState {
             Probe::Run { interval, .. } => Phase::Probe { at: now + rng.part_of(*interval) },
             Probe::Fixed | Probe::Maintenance => Phase::Idle,
         };
-        // Whoever registers an instance is there, so the time until it is deregistered begins anew.
+        // A registration shows that the program is alive, so the deregistration time-out restarts.
         let critical_since = (status == Health::Critical).then_some(now);
-        CheckState { spec, status, output, silent: false, critical_since, phase, turn: None, streak: None }
+        CheckState { spec, status, output, silent: false, critical_since, phase, regular: None, streak: None }
     }
 
-    /// Has it probed within this time, and again when its turn comes: whoever has just registered a service
-    /// waits for its first result, and with long intervals that would take long.
+    /// Schedules an extra probe within this time: a client that has just registered a service should not wait a long
+    /// interval for the first result.
     pub(crate) fn probe_within(&mut self, window: Duration, now: Time) {
         let (Phase::Probe { at }, Probe::Run { interval, .. }) = (self.phase, &self.spec.probe) else {
             return;
         };
         if window < *interval {
-            // The same part of the window as its turn is of the interval.
+            // The same fraction of the window as the regular probe has of the interval.
             let part = u128::from(nanos(at.since(now))) * window.as_nanos() / interval.as_nanos();
-            self.turn = Some(at);
+            self.regular = Some(at);
             self.phase = Phase::Probe { at: now + Duration::from_nanos(part as u64) };
         }
     }
@@ -135,8 +134,8 @@ impl CheckState {
         let (Phase::Result { .. }, Probe::Run { interval, .. }) = (self.phase, &self.spec.probe) else {
             return false;
         };
-        let turn = self.turn.take().filter(|turn| *turn > now);
-        self.phase = Phase::Probe { at: turn.unwrap_or(now + *interval) };
+        let regular = self.regular.take().filter(|regular| *regular > now);
+        self.phase = Phase::Probe { at: regular.unwrap_or(now + *interval) };
         let failing = status == Health::Critical;
         let needed =
             if failing { self.spec.failures_before_critical } else { self.spec.success_before_passing };
@@ -161,7 +160,7 @@ impl CheckState {
         let (size, max) = (output.len(), self.output_max());
         let output = match cut(output, max) {
             kept if kept.len() < size => format!("{kept} ... (captured {} of {size} bytes)", kept.len()),
-            whole => whole.to_owned(),
+            complete => complete.to_owned(),
         };
         Some(self.set(now, status, output.as_str().into()))
     }
@@ -241,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_check_says_is_kept_though_nobody_said_how_much_of_it() {
+    fn output_is_stored_without_an_explicit_limit() {
         let probe = Probe::Ttl(5 * SECOND);
         let mut check = start(CheckSpec { probe, ..CheckSpec::default() });
         check.on_report(at(1), Health::Passing, "fine");
@@ -270,26 +269,26 @@ mod tests {
         assert_eq!(check.next(), Some(first + 3 * SECOND));
         let end = first + SECOND;
         assert!(check.on_result(end, Health::Passing, "fine"));
-        assert!(!check.on_result(end, Health::Critical, "nobody asked"));
+        assert!(!check.on_result(end, Health::Critical, "unsolicited"));
         assert_eq!((check.status, check.next()), (Health::Passing, Some(end + 10 * SECOND)));
     }
 
     #[test]
-    fn the_first_result_is_there_soon_and_the_next_in_its_turn() {
+    fn the_first_probe_is_early_and_the_next_on_schedule() {
         let mut check = start(spec(run()));
-        let turn = check.next().unwrap();
+        let regular = check.next().unwrap();
         check.probe_within(SECOND, Time::ZERO);
         let first = check.next().unwrap();
-        assert_eq!(first.as_nanos(), turn.as_nanos() / 10);
+        assert_eq!(first.as_nanos(), regular.as_nanos() / 10);
         check.on_due(first);
         check.on_result(first, Health::Passing, "");
-        assert_eq!(check.next(), Some(turn));
-        check.on_due(turn);
-        check.on_result(turn, Health::Passing, "");
-        assert_eq!(check.next(), Some(turn + 10 * SECOND));
+        assert_eq!(check.next(), Some(regular));
+        check.on_due(regular);
+        check.on_result(regular, Health::Passing, "");
+        assert_eq!(check.next(), Some(regular + 10 * SECOND));
         let mut often = start(spec(run()));
         often.probe_within(20 * SECOND, Time::ZERO);
-        assert_eq!(often.next(), Some(turn), "it is soon enough already");
+        assert_eq!(often.next(), Some(regular), "it is soon enough already");
     }
 
     #[test]
@@ -361,12 +360,16 @@ mod tests {
             CheckState::new(Arc::new(spec), Some(old), at(2), &mut Rng::new([1; 32]))
         };
         assert_eq!(again(&old, spec(Probe::Ttl(9 * SECOND))).status, Health::Passing);
-        let told = CheckSpec { status: Some(Health::Warning), ..spec(Probe::Ttl(5 * SECOND)) };
-        assert_eq!(again(&old, told).status, Health::Warning);
+        let with_status = CheckSpec { status: Some(Health::Warning), ..spec(Probe::Ttl(5 * SECOND)) };
+        assert_eq!(again(&old, with_status).status, Health::Warning);
         assert_eq!(again(&old, spec(run())).status, Health::Critical);
         let hopeful = || CheckSpec { status: Some(Health::Passing), ..spec(run()) };
         assert_eq!(again(&old, hopeful()).status, Health::Passing, "of another kind, it is new");
-        assert_eq!(again(&start(spec(run())), hopeful()).status, Health::Critical, "a probe said so");
+        assert_eq!(
+            again(&start(spec(run())), hopeful()).status,
+            Health::Critical,
+            "the probe's result stays"
+        );
         old.on_report(at(1), Health::Critical, "ill");
         let due = CheckSpec { deregister_after: SECOND / 2, ..spec(Probe::Ttl(9 * SECOND)) };
         assert_eq!(again(&old, due).deregister_at(), Some(at(2) + SECOND / 2), "it has its time again");

@@ -1,4 +1,4 @@
-//! What an application can ask of the registry, and why that is refused.
+//! Commands to the registry, and their errors.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use super::service::{Service, Text};
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum RegistryCommand {
-    /// Register an instance at this agent, in place of one of the same ID.
+    /// Register an instance at this agent, replacing one with the same ID.
     Register {
         /// The instance's ID, unique at this agent.
         id: Text,
@@ -32,7 +32,7 @@ pub enum RegistryCommand {
     Deregister(Text),
     /// Remove a check. It is no error if there is none with this ID.
     DeregisterCheck(Text),
-    /// Register an instance at this agent that nobody else can, or remove it: its ID is among those
+    /// Register or remove an instance that only this agent may write: its ID is among those
     /// [reserved](crate::config::Registry::reserved).
     Announce {
         /// The instance's ID.
@@ -40,7 +40,7 @@ pub enum RegistryCommand {
         /// The instance; `None` removes it.
         service: Option<Service>,
     },
-    /// Report the status of a TTL check, which gives it its time again.
+    /// Report the status of a TTL check, which restarts its TTL.
     Report {
         /// The check's ID.
         check: Text,
@@ -49,18 +49,17 @@ pub enum RegistryCommand {
         /// A text for people, cut to the check's [`output_max`](CheckSpec::output_max).
         output: String,
     },
-    /// Begin or end maintenance, during which no traffic is wanted.
+    /// Begin or end maintenance mode, in which the node or instance receives no traffic.
     Maintain {
-        /// The ID of an instance; `None` for the whole node.
+        /// The ID of an instance; `None` for the node.
         service: Option<Text>,
         /// The reason to begin maintenance; `None` ends it.
         reason: Option<String>,
     },
-    /// Set what this agent says of its own node.
+    /// Set this agent's node record.
     DescribeNode(NodeInfo),
-    /// Write to the catalog. A write about an agent is forwarded to that agent, which registers it as its own. A
-    /// write about an external node is forwarded to the agent that speaks for the node, if that one is alive;
-    /// otherwise this agent speaks for the node from now on, and owns what is written.
+    /// Write to the catalog. A write about an agent is forwarded to that agent, which registers it as its own. A write
+    /// about an external node is forwarded to its owner, if that is alive; otherwise this agent becomes the owner.
     Write(Write),
     /// Remove from the catalog. This is forwarded like a write, since only the owner of a record removes it.
     Erase(Erase),
@@ -99,7 +98,7 @@ pub enum Erased {
     Check(Text),
 }
 
-/// Why the registry refused a command. Nothing has changed, unless the variant says so.
+/// Why the registry refused a command. Nothing has changed, unless the variant documents it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RegistryError {
@@ -109,7 +108,7 @@ pub enum RegistryError {
     /// A check belongs to an instance that is not registered here.
     #[error("ServiceID \"{0}\" does not exist")]
     NoService(String),
-    /// Maintenance was asked for an instance that is not registered here.
+    /// Maintenance was requested for an instance that is not registered here.
     #[error("No service registered with ID \"{0}\"")]
     UnknownService(String),
     /// A report is for a check that is not registered here. The text ends as that of [`NotTtl`](Self::NotTtl),
@@ -123,9 +122,9 @@ pub enum RegistryError {
     #[error("CheckID \"{0}\" does not have associated TTL")]
     NotTtl(String),
     /// The node is an agent that has failed. Only that agent could decide.
-    #[error("node \"{0}\" is an agent, and not alive: only it can change what stands there")]
+    #[error("node \"{0}\" is an agent, and not alive: only it can change its records")]
     NotAlive(String),
-    /// The node is an agent that is alive, and cannot be removed as a whole.
+    /// The node is a live agent, which cannot be deregistered.
     #[error("node \"{0}\" is an agent, and alive: it goes when it leaves")]
     IsAlive(String),
     /// The node is a member that keeps no registry.
@@ -135,17 +134,17 @@ pub enum RegistryError {
     /// in force.
     #[error("node \"{0}\" is an agent that did not answer: {1}")]
     NotForwarded(String, String),
-    /// The agent that decides refused the write, in these words.
+    /// The owner refused the write, with this message.
     #[error("{0}")]
     Refused(String),
     /// The check is probed by its agent, which alone writes its status.
     #[error("check \"{0}\" is probed by its agent: its state cannot be written")]
     Probed(String),
-    /// The external node is not known yet, and the write does not say its address.
+    /// The external node is unknown, and the write has no address.
     #[error("Must provide address if SkipNodeUpdate is not set")]
     NoAddress,
-    /// The agent itself announces this instance, if it is there.
-    #[error("\"{0}\" is announced by agents themselves: nobody else can register, change or remove it")]
+    /// The instance is reserved for the agent itself.
+    #[error("\"{0}\" is announced by agents themselves: clients cannot register, change or remove it")]
     Reserved(String),
     /// A part of the registration is too large.
     #[error("the {what} has {size} bytes; at most {max} are allowed")]

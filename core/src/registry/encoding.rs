@@ -81,7 +81,7 @@ impl Update {
     /// Reads one, for tables of this hash seed.
     ///
     /// # Errors
-    /// What is malformed. That includes names, IDs and whole records beyond their limits.
+    /// What is malformed. That includes names, IDs and records beyond their limits.
     pub(crate) fn decode(r: &mut Reader<'_>, seed: u64, texts: &mut Interner) -> Result<Self, Malformed> {
         let start = r.position();
         let Front { key, stamp, mut extra } = Front::read(r)?;
@@ -319,8 +319,8 @@ mod tests {
         ] {
             assert_eq!(encoded(&Update::Put(Record::of(5, key, stamp, body))), bytes);
         }
-        let gone = Update::Delete(key(Kind::Service, "s"), stamp);
-        assert_eq!(encoded(&gone), b"\x97\xa2n1\xc0\x01\xa1s\x01\xcd\x01\x2c\xc0");
+        let deleted = Update::Delete(key(Kind::Service, "s"), stamp);
+        assert_eq!(encoded(&deleted), b"\x97\xa2n1\xc0\x01\xa1s\x01\xcd\x01\x2c\xc0");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Records that are too large for gossip: which are to be fetched, from whom, and on which streams.
+//! Schedules the fetching of records that are too large for gossip.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -23,26 +23,25 @@ const STREAMS_MAX: usize = 4;
 #[derive(Clone, Debug)]
 struct PendingFetch {
     stamp: Stamp,
-    /// Members that have this version and were not asked for it yet.
+    /// Members that have this version and have not been tried yet.
     holders: SmallVec<[Text; 2]>,
-    /// A stream is to bring it.
-    asked: bool,
+    /// It was requested on an open stream.
+    requested: bool,
 }
 
-/// What this node fetches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fetches {
     to_fetch: BTreeMap<Key, PendingFetch>,
-    /// The records that each stream is to bring.
+    /// The records requested on each stream.
     streams: BTreeMap<StreamId, Vec<Key>>,
 }
 
-/// The records to ask one member for.
+/// The records to request from one member.
 #[derive(Debug, PartialEq)]
 pub(super) struct Request {
     pub(super) holder: Text,
     /// Their keys and the stamps that they have at least, as deletions.
-    pub(super) wanted: Vec<Update>,
+    pub(super) pending: Vec<Update>,
 }
 
 impl Fetches {
@@ -56,50 +55,50 @@ impl Fetches {
         if self.to_fetch.len() >= TO_FETCH_MAX && !self.to_fetch.contains_key(&key) {
             return false;
         }
-        let wanted = self.to_fetch.entry(key).or_insert(PendingFetch {
+        let pending = self.to_fetch.entry(key).or_insert(PendingFetch {
             stamp,
             holders: SmallVec::new(),
-            asked: false,
+            requested: false,
         });
-        if stamp > wanted.stamp {
-            // Whoever has the older version need not have this one.
-            (wanted.stamp, wanted.holders) = (stamp, SmallVec::new());
+        if stamp > pending.stamp {
+            // Holders of the older version may not have this one.
+            (pending.stamp, pending.holders) = (stamp, SmallVec::new());
         }
-        if stamp == wanted.stamp && wanted.holders.len() < HOLDERS_MAX && !wanted.holders.contains(&holder) {
-            wanted.holders.push(holder);
+        if stamp == pending.stamp && pending.holders.len() < HOLDERS_MAX && !pending.holders.contains(&holder)
+        {
+            pending.holders.push(holder);
         }
         true
     }
 
-    /// Whom to ask next, and for what: for as many records as the first holder has. `None` if nothing is left
-    /// to ask for, or as many streams are open as may be.
+    /// The next request, for all pending records of the first holder. `None` if nothing is pending, or the stream limit
+    /// is reached.
     pub(super) fn next(&mut self) -> Option<Request> {
         if self.streams.len() >= STREAMS_MAX {
             return None;
         }
-        let holder = self.to_fetch.values().find(|it| !it.asked)?.holders.first()?.clone();
+        let holder = self.to_fetch.values().find(|it| !it.requested)?.holders.first()?.clone();
         let mut keys = Vec::new();
-        for (key, wanted) in self.to_fetch.iter_mut().filter(|(_, it)| !it.asked) {
-            let place = wanted.holders.iter().position(|known| *known == holder);
-            if let Some(place) = place {
-                wanted.holders.remove(place);
-                wanted.asked = true;
-                keys.push(Update::Delete(key.clone(), wanted.stamp));
+        for (key, pending) in self.to_fetch.iter_mut().filter(|(_, it)| !it.requested) {
+            let index = pending.holders.iter().position(|known| *known == holder);
+            if let Some(index) = index {
+                pending.holders.remove(index);
+                pending.requested = true;
+                keys.push(Update::Delete(key.clone(), pending.stamp));
             }
             if keys.len() == PER_STREAM_MAX {
                 break;
             }
         }
-        Some(Request { holder, wanted: keys })
+        Some(Request { holder, pending: keys })
     }
 
     /// A stream was opened for a request.
     pub(super) fn opened(&mut self, id: StreamId, request: &Request) {
-        self.streams.insert(id, request.wanted.iter().map(|update| update.key().clone()).collect());
+        self.streams.insert(id, request.pending.iter().map(|update| update.key().clone()).collect());
     }
 
-    /// A stream has ended. What it did not bring is to be fetched from other holders. Returns whether there is
-    /// none for some record.
+    /// Requeues the records that a stream did not deliver. Returns whether one of them has no holder left.
     pub(super) fn ended(&mut self, id: StreamId) -> bool {
         let keys = self.streams.remove(&id).unwrap_or_default();
         self.requeue(keys.iter())
@@ -107,15 +106,15 @@ impl Fetches {
 
     /// No stream could be opened for a request. Returns as [`ended`](Self::ended).
     pub(super) fn not_opened(&mut self, request: &Request) -> bool {
-        self.requeue(request.wanted.iter().map(Update::key))
+        self.requeue(request.pending.iter().map(Update::key))
     }
 
     fn requeue<'k>(&mut self, keys: impl Iterator<Item = &'k Key>) -> bool {
         let mut lost = false;
         for key in keys {
-            let Some(wanted) = self.to_fetch.get_mut(key) else { continue };
-            wanted.asked = false;
-            if wanted.holders.is_empty() {
+            let Some(pending) = self.to_fetch.get_mut(key) else { continue };
+            pending.requested = false;
+            if pending.holders.is_empty() {
                 self.to_fetch.remove(key);
                 lost = true;
             }
@@ -125,7 +124,7 @@ impl Fetches {
 
     /// An update with this stamp has arrived, by whatever way.
     pub(super) fn arrived(&mut self, key: &Key, stamp: Stamp) {
-        if self.to_fetch.get(key).is_some_and(|wanted| wanted.stamp <= stamp) {
+        if self.to_fetch.get(key).is_some_and(|pending| pending.stamp <= stamp) {
             self.to_fetch.remove(key);
         }
     }
@@ -156,43 +155,43 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wanted_is_asked_of_one_after_the_other() {
+    fn holders_are_tried_one_after_the_other() {
         let mut fetches = Fetches::default();
         for (holder, id, version) in [("h1", "a", 1), ("h2", "a", 1), ("h1", "b", 1), ("h3", "c", 1)] {
             assert!(fetches.add(notice(holder, id, version)));
         }
         let first = fetches.next().unwrap();
-        assert_eq!((&*first.holder, first.wanted.len()), ("h1", 2));
+        assert_eq!((&*first.holder, first.pending.len()), ("h1", 2));
         let second = fetches.next().unwrap();
-        assert_eq!((&*second.holder, second.wanted.len()), ("h3", 1));
-        assert!(fetches.next().is_none(), "all is asked for");
+        assert_eq!((&*second.holder, second.pending.len()), ("h3", 1));
+        assert!(fetches.next().is_none(), "all are requested");
         // The first stream fails: one of the two is known to be elsewhere.
         let id = StreamId::dialled(1);
         fetches.opened(id, &first);
-        assert!(fetches.ended(id), "nobody else has the other");
-        let wanted = [Update::Delete(key("a"), stamp(1))].into();
-        assert_eq!(fetches.next(), Some(Request { holder: "h2".into(), wanted }));
+        assert!(fetches.ended(id), "the other has no holder left");
+        let pending = [Update::Delete(key("a"), stamp(1))].into();
+        assert_eq!(fetches.next(), Some(Request { holder: "h2".into(), pending }));
         fetches.arrived(&key("a"), stamp(1));
         fetches.arrived(&key("c"), stamp(0));
         assert_eq!(fetches.len(), 1, "an older version does not satisfy");
     }
 
     #[test]
-    fn a_newer_version_is_asked_only_of_those_that_have_it() {
+    fn a_newer_version_is_requested_only_from_its_holders() {
         let mut fetches = Fetches::default();
         for (holder, version) in [("old", 1), ("new", 2), ("older", 1)] {
             fetches.add(notice(holder, "a", version));
         }
-        let wanted = [Update::Delete(key("a"), stamp(2))].into();
-        assert_eq!(fetches.next(), Some(Request { holder: "new".into(), wanted }));
+        let pending = [Update::Delete(key("a"), stamp(2))].into();
+        assert_eq!(fetches.next(), Some(Request { holder: "new".into(), pending }));
     }
 
     #[test]
-    fn wants_are_bounded() {
+    fn pending_fetches_are_bounded() {
         let mut fetches = Fetches::default();
         let taken = (0..2 * TO_FETCH_MAX).filter(|i| fetches.add(notice("h", &format!("{i}"), 1))).count();
         assert_eq!((taken, fetches.len()), (TO_FETCH_MAX, TO_FETCH_MAX));
-        assert_eq!(fetches.next().unwrap().wanted.len(), PER_STREAM_MAX);
+        assert_eq!(fetches.next().unwrap().pending.len(), PER_STREAM_MAX);
         fetches.forget("o");
         assert_eq!(fetches.len(), 0);
     }

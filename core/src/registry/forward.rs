@@ -1,9 +1,8 @@
-//! Who decides a catalog write, and how it gets there.
+//! Forwarding of catalog writes to the agent that owns the records.
 //!
-//! Only the owner of a record writes it. A write about another agent therefore goes to that agent, and a write
-//! about an external node to the agent that speaks for it. Each takes a stream of its own: the agent that was
-//! asked dials, sends the write, and gets the result when the write is in force there and, if registrations are
-//! kept, on disk.
+//! Only the owner of a record writes it, so a write about another agent goes to that agent, and a write about an
+//! external node to its owner. The forwarding agent dials one stream per write, and gets the result once the write is
+//! applied and, with a durable registry, on disk.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -30,7 +29,7 @@ use crate::wire::message::malformed;
 
 /// Writes that may be under way to other agents; more are refused.
 const SENT_MAX: usize = 64;
-/// Writes of other agents that may wait here for the disk; more are turned away.
+/// Writes of other agents that may wait here for the disk; more are refused.
 const SERVING_MAX: usize = 64;
 
 impl Registry {
@@ -40,17 +39,17 @@ impl Registry {
         if agent(&swim.members, node).is_some() {
             return Some(node.clone());
         }
-        let speaker = self.external_owner(swim, node)?;
+        let current_owner = self.external_owner(swim, node)?;
         // An agent that has failed may be replaced, since the later claim holds. But what it wrote, only it can
         // delete.
         let erases = matches!(command, RegistryCommand::Erase(_));
-        (speaker.status == Status::Alive || erases).then(|| speaker.name().into())
+        (current_owner.status == Status::Alive || erases).then(|| current_owner.name().into())
     }
 
-    /// The other agent that speaks for an external node.
+    /// The other agent that owns an external node.
     ///
     /// This looks up one record per member. Only an application's first write about a node costs that: after it
-    /// this agent speaks for the node itself, or the write is forwarded.
+    /// this agent owns the node itself, or the write is forwarded.
     fn external_owner<'s>(&self, swim: &'s Swim, node: &Text) -> Option<&'s Member> {
         let claimed = |owner: &str| {
             let claim = self.table.find(LentKey { owner, node, kind: Kind::Node, id: "" })?;
@@ -100,7 +99,7 @@ impl Registry {
         let result = match Frame::decode(message) {
             Ok(Frame::Written(text)) => String::from_utf8_lossy(text).into_owned(),
             Ok(_) => {
-                let refusal = Refusal::Other("an answer to a catalog write that is none");
+                let refusal = Refusal::Other("an unexpected answer to a catalog write");
                 return swim.refuse_stream(cx, id, refusal);
             }
             Err(error) => return swim.refuse_stream(cx, id, malformed("registry stream", error)),

@@ -1,19 +1,19 @@
-//! What members with a registry say to each other on a stream.
+//! The messages on a registry stream.
 //!
-//! | kind | what follows | who says it |
+//! | kind | body | sender |
 //! |---|---|---|
-//! | 0 hello | key of the sketch (4 bytes; 1: that of key 0, and nothing is left out), number of records (4), coded symbols | who dialled |
-//! | 1 more | how many symbols (2) | who was dialled |
-//! | 2 symbols | coded symbols | who dialled |
-//! | 3 need | digests (8 each); more of them follow | who was dialled |
-//! | 4 need, the last | digests | who was dialled |
-//! | 5 need all | nothing | who was dialled |
+//! | 0 hello | key of the sketch (4 bytes; 1: that of key 0, and nothing is left out), number of records (4), coded symbols | the dialler |
+//! | 1 more | how many symbols (2) | the accepter |
+//! | 2 symbols | coded symbols | the dialler |
+//! | 3 need | digests (8 each); more of them follow | the accepter |
+//! | 4 need, the last | digests | the accepter |
+//! | 5 need all | nothing | the accepter |
 //! | 6 updates | updates; more frames of them follow | both |
 //! | 7 updates, the last | updates, perhaps none | both |
 //! | 8 credit | nothing: a frame of updates was taken in, and another one may be sent | both |
-//! | 9 fetch | keys with stamps (in a deletion's form) | who dialled |
-//! | 10 write | records to be written about who was dialled, or the deletion of one | who dialled |
-//! | 11 written | why not (text); empty: it is in force | who was dialled |
+//! | 9 fetch | keys with stamps (in a deletion's form) | the dialler |
+//! | 10 write | records to be written about the accepter, or the deletion of one | the dialler |
+//! | 11 written | why not (text); empty: it is in force | the accepter |
 
 use alloc::vec::Vec;
 
@@ -24,7 +24,7 @@ use crate::wire::msgpack::Reader;
 
 /// Bytes that a frame of updates is filled to. A single larger record still travels in one frame.
 pub(crate) const FRAME_FILL: usize = 60 << 10;
-/// Digests in one frame that asks for records.
+/// Digests in one frame that requests records.
 pub(crate) const NEED_PER_FRAME: usize = FRAME_FILL / 8;
 
 const HELLO: u8 = 0;

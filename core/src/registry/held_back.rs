@@ -1,4 +1,4 @@
-//! Updates held back for a moment, because they have overtaken the news that their owner is a member.
+//! Updates that are held back because they arrived before their owner's alive message.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -10,12 +10,12 @@ use crate::time::Time;
 
 /// How long an update is held back: gossip about its owner is under way for no longer.
 const HOLD_FOR: Duration = Duration::from_secs(10);
-/// Updates held back; the oldest are dropped first. When members that failed together come back together,
-/// whoever starts with them hears of their records before it hears of them.
+/// Maximum updates held back; the oldest are dropped first. When many members restart together, each receives the
+/// records of the others before their alive messages.
 pub(super) const HELD_BACK_MAX: usize = 4096;
 /// Encoded bytes of all of them.
 const HELD_BACK_BYTES_MAX: usize = 1 << 20;
-/// Owners remembered of whom an update was dropped.
+/// Maximum owners in [`Missed`].
 const MISSED_MAX: usize = 1024;
 
 #[derive(Clone, Debug)]
@@ -26,11 +26,11 @@ struct DelayedUpdate {
     update: Update,
 }
 
-/// Owners of whom an update was dropped while they were no members: once they are, records are missing.
+/// Owners with an update that was dropped before they became members, so that records are missing.
 #[derive(Clone, Debug, Default)]
 struct Missed {
     owners: BTreeSet<Text>,
-    /// There were more than are remembered, so that it may be anybody.
+    /// The set overflowed, so any owner may be affected.
     more: bool,
 }
 
@@ -87,10 +87,10 @@ impl HeldBack {
         self.bytes = kept.iter().map(|it| it.size).sum();
         self.queue = kept;
         let count = released.len();
-        let fresh = released.into_iter().filter(|it| it.until > now);
-        let fresh: Vec<Update> = fresh.map(|it| it.update).collect();
-        let missed = missed || fresh.len() < count;
-        (fresh, missed)
+        let unexpired = released.into_iter().filter(|it| it.until > now);
+        let unexpired: Vec<Update> = unexpired.map(|it| it.update).collect();
+        let missed = missed || unexpired.len() < count;
+        (unexpired, missed)
     }
 
     /// All records are about to be compared with another member's, which brings back what was dropped.
@@ -106,7 +106,7 @@ mod tests {
     use super::super::record::{Key, Kind, Stamp};
     use super::*;
 
-    fn gone(owner: &str, id: &str) -> Update {
+    fn deleted(owner: &str, id: &str) -> Update {
         let key = Key { owner: owner.into(), node: owner.into(), kind: Kind::Service, id: id.into() };
         Update::Delete(key, Stamp { generation: 1, version: 1 })
     }
@@ -116,18 +116,18 @@ mod tests {
         let mut held = HeldBack::default();
         let start = Time::ZERO;
         for (owner, id) in [("a", "1"), ("b", "1"), ("a", "2")] {
-            held.push(start, gone(owner, id));
+            held.push(start, deleted(owner, id));
         }
         let (updates, missed) = held.release(start + HOLD_FOR / 2, "a");
         assert_eq!((updates.len(), missed), (2, false));
         assert_eq!(held.release(start + HOLD_FOR / 2, "a"), (Vec::new(), false));
         assert_eq!(held.release(start + HOLD_FOR, "b"), (Vec::new(), true), "it has waited too long");
         for i in 0..2 * HELD_BACK_MAX {
-            held.push(start, gone("c", &format!("{i}")));
+            held.push(start, deleted("c", &format!("{i}")));
         }
         assert_eq!(held.len(), HELD_BACK_MAX);
         for i in 0..2 * HELD_BACK_MAX {
-            held.push(start, gone("c", &format!("{i:>1000}")));
+            held.push(start, deleted("c", &format!("{i:>1000}")));
         }
         assert!(held.bytes <= HELD_BACK_BYTES_MAX);
         let bytes: usize = held.queue.iter().map(|it| it.size).sum();
@@ -139,14 +139,14 @@ mod tests {
         let mut held = HeldBack::default();
         for i in 0..=HELD_BACK_MAX {
             let owner = if i == 0 { "dropped" } else { "held" };
-            held.push(Time::ZERO, gone(owner, &format!("{i}")));
+            held.push(Time::ZERO, deleted(owner, &format!("{i}")));
         }
         assert_eq!(held.release(Time::ZERO, "dropped"), (Vec::new(), true));
         let (updates, missed) = held.release(Time::ZERO, "held");
         assert_eq!((updates.len(), missed), (HELD_BACK_MAX, false));
         held.forget_missed();
         assert_eq!(held.release(Time::ZERO, "dropped"), (Vec::new(), false));
-        // Of too many, anybody may be one.
+        // After an overflow, any owner counts as affected.
         for i in 0..=MISSED_MAX {
             held.missed.add(format!("{i}").as_str().into());
         }

@@ -8,7 +8,7 @@ use super::service::Text;
 
 /// The texts in use: owners, services and tags have few names and many records.
 ///
-/// Texts that nobody else holds are removed each time the set has doubled, so that the cost of removal
+/// Unused texts are removed each time the set has doubled, so that the cost of removal
 /// stays constant per text.
 #[derive(Clone, Debug)]
 pub(crate) struct Interner {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_holds_is_dropped_in_time() {
+    fn unused_texts_are_dropped() {
         let mut texts = Interner::new(1);
         let held: Vec<_> = (0..100).map(|i| texts.intern(&format!("held {i}"))).collect();
         for i in 0..100_000 {

@@ -1,8 +1,8 @@
 //! Registrations on disk: what is written when, and what a later run reads of it.
 //!
-//! Each record of this agent is an entry of the [`log`](crate::log). Its key is the record's without the
-//! owner; its value is the update, then the definition of a check or nil. The log is written anew as a whole
-//! when the agent starts, when it has grown to twice what is in it, and after a write that failed.
+//! Each record of this agent is an entry of the [`log`](crate::log). Its key is the record's without the owner; its
+//! value is the update, then the definition of a check or nil. The log is compacted when the agent starts, when it has
+//! doubled in size, and after a failed write.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -23,14 +23,14 @@ use crate::log::{self, Entry};
 use crate::output::{Output, Persist};
 use crate::wire::msgpack::{Dialect, Reader, Writer};
 
-/// The log may grow by this much before it is written anew, however little is in it.
+/// The log may always grow by this much before it is compacted.
 const SLACK_BYTES: usize = 64 << 10;
 /// Key of the entry that holds the generation of the last run; the keys of records are longer.
 const RUN: &[u8] = b"run";
 /// Key of the entry that holds the time of day at which the agent was last known to run.
 const AWAKE: &[u8] = b"awake";
 
-/// Who is answered when a change is on disk.
+/// The caller to answer once a change is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waiter {
     /// The application, under this token.
@@ -39,19 +39,19 @@ pub(crate) enum Waiter {
     Peer(StreamId),
 }
 
-/// What this agent has handed out to be written, and who waits for it.
+/// The state of the log, and the callers that wait for pending writes.
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
-    /// Bytes of the log when it was last written as a whole.
+    /// Bytes of the log after the last compaction.
     compact_len: usize,
     /// Bytes of the log now.
     len: usize,
-    /// The next write is of the whole log.
+    /// The next write is a compaction.
     rewrite: bool,
-    /// The generation that the log says.
+    /// The generation recorded in the log.
     generation: u64,
     next_write: u64,
-    /// Who is answered after which write.
+    /// Waiters by the number of their write.
     waiting: BTreeMap<u64, Vec<Waiter>>,
 }
 
@@ -79,14 +79,14 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
 }
 
 impl Journal {
-    /// A store that writes the whole log first, since what is on disk may be damaged.
+    /// The first write is a compaction, since the file may be damaged.
     pub(crate) const fn new() -> Self {
         let waiting = BTreeMap::new();
         Journal { compact_len: 0, len: 0, rewrite: true, generation: 0, next_write: 0, waiting }
     }
 
-    /// Has written what changed, and keeps `waiter` until that is on disk. Returns `false` if there is
-    /// nothing to wait for.
+    /// Persists the changes, and holds `waiter` until they are durable. Returns `false` if there is nothing to wait
+    /// for.
     pub(crate) fn save(
         &mut self,
         cx: &mut Context,
@@ -107,19 +107,19 @@ impl Journal {
                 None => false,
             };
         }
-        let whole = self.rewrite || self.len > 2 * self.compact_len + SLACK_BYTES;
+        let compact = self.rewrite || self.len > 2 * self.compact_len + SLACK_BYTES;
         let mut bytes = Vec::new();
-        if whole {
+        if compact {
             log::start(&mut bytes);
         }
-        if whole || self.generation != own.generation() {
+        if compact || self.generation != own.generation() {
             put_number(RUN, own.generation(), &mut bytes);
             self.generation = own.generation();
         }
-        if awake || whole && own.last_running > 0 {
+        if awake || compact && own.last_running > 0 {
             put_number(AWAKE, own.last_running, &mut bytes);
         }
-        if whole {
+        if compact {
             let me = own.me.clone();
             table.of_owner(&me).for_each(|record| put_record(own, table, record.key(), &mut bytes));
             self.compact_len = bytes.len();
@@ -133,12 +133,12 @@ impl Journal {
         self.next_write += 1;
         self.waiting.insert(number, waiter.into_iter().collect());
         let id = WriteId::Registrations(number).into();
-        let persist = Persist::Registry { id, bytes: Bytes::from(bytes), replace: whole };
+        let persist = Persist::Registry { id, bytes: Bytes::from(bytes), replace: compact };
         cx.outputs.push_back(Output::Persist(persist));
         true
     }
 
-    /// A write has ended. Returns who waited for it.
+    /// Returns the waiters of a write that has ended.
     pub(crate) fn on_persisted(&mut self, number: u64, failed: bool) -> Vec<Waiter> {
         let Some(waiting) = self.waiting.remove(&number) else { return Vec::new() };
         self.rewrite |= failed;

@@ -1,4 +1,4 @@
-//! Merging what other members send of the records, and settling who speaks for an external node.
+//! Merges updates from other members, and resolves competing claims to external nodes.
 
 use core::time::Duration;
 
@@ -23,19 +23,20 @@ impl Registry {
             return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
         let claim = Claim::of(&update);
-        let keep = if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
+        let retention =
+            if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
         if bug!(cx, TakesOlderRecords) && matches!(update, Update::Put(_)) {
             self.table.take_out(update.key());
         }
-        let merged = self.table.merge(update, cx.now + keep);
+        let merged = self.table.merge(update, cx.now + retention);
         if let (MergeResult::Applied(_), Some(claim)) = (&merged, claim) {
             self.on_claim(cx, &claim);
         }
         merged
     }
 
-    /// Another agent speaks for an external node. If this one does too, the later claim holds, and of two with one
-    /// time that of the greater name.
+    /// Another agent claims an external node. If this one does too, the later claim wins; a tie goes to the greater
+    /// name.
     fn on_claim(&mut self, cx: &mut Context, claim: &Claim) {
         if claim.time.is_credible() {
             self.clock.witness(claim.time);
@@ -50,7 +51,7 @@ impl Registry {
         }
     }
 
-    /// A node that this one may speak for is an agent now, and speaks for itself.
+    /// Releases an external node that has become a member.
     pub(super) fn on_agent(&mut self, cx: &mut Context, name: &Text) {
         if self.own.release_node(cx, &mut self.table, name) {
             cx.event(Event::NodeClaimLost { node: name.clone(), to: name.clone() });
@@ -58,7 +59,7 @@ impl Registry {
     }
 }
 
-/// Says that an agent speaks for an external node.
+/// An agent's claim to own an external node.
 struct Claim {
     node: Text,
     owner: Text,
@@ -87,7 +88,7 @@ mod tests {
     use crate::time::Time;
 
     #[test]
-    fn of_two_versions_with_one_stamp_the_owner_says_which_holds() {
+    fn the_owner_resolves_two_versions_with_one_stamp() {
         let mut config = Config::lan("a", SocketAddr::from(([10, 0, 0, 1], 7946)));
         config.registry.enabled = true;
         let mut cx = Context::new(config.into(), [1; 32], Time::ZERO);
@@ -100,16 +101,16 @@ mod tests {
         let written = registry.table.get(&key).cloned().unwrap();
         registry.take_outbox();
 
-        // Heard as it was written: nothing to say.
+        // Received unchanged: nothing to correct.
         registry.merge(&mut cx, Update::Put(written.clone()));
         assert!(registry.take_outbox().is_empty());
-        // A bit of it was flipped on the way to somebody.
+        // A bit was flipped in transit.
         let damaged = Body::Service(Service { port: 81, ..service.clone() });
         let damaged = Record::of(3, key.clone(), written.stamp(), damaged);
         registry.merge(&mut cx, Update::Put(damaged));
-        let said = registry.table.get(&key).unwrap();
-        assert!(said.stamp() > written.stamp());
-        assert_eq!(said.service(), Some(&service));
+        let corrected = registry.table.get(&key).unwrap();
+        assert!(corrected.stamp() > written.stamp());
+        assert_eq!(corrected.service(), Some(&service));
         assert_eq!(registry.take_outbox().len(), 1);
     }
 }

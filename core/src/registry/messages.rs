@@ -1,4 +1,4 @@
-//! What members with a registry tell each other in datagrams.
+//! The registry's gossip messages.
 //!
 //! A message is user data of the Serf type [`SerfType::Registry`]: a byte for the kind of its items, then
 //! one or more of them.
@@ -24,7 +24,7 @@ use crate::wire::serf_message::SerfType;
 const UPDATES: u8 = 0;
 const NOTICES: u8 = 1;
 
-/// Says that a member has a record that is too large for a datagram.
+/// Advertises a record that is too large for a datagram.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Notice {
     /// The member that has it, which is the one that sent the notice.
@@ -79,7 +79,7 @@ pub(crate) fn decode(
     Ok(())
 }
 
-/// Skips a record that the table holds in this very version, and says whether it was one.
+/// Skips a record that the table holds in this exact version, and returns whether it did.
 ///
 /// Gossip repeats each change a dozen times and more, and comparing a hash costs less than decoding.
 fn skip_known(r: &mut Reader<'_>, table: &Table) -> bool {
@@ -173,12 +173,12 @@ mod tests {
 
     #[test]
     fn records_deletions_and_notices_are_read_as_they_were_written() {
-        let gone = Update::Delete(key("b"), Stamp { generation: 1, version: 3 });
+        let deleted = Update::Delete(key("b"), Stamp { generation: 1, version: 3 });
         let mut message = Vec::new();
         encode_update(&update(), &mut message);
         assert_eq!(message[..3], [8, b'T', 0]);
-        gone.encode(&mut message);
-        assert_eq!(read(&message[2..]), Ok(vec![Item::Update(update()), Item::Update(gone)]));
+        deleted.encode(&mut message);
+        assert_eq!(read(&message[2..]), Ok(vec![Item::Update(update()), Item::Update(deleted)]));
 
         let mut message = Vec::new();
         encode_notice("n2", &update(), 20_000, &mut message);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_may_register_is_not_announced_and_what_comes_later_is_passed_over() {
+    fn oversized_notices_are_refused_and_unknown_kinds_skipped() {
         let mut message = Vec::new();
         encode_notice("n2", &update(), RECORD_MAX + 1, &mut message);
         assert_eq!(read(&message[2..]), Err(Malformed::TooLarge));

@@ -1,7 +1,7 @@
 //! The registry: services, checks and nodes, known to every member.
 //!
 //! # One writer for each record
-//! Each agent is the only writer of its own records. The [`Stamp`](record::Stamp) of a record says when its owner
+//! Each agent is the only writer of its own records. The [`Stamp`](record::Stamp) of a record shows when its owner
 //! wrote it; of two versions the newer one holds, and nothing else needs to be reconciled. An external node,
 //! which runs no agent, is registered through an agent, and that one owns the records about it.
 //!
@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `service`, `check`, `node` | the contents of records |
 //! | `record` | a record, its key, its stamp, and the update that carries a change |
-//! | `command` | what an application can ask for |
+//! | `command` | commands and their errors |
 //! | `encoding` | updates on the wire and in the log |
 //! | `interner` | texts that many records share |
 //! | `precedence`, `table` | which version holds; all records known |
@@ -24,8 +24,8 @@
 //! | `messages`, `held_back`, `fetches` | gossip about records; what has to wait, and what is too large for it |
 //! | `sketch`, `baseline`, `frames`, `sync_session` | comparing all records on a stream |
 //! | `remote_write` | catalog writes on their way between agents |
-//! | `state` | the registry of a node, and the way of a command |
-//! | `merge`, `spread`, `sync`, `forward` | what it does with other members |
+//! | `state` | the registry of a node, and the execution of commands |
+//! | `merge`, `spread`, `sync`, `forward` | merging, gossip, anti-entropy, write forwarding |
 //! | `view`, [`catalog`] | what readers get, and what they look things up in |
 
 pub mod catalog;

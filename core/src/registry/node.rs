@@ -1,4 +1,4 @@
-//! Nodes.
+//! The content of node records.
 
 use super::service::{Meta, Text};
 use crate::lamport::LamportTime;
@@ -16,8 +16,8 @@ pub struct NodeInfo {
     pub meta: Meta,
     /// The name of the data centre.
     pub datacenter: Text,
-    /// For an external node: the Lamport time at which the agent began to speak for it. If two agents do, the
-    /// later claim holds, and of two with one time that of the greater name.
+    /// For an external node: the Lamport time at which the agent claimed it. The later of two claims wins; a tie goes
+    /// to the greater name.
     pub claimed: LamportTime,
     /// For an agent: its records of earlier generations than this are void.
     pub floor: u64,

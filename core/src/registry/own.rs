@@ -28,7 +28,7 @@ mod validate;
 pub use self::checks::OwnCheck;
 pub use self::register::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 
-/// What this agent has registered, for itself and for nodes that are no agents.
+/// The records that this agent owns: its own and those of its external nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct LocalRecords {
     pub(crate) me: Text,
@@ -38,7 +38,7 @@ pub(crate) struct LocalRecords {
     checks: Checks,
     /// When this run began.
     started: Time,
-    /// The time of day that the log says, or will say: the agent was running then.
+    /// The last wall-clock time at which the log records, or will record, the agent as running.
     pub(crate) last_running: u64,
     /// It is not on disk yet.
     pub(crate) awake_unsaved: bool,
@@ -141,7 +141,7 @@ impl LocalRecords {
         let Key { owner, node, kind, id } = record.key().clone();
         let of_agent = node == owner;
         if node == self.me || of_agent && kind == Kind::Node {
-            // This agent describes itself anew at each start.
+            // The node record is rewritten at each start.
             return;
         }
         let node = if of_agent { self.me.clone() } else { node };
@@ -156,7 +156,7 @@ impl LocalRecords {
     fn next_stamp(&mut self) -> Stamp {
         match self.version.checked_add(1) {
             Some(version) => self.version = version,
-            // Nobody writes so often: another member forged a stamp of this agent.
+            // Only reachable if another member forged a stamp of this agent.
             None => (self.generation, self.version) = (self.generation.saturating_add(1), 0),
         }
         Stamp { generation: self.generation, version: self.version }
@@ -205,20 +205,21 @@ impl LocalRecords {
     /// Another member sent an update of one of this agent's records. If it is not what this agent wrote, the
     /// current state is written again with a later stamp. That happens when this agent stopped between
     /// gossip and disk, or when another one took its name.
-    pub(crate) fn reassert(&mut self, cx: &Context, table: &mut Table, heard: &Update) {
-        let latest = table.latest(heard.key());
+    pub(crate) fn reassert(&mut self, cx: &Context, table: &mut Table, received: &Update) {
+        let latest = table.latest(received.key());
         // Two different updates with one stamp exist only if one was damaged. By the digest either may win.
         let expected =
-            latest.as_ref().is_some_and(|latest| latest.stamp() > heard.stamp() || latest == heard);
-        let both_deleted = matches!((&latest, heard), (None | Some(Update::Delete(..)), Update::Delete(..)));
-        if expected || both_deleted || heard.stamp().generation < table.floor(&self.me) {
+            latest.as_ref().is_some_and(|latest| latest.stamp() > received.stamp() || latest == received);
+        let both_deleted =
+            matches!((&latest, received), (None | Some(Update::Delete(..)), Update::Delete(..)));
+        if expected || both_deleted || received.stamp().generation < table.floor(&self.me) {
             return;
         }
-        // The next stamp has to be later than the one that was heard.
-        if heard.stamp().generation == self.generation {
-            self.version = self.version.max(heard.stamp().version);
-        } else if heard.stamp().generation > self.generation {
-            Stamp { generation: self.generation, version: self.version } = heard.stamp();
+        // The next stamp has to be later than the received one.
+        if received.stamp().generation == self.generation {
+            self.version = self.version.max(received.stamp().version);
+        } else if received.stamp().generation > self.generation {
+            Stamp { generation: self.generation, version: self.version } = received.stamp();
         }
         let stamp = self.next_stamp();
         let corrected = match latest {
@@ -227,19 +228,19 @@ impl LocalRecords {
                 let time = record.registered_at();
                 Update::Put(Record::with_registration_time(table.seed(), key, stamp, body, time))
             }
-            _ => Update::Delete(heard.key().clone(), stamp),
+            _ => Update::Delete(received.key().clone(), stamp),
         };
-        self.unsaved.insert(heard.key().clone());
+        self.unsaved.insert(received.key().clone());
         self.put(cx, table, corrected);
     }
 
-    /// Gossips once more what this agent says of itself.
+    /// Gossips this agent's node record again.
     pub(crate) fn regossip_node(&mut self, table: &Table) {
         let key = self.key(Kind::Node, "");
         self.outbox.extend(table.latest(&key));
     }
 
-    /// Sets what this agent says of itself.
+    /// Writes this agent's node record.
     pub(crate) fn set_node(&mut self, cx: &Context, table: &mut Table, info: NodeInfo) {
         let floor = table.head(&self.me).map_or(self.generation, |head| head.floor);
         let key = self.key(Kind::Node, "");

@@ -79,8 +79,8 @@ impl Key {
         self.lent().hash(seed)
     }
 
-    /// Identifies the key in the gossip queue of a node with this seed. Nobody who does not know the seed
-    /// can construct two keys with equal topics.
+    /// Identifies the key in the gossip queue of a node with this seed. Collisions cannot be constructed without the
+    /// seed.
     #[must_use]
     pub(crate) fn topic(&self, seed: u64) -> u64 {
         let owner = hash::bytes(seed, self.owner.as_bytes());
@@ -106,7 +106,7 @@ impl LentKey<'_> {
         let node = hash::bytes(seed, self.node.as_bytes());
         let id = hash::bytes(seed, self.id.as_bytes());
         let within = hash::mix(hash::mix(node, self.kind as u64), id);
-        owner_place(seed, self.owner) | within >> 32
+        owner_position(seed, self.owner) | within >> 32
     }
 
     /// The digest of a record of this stamp, and whose encoded body has this hash.
@@ -117,7 +117,7 @@ impl LentKey<'_> {
 }
 
 /// The lowest position that a record of this owner can have.
-pub(crate) fn owner_place(seed: u64, owner: &str) -> u64 {
+pub(crate) fn owner_position(seed: u64, owner: &str) -> u64 {
     hash::bytes(seed, owner.as_bytes()) & 0xffff_ffff_0000_0000
 }
 
@@ -289,7 +289,7 @@ impl Record {
     }
 }
 
-/// A change of one record, as members tell it to each other.
+/// A change of one record, as it is gossiped.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Update {
     /// The record is this from now on.

@@ -1,4 +1,4 @@
-//! Catalog writes that another agent decides: what travels between the two agents, and who waits for it.
+//! Forwarded catalog writes: their encoding, and the table of pending ones.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -73,8 +73,8 @@ pub(super) fn encode(to: &Text, command: RegistryCommand, seed: u64) -> Result<V
     Ok(out)
 }
 
-/// The catalog write that another agent has [encoded](encode) for this one; `None` if it is for somebody else,
-/// or about more than one write can be.
+/// Decodes a write that another agent has [encoded](encode); `None` if it is for a different agent, or is not a single
+/// write.
 pub(super) fn decode(me: &Text, updates: Vec<Update>) -> Option<RegistryCommand> {
     let node = updates.first().map_or(me, |update| &update.key().node).clone();
     if updates.iter().any(|update| update.key().owner != *me || update.key().node != node) {

@@ -1,14 +1,13 @@
 //! Instances that only the application of an agent itself announces, on that agent.
 //!
-//! Others act upon them, so that nobody may register one by hand: not at this agent, and not by a catalog write that
-//! another agent forwards.
+//! Other agents act on them, so no client may register one, either directly or by a forwarded catalog write.
 
 use alloc::string::ToString;
 
 use super::command::{Erased, RegistryCommand, RegistryError};
 use super::service::{Service, Text};
 
-/// Whether a command is anybody's to give.
+/// Refuses a command that touches a reserved instance.
 ///
 /// # Errors
 /// [`RegistryError::Reserved`]: it is about something that is announced.

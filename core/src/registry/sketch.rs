@@ -2,13 +2,12 @@
 //! invertible Bloom lookup table (Yang, Gilad, Alizadeh: Practical Rateless Set Reconciliation,
 //! SIGCOMM 2024).
 //!
-//! A set of 64-bit digests becomes an endless row of *coded symbols*. Each holds the exclusive-or
-//! of the digests that fall into it, that of their checks, and their number. Symbol 0 holds the
-//! whole set, symbol `i` a digest with probability `1 / (1 + i / 2)`. Symbols are linear: those of
-//! one set minus those of another are those of the difference. A symbol of the difference that
-//! holds a single digest gives it away; taken out of all others it lays bare the next, and with
-//! about 1.35 to 1.7 symbols per differing digest everything falls out. Nobody needs to know the
-//! size of the difference beforehand: one side sends symbols until the other says stop.
+//! A set of 64-bit digests becomes an endless sequence of *coded symbols*. Each holds the XOR of the digests that fall
+//! into it, that of their checks, and their number. Symbol 0 holds all digests, symbol `i` each with probability `1 /
+//! (1 + i / 2)`. Symbols are linear: those of one set minus those of another are those of the difference. A symbol of
+//! the difference with a single digest reveals it, and peeling it from the others reveals the next; that takes about
+//! 1.35 to 1.7 symbols per differing digest. The size of the difference need not be known: one side sends symbols until
+//! the other has decoded it.
 //!
 //! ```
 //! use tidings_core::registry::sketch::{Decoder, Sketch};
@@ -31,20 +30,19 @@
 //! # Ok::<(), tidings_core::registry::sketch::SketchError>(())
 //! ```
 //!
-//! # The wire
+//! # Wire format
 //! A symbol is 11 bytes, big-endian: the sum (8), then 20 bits of check and 4 bits of count. The
 //! count may wrap: it matters only where one digest is left, and there it is 1 or -1. The check may
-//! be short, as a digest is also believed only in symbols it falls into.
+//! be short, as a digest is also accepted only in symbols it falls into.
 //!
-//! Bytes until the whole difference is known, where every changed record is a digest on either
+//! Bytes until the full difference is known, where every changed record is a digest on either
 //! side: on average 36 each for 1 or 10 of them, 31 for 100 and 30 for 1,000, whatever the size of
 //! the sets.
 //!
-//! # Whom it trusts
-//! Where a digest falls and its check depend on a key that both sides use. Whoever knows the key
-//! can make digests that never come apart; a fresh key for each exchange, or one that only members
-//! know, leaves them to chance. A peer that sends nonsense is found out, or stopped at the limit of
-//! symbols; it may name digests nobody has, so look up what is said to be local.
+//! # Hostile peers
+//! A digest's symbols and check depend on a key that both sides use. An attacker with the key can craft digests that
+//! never decode; a new key per exchange, or a secret one, prevents that. Invalid symbols are detected, or end at the
+//! symbol limit. A peer can make the decoder report digests that do not exist, so look up those reported as local.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -120,7 +118,7 @@ impl Symbol {
     }
 }
 
-/// The hash that decides into which symbols a digest falls, and its check. Only who knows the key can choose it.
+/// The hash that determines a digest's symbols and its check. It cannot be chosen without the key.
 fn keyed(key: u64, item: u64) -> u64 {
     hash::bytes(key, &item.to_be_bytes())
 }

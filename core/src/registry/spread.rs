@@ -25,11 +25,11 @@ use crate::trace::Decision;
 use crate::trie::Record as _;
 use crate::wire::message::malformed;
 
-/// Of what a session brings, so many records are gossiped on. More reach others by further sessions.
+/// Maximum records of a session that are gossiped on. The rest spread by further sessions.
 const FORWARDED_MAX: usize = 64;
 
 impl Registry {
-    /// Has this node's own changes written to disk, gossips them, and answers the agents that asked for them.
+    /// Persists and gossips this node's own changes, and answers the agents that forwarded them.
     pub(crate) fn publish(&mut self, cx: &mut Context, swim: &mut Swim) {
         self.save_changes(cx);
         for update in self.take_outbox() {
@@ -39,12 +39,12 @@ impl Registry {
         self.send_results(cx, swim);
     }
 
-    /// Passes on what another member said.
+    /// Rebroadcasts another member's update.
     fn gossip(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update) {
         self.broadcast(cx, swim, update, false);
     }
 
-    /// Tells the members with a registry of an update; `first`: it is this node's own.
+    /// Gossips an update to the members with a registry; `first`: this node is the originator.
     fn broadcast(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
         if swim.others_with_registry() == 0 {
             return;
@@ -59,12 +59,11 @@ impl Registry {
         }
         let topic = update.key().topic(self.table.seed());
         if bytes.len() > max || swim.spread_change(cx, topic, id, bytes, first) > 0 {
-            // Some members will not hear of this, or of a change that it displaced.
+            // Some members will miss this update, or one that it displaced.
             plan_sync(cx);
         }
     }
 
-    /// Another member gossips about the registry.
     pub(crate) fn on_gossip(&mut self, cx: &mut Context, swim: &mut Swim, from: SocketAddr, body: &[u8]) {
         let mut items: SmallVec<[Item; 2]> = SmallVec::new();
         let read = messages::decode(body, &self.table, &mut self.texts, |item| items.push(item));
@@ -85,7 +84,7 @@ impl Registry {
         self.publish(cx, swim);
     }
 
-    /// Merges an update that a member sent, or holds it back until it is known who its owner is.
+    /// Merges a received update, or holds it back until its owner is known.
     fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> MergeResult {
         let owner = &update.key().owner;
         // Of a name that is claimed at two addresses, these may be records of either host.
@@ -101,7 +100,7 @@ impl Registry {
         merged
     }
 
-    /// A member says that it has a record too large to be gossiped.
+    /// A member advertises a record that is too large to gossip.
     fn on_notice(&mut self, cx: &mut Context, swim: &Swim, notice: Notice) {
         let known = self.table.latest(&notice.key).is_some_and(|latest| latest.stamp() >= notice.stamp);
         let of_others = notice.key.owner != swim.me && notice.holder != swim.me;
@@ -119,14 +118,14 @@ impl Registry {
         while let Some(request) = self.fetches.next() {
             let holder = swim.members.get(&request.holder).map(|member| member.addr());
             let Some(id) = holder.and_then(|addr| swim.dial(cx, addr, Purpose::Registry).ok()) else {
-                // Other holders are asked. What nobody else has is found when tables are compared.
+                // Other holders are tried. Anti-entropy finds the records that have none.
                 if self.fetches.not_opened(&request) {
                     plan_sync(cx);
                 }
                 continue;
             };
             self.fetches.opened(id, &request);
-            self.sync.sessions.insert(id, SyncSession::fetch(&request.wanted));
+            self.sync.sessions.insert(id, SyncSession::fetch(&request.pending));
         }
     }
 
@@ -138,15 +137,15 @@ impl Registry {
         self.fetch(cx, swim);
     }
 
-    /// Merges what a session brought, and gossips it on if it is not too much. `news` counts the updates of the
-    /// session that were news. Returns newer versions of the others.
+    /// Merges a session's updates, and gossips the first of them. `applied` counts those that were new. Returns newer
+    /// versions of the stale ones.
     pub(super) fn on_session_updates(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         from: SocketAddr,
         updates: &[Update],
-        news: &mut usize,
+        applied: &mut usize,
     ) -> Vec<Update> {
         let mut newer = Vec::new();
         // Of hundreds of updates at once, no state between them is worth sharing.
@@ -154,10 +153,10 @@ impl Registry {
         for update in updates {
             match self.on_update(cx, swim, from, update) {
                 MergeResult::Applied(_) => {
-                    *news += 1;
-                    if *news <= FORWARDED_MAX {
+                    *applied += 1;
+                    if *applied <= FORWARDED_MAX {
                         self.gossip(cx, swim, update);
-                    } else if *news == FORWARDED_MAX + 1 {
+                    } else if *applied == FORWARDED_MAX + 1 {
                         self.plan_follow_ups(cx);
                     }
                 }
@@ -170,8 +169,7 @@ impl Registry {
         newer
     }
 
-    /// A member is there. What was held back of it is merged, and what this node registered about an external
-    /// node of that name is the member's to say now.
+    /// Merges the held-back updates of a live member, and releases an external node with its name.
     pub(crate) fn on_member_alive(&mut self, cx: &mut Context, swim: &mut Swim, name: &Text) {
         if *name != self.own.me {
             self.on_agent(cx, name);
@@ -196,12 +194,12 @@ impl Registry {
         }
     }
 
-    /// A member is gone so long that newcomers are not told of it.
+    /// A member departed so long ago that new members do not learn of it.
     pub(crate) fn on_member_forgotten(&mut self, name: Text) {
         self.table.hide_owner(name);
     }
 
-    /// A member is forgotten for good, and its records with it.
+    /// Drops the records of a reaped member.
     pub(crate) fn on_member_erased(&mut self, name: &str) {
         self.table.forget(name);
         self.fetches.forget(name);

@@ -1,4 +1,4 @@
-//! The registry of a node: its state, and the way of a command through it.
+//! The registry of a node: its state, and the execution of commands.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -41,7 +41,7 @@ pub(crate) struct Registry {
     /// Follows the generations of all owners, so that one far ahead of them is refused as a forgery.
     pub(super) generations: LamportClock,
     /// `None` if registrations are not kept on disk.
-    store: Option<Journal>,
+    journal: Option<Journal>,
     pub(super) held_back: HeldBack,
     pub(super) fetches: Fetches,
     pub(super) sync: Sync,
@@ -54,13 +54,13 @@ pub(super) struct Sync {
     pub(super) sessions: BTreeMap<StreamId, SyncSession>,
     /// The session that this node dialled to compare all records, if there is one.
     pub(super) current: Option<StreamId>,
-    /// The last such session did not come to its end.
+    /// The last such session did not complete.
     pub(super) failed: bool,
-    /// At least one such session did, or nobody else has a registry.
+    /// At least one has completed, or no other member has a registry.
     pub(super) compared: bool,
     /// A member that is back after a long time, with which all records are to be compared.
     pub(super) returned: Option<Text>,
-    /// Sessions that are still to follow one that brought much.
+    /// Sessions still to follow one that brought many records.
     pub(super) follow_ups: u32,
 }
 
@@ -79,7 +79,7 @@ impl Registry {
             texts: Interner::new(seed),
             clock: LamportClock::default(),
             generations: LamportClock::default(),
-            store: config.durable.then(Journal::new),
+            journal: config.durable.then(Journal::new),
             held_back: HeldBack::default(),
             fetches: Fetches::default(),
             sync: Sync::default(),
@@ -115,7 +115,7 @@ impl Registry {
         self.own.check(id)
     }
 
-    /// How much the registry holds of everything that others can make grow.
+    /// The usage of each resource that peers can make grow.
     pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 4] {
         let limits = &config.registry;
         let records = limits.records_max + limits.own_records_max;
@@ -204,7 +204,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Has written to disk what changed without a command. A write that failed is not repeated before something
+    /// Persists changes made without a command. A failed write is not retried before something
     /// else changes, since a full disk would keep the node busy.
     pub(crate) fn save_changes(&mut self, cx: &mut Context) {
         if !self.own.unsaved.is_empty() {
@@ -212,11 +212,11 @@ impl Registry {
         }
     }
 
-    /// Has written to disk what changed, if registrations are kept. Returns whether `waiter` is answered later.
+    /// Persists the changes, if the registry is durable. Returns whether `waiter` is answered later.
     fn save(&mut self, cx: &mut Context, waiter: Option<Waiter>) -> bool {
-        let Registry { store, own, table, .. } = self;
-        match store {
-            Some(store) => store.save(cx, own, table, waiter),
+        let Registry { journal, own, table, .. } = self;
+        match journal {
+            Some(journal) => journal.save(cx, own, table, waiter),
             None => {
                 own.unsaved.clear();
                 false
@@ -226,8 +226,8 @@ impl Registry {
 
     /// The write with this number is on disk, or has failed.
     pub(crate) fn on_persisted(&mut self, cx: &mut Context, number: u64, result: &Result<(), String>) {
-        let Some(store) = &mut self.store else { return };
-        for waiter in store.on_persisted(number, result.is_err()) {
+        let Some(journal) = &mut self.journal else { return };
+        for waiter in journal.on_persisted(number, result.is_err()) {
             let result = result.clone().map(|()| Reply::Done);
             let not_kept = |text| CommandError::Registry(RegistryError::NotKept(text));
             self.answer(cx, waiter, result.map_err(not_kept));
@@ -251,7 +251,7 @@ impl Registry {
         self.own.on_output(cx, &mut self.table, number);
     }
 
-    /// A check may have been critical for so long that its instance goes.
+    /// Deregisters an instance if this check has been critical for too long.
     pub(crate) fn on_critical_too_long(&mut self, cx: &mut Context, number: u64) {
         if let Some((service, check)) = self.own.on_critical_too_long(cx, &mut self.table, number) {
             cx.event(Event::Deregistered { service, check });

@@ -1,4 +1,4 @@
-//! Comparing this node's records with those of others: when, with whom, and on which streams.
+//! Anti-entropy of the registry: schedules sessions, selects peers and manages the streams.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use super::frames::Frame;
 use super::service::Text;
 use super::state::Registry;
 use super::sync_session::SyncSession;
-use super::table::{SHARED_KEY, WHOLE_KEY};
+use super::table::{FULL_KEY, SHARED_KEY};
 use crate::context::Context;
 use crate::event::Event;
 use crate::input::StreamId;
@@ -23,17 +23,17 @@ use crate::timers::{Key, Tick};
 use crate::trie::Record as _;
 use crate::wire::frame;
 
-/// Sessions that others may hold with this node at the same time; more are turned away.
+/// Maximum concurrent sessions that peers have opened; more are refused.
 const ACCEPTED_MAX: usize = 8;
-/// A session may last for so many times the time that a stream without news may take.
+/// Maximum duration of a session, in stream time-outs.
 const SESSION_TIMEOUT_FACTOR: u32 = 60;
-/// The next session begins so long after something showed that one is needed, or up to twice as long.
+/// Delay before a session that has become necessary; jitter adds up to as much again.
 const SOON: Duration = Duration::from_secs(1);
-/// So many sessions follow one that brought much, each after twice as long as the one before: that peer may
-/// itself have known little of the members that it had just heard of.
+/// Sessions that follow one with many new records, at doubling intervals: the peer may itself have lacked records of
+/// members that it had just discovered.
 const FOLLOW_UPS: u32 = 4;
-/// About so many members compare all records with one that was gone for long and is back.
-const WHOLE_SESSIONS: usize = 4;
+/// About this many members compare all records with one that returns after a long absence.
+const FULL_SESSIONS: usize = 4;
 /// Bytes of a digest.
 const DIGEST: usize = 8;
 
@@ -58,25 +58,24 @@ impl Registry {
         digest: &[u8],
     ) {
         if digest == self.digest() {
-            // A node that joins itself hears nothing new.
+            // An equal digest proves nothing if the node has joined itself.
             self.sync.compared |= self.table.records().len() > self.own.len();
         } else if digest.len() == DIGEST {
             self.sync_with(cx, swim, peer);
         } else if !self.sync.compared {
-            // If other members have a registry, one of them is asked.
+            // If other members have a registry, sync with one of them.
             self.sync.compared = swim.others_with_registry() == 0;
             self.on_sync_tick(cx, swim);
         }
     }
 
-    /// Others suspected this node or held it failed. It may have been cut off, if only for a moment: then it has
-    /// missed what was gossiped meanwhile, and they have missed its own news.
+    /// This node was accused, so it may have been cut off: it may have missed gossip, and the others its updates.
     pub(crate) fn on_refuted(&mut self, cx: &mut Context) {
         self.own.regossip_node(&self.table);
         plan_sync(cx);
     }
 
-    /// A session has brought much: others are to follow.
+    /// Schedules further sessions after one that brought many records.
     pub(super) fn plan_follow_ups(&mut self, cx: &mut Context) {
         self.sync.follow_ups = FOLLOW_UPS;
         self.plan_next_follow_up(cx);
@@ -88,11 +87,11 @@ impl Registry {
         plan_sync_after(cx, SOON * (1 << (FOLLOW_UPS - 1 - left)));
     }
 
-    /// A member is back that was gone so long that its records no longer counted. Perhaps it was not alone where
-    /// it was, and the two sides hold different records of others that are gone now, which ordinary sessions leave
-    /// out. A few members find out, in vain if that one has only been restarted.
+    /// A member has returned whose records were hidden. After a partition, the two sides may hold different records of
+    /// departed members, which ordinary sessions omit. So a few members compare everything with it, needlessly if it
+    /// only restarted.
     pub(super) fn on_owner_returned(&mut self, cx: &mut Context, swim: &Swim, name: &Text) {
-        if cx.rng.index(swim.members.trie().marked().max(1)) < WHOLE_SESSIONS {
+        if cx.rng.index(swim.members.trie().marked().max(1)) < FULL_SESSIONS {
             self.sync.returned = Some(name.clone());
             plan_sync(cx);
         }
@@ -105,7 +104,7 @@ impl Registry {
         }
         let returned = self.sync.returned.take().and_then(|name| swim.members.get(&name));
         if let Some(addr) = returned.filter(|member| member.marked()).map(|member| member.addr()) {
-            return self.dial_session(cx, swim, addr, WHOLE_KEY);
+            return self.dial_session(cx, swim, addr, FULL_KEY);
         }
         let me = swim.me.clone();
         let peer = swim.members.random_marked(&mut cx.rng, 1, |member| *member.name() != *me);
@@ -115,8 +114,7 @@ impl Registry {
     }
 
     fn sync_with(&mut self, cx: &mut Context, swim: &mut Swim, peer: SocketAddr) {
-        // Records that a sketch of one key cannot tell apart, by chance or by somebody's design, differ in that
-        // of another key.
+        // Records that collide under one key, by chance or by design, differ under another.
         let key = if self.sync.failed { cx.rng.u64() as u32 } else { SHARED_KEY };
         self.dial_session(cx, swim, peer, key);
     }
@@ -182,9 +180,9 @@ impl Registry {
                 return swim.refuse_stream(cx, id, refusal);
             }
         };
-        let mut news = session.news;
-        let newer = self.on_session_updates(cx, swim, peer, &updates, &mut news);
-        session.news = news;
+        let mut applied = session.applied;
+        let newer = self.on_session_updates(cx, swim, peer, &updates, &mut applied);
+        session.applied = applied;
         newer.into_iter().for_each(|update| session.reply(update));
         let close = session.advance(&self.table, &mut out);
         self.sync.sessions.insert(id, session);
@@ -240,12 +238,12 @@ impl Registry {
     }
 }
 
-/// Has records compared with some member soon.
+/// Schedules a session with some member.
 pub(super) fn plan_sync(cx: &mut Context) {
     plan_sync_after(cx, SOON);
 }
 
-/// Has records compared after this time, or up to twice as long; at an earlier moment if one is planned.
+/// Schedules a session after one to two times `time`, unless an earlier one is planned.
 fn plan_sync_after(cx: &mut Context, time: Duration) {
     let planned = cx.timers.tick(Tick::RegistrySync);
     let earliest = cx.now + time;

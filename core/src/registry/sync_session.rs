@@ -1,7 +1,7 @@
-//! A session: two members find out on a stream what their registries differ in, and exchange it.
+//! An anti-entropy session: two members find the difference of their registries on a stream, and exchange it.
 //!
-//! The dialling side sends coded symbols of its records until the other side can tell the difference.
-//! That side then asks for the records it lacks, and sends in turn those that the first one lacks:
+//! The dialling side sends coded symbols of its records until the other side has decoded the difference. That side then
+//! requests the records it lacks, and sends those that the dialler lacks:
 //!
 //! ```text
 //! dialled                      accepted
@@ -37,7 +37,7 @@ const SYMBOLS_FIRST: usize = 4;
 const SYMBOLS_PER_FRAME: usize = 4096;
 /// Symbols in one session at most. For a difference that needs more, both sides send everything.
 const SYMBOLS_MAX: usize = 1 << 17;
-/// Digests that may be asked for in one session: no more than the symbols can reveal.
+/// Digests that may be requested in one session: no more than the symbols can reveal.
 const NEED_MAX: usize = SYMBOLS_MAX;
 /// Both sides send everything where one has so many times the records of the other.
 const UNEVEN: usize = 8;
@@ -53,8 +53,8 @@ pub(crate) struct SyncSession {
     outgoing: Outgoing,
     /// Newer versions of records that the other side sent.
     replies: Vec<Update>,
-    /// How many of the received updates were news.
-    pub(crate) news: usize,
+    /// How many of the received updates were new.
+    pub(crate) applied: usize,
     /// When the session is cut off; `None` until the first frame has arrived.
     pub(crate) until: Option<Time>,
     /// The other side waits for a frame of updates, even if it is empty.
@@ -73,7 +73,7 @@ enum Role {
         sketch: Sketch,
         /// Symbols sent so far.
         sent: usize,
-        /// Digests of the records that the other side has asked for so far.
+        /// Digests of the records that the other side has requested so far.
         needed: Vec<u64>,
     },
     /// Was dialled.
@@ -103,7 +103,7 @@ enum Phase {
         last: bool,
     },
     /// The other side has sent everything; now this one may.
-    Turn,
+    ReadyToSend,
     Over,
 }
 
@@ -164,7 +164,7 @@ impl SyncSession {
             baseline,
             outgoing: Outgoing::default(),
             replies: Vec::new(),
-            news: 0,
+            applied: 0,
             until: None,
             awaited: false,
             halfway: false,
@@ -186,9 +186,9 @@ impl SyncSession {
     }
 
     /// The dialling side of a session that fetches the records of these deletions' keys.
-    pub(crate) fn fetch(wanted: &[Update]) -> Self {
+    pub(crate) fn fetch(pending: &[Update]) -> Self {
         let mut keys = Vec::new();
-        wanted.iter().for_each(|update| update.encode(&mut keys));
+        pending.iter().for_each(|update| update.encode(&mut keys));
         let session = Self::new(Role::Fetcher, Phase::Receiving { last: true }, Baseline::default());
         SyncSession { opening: Some(Frame::Fetch(&keys).encode()), ..session }
     }
@@ -210,7 +210,7 @@ impl SyncSession {
             Phase::Over | Phase::Sending { last: true } => true,
             // The other side closes when it has nothing to send.
             Phase::Receiving { .. } => !self.halfway && !matches!(self.role, Role::Fetcher),
-            Phase::Comparing | Phase::Turn | Phase::Sending { last: false } => false,
+            Phase::Comparing | Phase::ReadyToSend | Phase::Sending { last: false } => false,
         }
     }
 
@@ -238,7 +238,7 @@ impl SyncSession {
                 let updates = read_updates(updates, table.seed(), texts).map_err(fault)?;
                 self.halfway = !last;
                 if last {
-                    self.phase = if then_over { Phase::Over } else { Phase::Turn };
+                    self.phase = if then_over { Phase::Over } else { Phase::ReadyToSend };
                 } else {
                     out.push(Frame::Credit.encode());
                 }
@@ -278,7 +278,7 @@ impl SyncSession {
             (Frame::Need { digests, last }, Role::Dialler { needed, .. }) => {
                 needed.extend(digests.as_chunks().0.iter().map(|digest| u64::from_be_bytes(*digest)));
                 if needed.len() > NEED_MAX {
-                    return Err(Refusal::Full("the list of records asked for"));
+                    return Err(Refusal::Full("the list of requested records"));
                 }
                 if last {
                     needed.sort_unstable();
@@ -306,8 +306,8 @@ impl SyncSession {
                 None => Err(UNEXPECTED),
             },
             (Frame::Fetch(keys), Role::Accepter { decoder: None, .. }) => {
-                let wanted = read_updates(keys, table.seed(), texts).map_err(fault)?;
-                let known = wanted.iter().filter_map(|update| table.latest(update.key()));
+                let pending = read_updates(keys, table.seed(), texts).map_err(fault)?;
+                let known = pending.iter().filter_map(|update| table.latest(update.key()));
                 self.send(Outgoing::new(Baseline::default(), known.collect::<Vec<_>>()), false);
                 Ok(())
             }
@@ -346,7 +346,7 @@ impl SyncSession {
         self.role = Role::Accepter { decoder: None, lacking: MissingRecords::These(only_local) };
         if only_remote.is_empty() {
             self.awaited = true;
-            self.phase = Phase::Turn;
+            self.phase = Phase::ReadyToSend;
             return;
         }
         self.phase = Phase::Receiving { last: false };
@@ -368,15 +368,15 @@ impl SyncSession {
         self.phase = Phase::Sending { last };
     }
 
-    /// Notes a newer version of something that the other side sent, for its next turn.
+    /// Queues a newer version of a record that the other side sent.
     pub(crate) fn reply(&mut self, newer: Update) {
         self.replies.push(newer);
     }
 
-    /// Sends as much as it may, and says whether the stream is to be closed.
+    /// Sends what the window allows, and returns whether to close the stream.
     pub(crate) fn advance(&mut self, table: &Table, out: &mut Vec<Vec<u8>>) -> bool {
-        if self.phase == Phase::Turn {
-            self.take_turn(table);
+        if self.phase == Phase::ReadyToSend {
+            self.start_sending(table);
         }
         while let Phase::Sending { last } = self.phase
             && self.outgoing.credit > 0
@@ -394,7 +394,7 @@ impl SyncSession {
     }
 
     /// Decides what to send, now that the other side has sent everything.
-    fn take_turn(&mut self, table: &Table) {
+    fn start_sending(&mut self, table: &Table) {
         let replies = core::mem::take(&mut self.replies);
         let (outgoing, last) = match &self.role {
             Role::Accepter { lacking: MissingRecords::All, .. } => {

@@ -1,4 +1,4 @@
-//! The records that a node holds of all members, and the deletions it remembers.
+//! The records of all members that a node holds, and their tombstones.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -6,7 +6,7 @@ use core::cmp::Ordering;
 
 use super::node::NodeInfo;
 use super::precedence::{CurrentEntry, precedence};
-use super::record::{Key, Kind, LentKey, Record, Stamp, Update, owner_place};
+use super::record::{Key, Kind, LentKey, Record, Stamp, Update, owner_position};
 use super::service::Text;
 use super::sketch::Sketch;
 use crate::time::Time;
@@ -17,20 +17,18 @@ const REFUSED_MAX: usize = 1 << 16;
 /// The key of the sketch that every member keeps up to date, so that a comparison needs no pass over all
 /// records on either side.
 pub(crate) const SHARED_KEY: u32 = 0;
-/// In a hello this asks for the sketch of [`SHARED_KEY`] over all records, including those whose owners are
-/// gone for long.
-pub(crate) const WHOLE_KEY: u32 = 1;
+/// In a hello, requests the sketch of [`SHARED_KEY`] over all records, including those of absent owners.
+pub(crate) const FULL_KEY: u32 = 1;
 /// Coded symbols in that sketch: enough to find a difference of some 300 records.
-const SYMBOLS_KEPT: usize = 512;
+const SYMBOLS_CACHED: usize = 512;
 
-/// What became of an update.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum MergeResult {
-    /// It was news and is in force. Holds the record that it replaced.
+    /// It was new and is applied. Holds the record that it replaced.
     Applied(Option<Record>),
     /// It changes nothing.
     Known,
-    /// It is out of date: whoever sent it should get this newer one.
+    /// It is out of date: its sender should get this newer one.
     Stale(Update),
     /// There is no room for the record.
     Full,
@@ -63,7 +61,7 @@ pub(crate) struct Table {
     bytes: usize,
     /// Records that there was no room for, by their positions in `records`.
     refused: BTreeMap<u64, Refused>,
-    /// Owners that are gone so long that newcomers are not told of them.
+    /// Owners that departed so long ago that new members do not learn of them.
     absent: BTreeSet<Text>,
     /// Made with the first comparison, and kept up to date from then on.
     sketch: Option<Sketch>,
@@ -84,7 +82,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// Whether there is room for a record of `bytes`, in place of one of `held` bytes if there is one.
+    /// Whether there is room for a record of `bytes` that replaces one of `held` bytes, if any.
     fn admit(self, table: &Table, held: Option<usize>, bytes: usize) -> bool {
         let grows = held.is_none_or(|held| bytes > held);
         let room = self.bytes.saturating_sub(table.bytes - held.unwrap_or_default());
@@ -173,7 +171,6 @@ impl Table {
         self.bytes
     }
 
-    /// How many deletions are remembered.
     pub(crate) fn tombstones(&self) -> usize {
         self.tombstones.len()
     }
@@ -204,17 +201,17 @@ impl Table {
 
     /// A sketch of everything that others need not send. For a key that no sketch is kept for it is empty.
     pub(crate) fn sketch(&mut self, key: u32) -> Sketch {
-        if key != SHARED_KEY && key != WHOLE_KEY {
+        if key != SHARED_KEY && key != FULL_KEY {
             return Sketch::new(key.into());
         }
         let kept = self.sketch.get_or_insert_with(|| {
             let mut sketch = Sketch::new(SHARED_KEY.into());
-            sketch.grow(SYMBOLS_KEPT, self.records.iter().map(Record::digest));
+            sketch.grow(SYMBOLS_CACHED, self.records.iter().map(Record::digest));
             sketch
         });
         let mut sketch = kept.clone();
         self.refused().for_each(|digest| sketch.insert(digest));
-        if key != WHOLE_KEY {
+        if key != FULL_KEY {
             self.absent().for_each(|digest| sketch.remove(digest));
         }
         sketch
@@ -222,12 +219,12 @@ impl Table {
 
     /// The records of an owner.
     pub(crate) fn of_owner<'a>(&'a self, owner: &'a str) -> impl Iterator<Item = &'a Record> {
-        self.place(owner).filter(move |record| *record.key().owner == *owner)
+        self.position(owner).filter(move |record| *record.key().owner == *owner)
     }
 
     /// The records at the positions of an owner: its own, and those of owners with the same hash.
-    fn place(&self, owner: &str) -> impl Iterator<Item = &Record> {
-        let start = owner_place(self.seed, owner);
+    fn position(&self, owner: &str) -> impl Iterator<Item = &Record> {
+        let start = owner_position(self.seed, owner);
         let end = start | u64::from(u32::MAX);
         let least = Key { owner: "".into(), node: "".into(), kind: Kind::Node, id: "".into() };
         let first = self.records.rank(start, &least);
@@ -236,7 +233,7 @@ impl Table {
             .take_while(move |record| crate::trie::Record::hash(*record) <= end)
     }
 
-    /// What an agent has registered of itself.
+    /// An agent's node record.
     pub(crate) fn head(&self, owner: &str) -> Option<&NodeInfo> {
         self.find(LentKey { owner, node: owner, kind: Kind::Node, id: "" })?.node()
     }
@@ -312,27 +309,27 @@ impl Table {
         if self.absent.contains(&record.key().owner) {
             return;
         }
-        let place = crate::trie::Record::hash(record);
-        if self.refused.len() < REFUSED_MAX || self.refused.contains_key(&place) {
-            self.refused.insert(place, Refused { digest: record.digest(), bytes: record.bytes() });
+        let position = crate::trie::Record::hash(record);
+        if self.refused.len() < REFUSED_MAX || self.refused.contains_key(&position) {
+            self.refused.insert(position, Refused { digest: record.digest(), bytes: record.bytes() });
         }
     }
 
     /// From now on others may send an owner's refused records again.
     fn forget_refused(&mut self, owner: &str) {
-        let start = owner_place(self.seed, owner);
-        let places = self.refused.range(start..=start | u64::from(u32::MAX));
-        let places: Vec<u64> = places.map(|(place, _)| *place).collect();
-        places.iter().for_each(|place| _ = self.refused.remove(place));
+        let start = owner_position(self.seed, owner);
+        let positions = self.refused.range(start..=start | u64::from(u32::MAX));
+        let positions: Vec<u64> = positions.map(|(position, _)| *position).collect();
+        positions.iter().for_each(|position| _ = self.refused.remove(position));
     }
 
-    /// An owner is gone so long that newcomers are not told of it.
+    /// Excludes an absent owner's records from comparisons.
     pub(crate) fn hide_owner(&mut self, owner: Text) {
         self.forget_refused(&owner);
         self.absent.insert(owner);
     }
 
-    /// An owner is there; whether it had been set aside.
+    /// Includes an owner's records again. Returns whether they were hidden.
     pub(crate) fn restore_owner(&mut self, owner: &str) -> bool {
         self.absent.remove(owner)
     }
@@ -407,9 +404,9 @@ impl Table {
         }
         // Many owners may be forgotten at once, so no step passes over the deletions of others.
         let first = Key { owner: owner.into(), node: "".into(), kind: Kind::Node, id: "".into() };
-        let gone = self.tombstones.range(&first..).map(|(key, _)| key);
-        let gone: Vec<Key> = gone.take_while(|key| key.owner == first.owner).cloned().collect();
-        gone.iter().for_each(|key| self.remove_tombstone(key));
+        let deleted = self.tombstones.range(&first..).map(|(key, _)| key);
+        let deleted: Vec<Key> = deleted.take_while(|key| key.owner == first.owner).cloned().collect();
+        deleted.iter().for_each(|key| self.remove_tombstone(key));
         self.forget_refused(owner);
         self.restore_owner(owner);
     }

@@ -1,18 +1,17 @@
-//! What two members say to each other about a request, on a stream of its own.
+//! The messages on a request's stream. The client dials, the server accepts.
 //!
-//! Every message begins with its kind, a number that the receiver has drawn (8 bytes), and how many messages its
-//! sender has sent on this stream before (4 bytes): what was recorded of another stream, or of another part of this
-//! one, does not fit here. Kinds go on where those of [registry streams](crate::registry) end.
+//! Each message starts with its kind, the receiver's nonce (8 bytes) and a sequence number (4 bytes), so it cannot be
+//! replayed on another stream or later on this one. The kinds follow those of [registry streams](crate::registry).
 //!
-//! | kind | what follows | who says it |
+//! | kind | body | sender |
 //! |---|---|---|
-//! | 32 ask | bytes of the request (4), the names of the member that is asked and of the one that asks (texts). The number in front is drawn here, for the answers | who dialled |
-//! | 33 go on | the number for what follows (8) | who was dialled |
+//! | 32 open | request size (4), names of the server and the client (texts). The nonce is the client's, for the replies | client |
+//! | 33 continue | the server's nonce (8) | server |
 //! | 34 part | a part of the request, or of the answer | both |
 //! | 35 last part | the same, perhaps empty | both |
-//! | 36 read | nothing: a part of the answer was read, and another one may be sent | who dialled |
-//! | 37 alive | nothing. Who dialled says it in return | both |
-//! | 38 refused | why it was not carried out (text) | who was dialled |
+//! | 36 read | nothing: a part of the answer was read, and another one may be sent | client |
+//! | 37 alive | nothing: a keep-alive, which the client echoes | both |
+//! | 38 refused | why it was not executed (text) | server |
 
 use alloc::vec::Vec;
 
@@ -22,8 +21,8 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 /// Bytes of a part.
 pub(super) const PART: usize = 60 << 10;
 
-const ASK: u8 = 32;
-const GO_ON: u8 = 33;
+const OPEN: u8 = 32;
+const CONTINUE: u8 = 33;
 const PART_OF: u8 = 34;
 const LAST_PART: u8 = 35;
 const READ: u8 = 36;
@@ -32,23 +31,23 @@ const REFUSED: u8 = 38;
 
 /// Whether the first message of a stream begins a request.
 pub(crate) fn is_request(message: &[u8]) -> bool {
-    message.first() == Some(&ASK)
+    message.first() == Some(&OPEN)
 }
 
-/// A message with what shows its place.
+/// A message with its replay protection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Frame<'a> {
-    /// What the receiver has drawn.
+    /// The receiver's nonce.
     pub(super) tag: u64,
     /// Messages that its sender has sent before.
     pub(super) count: u32,
-    pub(super) says: FrameBody<'a>,
+    pub(super) content: FrameBody<'a>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrameBody<'a> {
-    Ask { size: u32, to: &'a str, from: &'a str },
-    GoOn { tag: u64 },
+    Open { size: u32, to: &'a str, from: &'a str },
+    Continue { tag: u64 },
     Part { bytes: &'a [u8], last: bool },
     Read,
     Alive,
@@ -57,26 +56,26 @@ pub(super) enum FrameBody<'a> {
 
 impl<'a> Frame<'a> {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let kind = match self.says {
-            FrameBody::Ask { .. } => ASK,
-            FrameBody::GoOn { .. } => GO_ON,
+        let kind = match self.content {
+            FrameBody::Open { .. } => OPEN,
+            FrameBody::Continue { .. } => CONTINUE,
             FrameBody::Part { last: false, .. } => PART_OF,
             FrameBody::Part { last: true, .. } => LAST_PART,
             FrameBody::Read => READ,
             FrameBody::Alive => ALIVE,
             FrameBody::Refused(_) => REFUSED,
         };
-        let part = if let FrameBody::Part { bytes, .. } = self.says { bytes } else { &[] };
+        let part = if let FrameBody::Part { bytes, .. } = self.content { bytes } else { &[] };
         let mut out = Vec::with_capacity(32 + part.len());
         out.push(kind);
         out.extend(self.tag.to_be_bytes());
         out.extend(self.count.to_be_bytes());
-        match self.says {
-            FrameBody::Ask { size, to, from } => {
+        match self.content {
+            FrameBody::Open { size, to, from } => {
                 out.extend(size.to_be_bytes());
                 Writer::new(&mut out, Dialect::Gossip).str(to).str(from);
             }
-            FrameBody::GoOn { tag } => out.extend(tag.to_be_bytes()),
+            FrameBody::Continue { tag } => out.extend(tag.to_be_bytes()),
             FrameBody::Part { bytes, .. } => out.extend_from_slice(bytes),
             FrameBody::Refused(why) => out.extend_from_slice(why.as_bytes()),
             FrameBody::Read | FrameBody::Alive => {}
@@ -88,15 +87,15 @@ impl<'a> Frame<'a> {
         let (&kind, rest) = bytes.split_first().ok_or(Malformed::Empty)?;
         let (tag, rest) = rest.split_first_chunk().ok_or(Malformed::Truncated)?;
         let (count, body) = rest.split_first_chunk().ok_or(Malformed::Truncated)?;
-        let says = match kind {
-            ASK => {
+        let content = match kind {
+            OPEN => {
                 let (size, names) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
                 let mut names = Reader::new(names);
-                FrameBody::Ask { size: u32::from_be_bytes(*size), to: names.str()?, from: names.str()? }
+                FrameBody::Open { size: u32::from_be_bytes(*size), to: names.str()?, from: names.str()? }
             }
-            GO_ON => {
+            CONTINUE => {
                 let (tag, _) = body.split_first_chunk().ok_or(Malformed::Truncated)?;
-                FrameBody::GoOn { tag: u64::from_be_bytes(*tag) }
+                FrameBody::Continue { tag: u64::from_be_bytes(*tag) }
             }
             PART_OF | LAST_PART => FrameBody::Part { bytes: body, last: kind == LAST_PART },
             READ => FrameBody::Read,
@@ -104,7 +103,7 @@ impl<'a> Frame<'a> {
             REFUSED => FrameBody::Refused(core::str::from_utf8(body).map_err(|_| Malformed::Utf8)?),
             _ => return Err(Malformed::Type),
         };
-        Ok(Frame { tag: u64::from_be_bytes(*tag), count: u32::from_be_bytes(*count), says })
+        Ok(Frame { tag: u64::from_be_bytes(*tag), count: u32::from_be_bytes(*count), content })
     }
 }
 
@@ -118,19 +117,19 @@ mod tests {
 
     #[test]
     fn messages_are_read_as_they_were_written() {
-        for says in [
-            FrameBody::Ask { size: 1 << 20, to: "a", from: "b" },
-            FrameBody::GoOn { tag: u64::MAX },
+        for content in [
+            FrameBody::Open { size: 1 << 20, to: "a", from: "b" },
+            FrameBody::Continue { tag: u64::MAX },
             FrameBody::Part { bytes: b"abc", last: false },
             FrameBody::Part { bytes: b"", last: true },
             FrameBody::Read,
             FrameBody::Alive,
             FrameBody::Refused("why"),
         ] {
-            let frame = Frame { tag: 7, count: 9, says };
+            let frame = Frame { tag: 7, count: 9, content };
             let bytes = frame.encode();
             assert_eq!(Frame::decode(&bytes), Ok(frame));
-            assert_eq!(is_request(&bytes), matches!(says, FrameBody::Ask { .. }));
+            assert_eq!(is_request(&bytes), matches!(content, FrameBody::Open { .. }));
             assert!((0..13).all(|end| Frame::decode(&bytes[..end]).is_err()));
         }
         assert_eq!(Frame::decode(&[11; 20]), Err(Malformed::Type));
@@ -139,6 +138,6 @@ mod tests {
     #[quickcheck]
     fn no_message_does_harm(kind: u8, bytes: Vec<u8>) {
         let _ = Frame::decode(&bytes);
-        let _ = Frame::decode(&[&[ASK + kind % 7], &bytes[..]].concat());
+        let _ = Frame::decode(&[&[OPEN + kind % 7], &bytes[..]].concat());
     }
 }

@@ -5,13 +5,12 @@
 //!             <-Part--      <=====================         <-Answer--
 //! ```
 //!
-//! What is asked and answered is the applications' affair. The two nodes see to it that an answer of any length
-//! travels no faster than it is read, that each side soon learns when the other one is gone, and that whoever asks
-//! knows whether the request may have been carried out ([`RequestError`]).
+//! The applications define the content. The nodes provide flow control for answers of any length, detect an unreachable
+//! peer quickly, and report to the client whether a failed request may have been executed ([`RequestError`]).
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `frames` | what the nodes say to each other |
+//! | `frames` | the messages on the stream |
 //! | `state` | the requests under way, their stages and bounds |
 
 mod frames;
@@ -30,9 +29,9 @@ use crate::input::StreamId;
 
 /// Bytes of a request at most.
 pub const REQUEST_MAX: usize = 1536 << 10;
-/// After so long without a sign of life the other side counts as gone.
+/// After this time without a message, the peer counts as unreachable.
 pub const SILENCE_MAX: Duration = Duration::from_secs(6);
-/// A request and its answer take so long at most.
+/// Maximum duration of a request and its answer.
 pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Names a request that is under way, at one of its two members.
@@ -44,8 +43,8 @@ pub struct RequestId(pub(crate) StreamId);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestCommand {
-    /// Ask another member. Answered at once by [`Reply::Asked`](crate::Reply::Asked); then the answer comes, or why
-    /// there is none, as [`Output::Request`](crate::Output::Request).
+    /// Send a request to another member. [`Reply::Asked`](crate::Reply::Asked) follows at once, then the answer or an
+    /// error as [`Output::Request`](crate::Output::Request).
     Ask {
         /// The name of the member.
         member: String,
@@ -54,7 +53,7 @@ pub enum RequestCommand {
         /// Time in which the member must take the request, at most [`SILENCE_MAX`]. Its answer may take longer.
         within: Duration,
     },
-    /// A part of an answer was read: one more may come. Some come before that, so that the way is never empty.
+    /// A part of an answer was read, so one more may be sent. A few parts are sent ahead to fill the connection.
     Read(RequestId),
     /// Answer another member's request.
     Answer {
@@ -63,30 +62,30 @@ pub enum RequestCommand {
         /// The answer, of any length.
         body: Bytes,
     },
-    /// Tell another member that its request was not carried out, and never will be.
+    /// Notify another member that its request was not executed, and never will be.
     Refuse {
         /// The request.
         id: RequestId,
-        /// Why, in words for who asks.
+        /// The reason, for the client.
         reason: String,
     },
-    /// Have nothing more to do with a request. Of an own one no answer is wanted; who sent it if it is another
-    /// member's learns that no answer will come, and cannot know what became of it.
+    /// Abandon a request. An outgoing one is cancelled; the client of an incoming one learns that no answer will come,
+    /// but not whether it was executed.
     Drop(RequestId),
 }
 
-/// What an application learns of requests.
+/// Progress of a request, for the application.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestEvent {
-    /// Another member asks.
+    /// A request of another member has arrived.
     Asked {
-        /// Its name, as it says itself.
+        /// The name that the client claims.
         from: Arc<str>,
         /// The request.
         body: Bytes,
     },
-    /// The member that asked is gone, or wants no answer any more.
+    /// The client is unreachable, or has cancelled the request.
     Withdrawn,
     /// The next part of the answer to an own request; to be confirmed by [`RequestCommand::Read`].
     Part(Bytes),
@@ -103,7 +102,7 @@ pub use self::RequestEvent as RequestNews;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// This node asks nobody.
+    /// Requests are disabled on this node.
     #[error("requests to other members are off: `requests.enabled` is not set")]
     Off,
     /// The request is too large, and was not sent.
@@ -115,9 +114,9 @@ pub enum RequestError {
         max: usize,
     },
     /// The member was not reached. The request was certainly not carried out.
-    #[error("node \"{member}\" cannot be asked: {reason}")]
+    #[error("node \"{member}\" is unavailable: {reason}")]
     NotReached {
-        /// The member that was to be asked.
+        /// The target member.
         member: String,
         /// Why not.
         reason: String,
@@ -125,7 +124,7 @@ pub enum RequestError {
     /// The request was refused, by that member or by a bound of this node. It was certainly not carried out.
     #[error("node \"{member}\" did not take the request: {reason}")]
     Refused {
-        /// The member that was to be asked.
+        /// The target member.
         member: String,
         /// Why not.
         reason: String,
@@ -133,7 +132,7 @@ pub enum RequestError {
     /// The member has the request, and may have carried it out. Its answer is lost.
     #[error("node \"{member}\" has the request, but its answer is lost: {reason}")]
     AnswerLost {
-        /// The member that was asked.
+        /// The target member.
         member: String,
         /// What has happened.
         reason: String,

@@ -28,32 +28,30 @@ use crate::timers::Key;
 use crate::wire::frame;
 use crate::wire::message::malformed;
 
-/// Parts of an answer that may be on their way before one of them was read.
+/// Maximum unread parts of an answer in flight.
 const WINDOW: usize = 4;
-/// Bytes that the requests of all others may have together, from their first byte to their answer.
+/// Maximum total bytes of incoming requests that are not answered yet.
 const BYTES_MAX: usize = 64 << 20;
-/// How often who was asked says that it is still there.
+/// How often the server sends a keep-alive.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 const UNEXPECTED: Refusal = Refusal::Other("a message about a request that does not belong here");
 
-/// All requests under way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
-    open: BTreeMap<StreamId, Open>,
-    /// Bytes of those that others have sent.
+    open: BTreeMap<StreamId, OpenRequest>,
+    /// Total bytes of incoming requests.
     bytes: usize,
 }
 
-/// A request under way.
 #[derive(Clone, Debug)]
-struct Open {
+struct OpenRequest {
     /// The other member.
     peer: Text,
     stage: Stage,
-    /// What the other side's messages have to show.
+    /// The nonce that received messages must carry.
     receive_nonce: u64,
-    /// What this side's messages have to show.
+    /// The nonce that sent messages carry.
     send_nonce: u64,
     sent: u32,
     received: u32,
@@ -64,14 +62,14 @@ struct Open {
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// An own request, which the other member has not let in yet.
-    Asking { body: Bytes },
-    /// An own request that was sent. So many parts of its answer were not read yet.
-    Asked { unread: usize },
+    /// An outgoing request that the server has not admitted yet.
+    Opening { body: Bytes },
+    /// An outgoing request that was sent, with the number of unread parts of its answer.
+    Sent { unread: usize },
     /// Another member's request arrives.
     Arriving { body: BytesMut },
     /// The application has it.
-    Handed,
+    Delivered,
     /// The application has answered it, and so many parts may be sent now.
     Answering { rest: Bytes, credit: usize },
 }
@@ -79,7 +77,7 @@ enum Stage {
 impl Requests {
     /// How many there are, and their bytes.
     pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 2] {
-        // Own ones, and those of others.
+        // Outgoing and incoming.
         let most = 2 * usize::from(config.requests.open_max);
         [
             ResourceUsage::new("requests", self.open.len(), most),
@@ -87,7 +85,6 @@ impl Requests {
         ]
     }
 
-    /// A command of the application.
     pub(crate) fn on_command(
         &mut self,
         cx: &mut Context,
@@ -97,22 +94,22 @@ impl Requests {
     ) {
         let done = match command {
             RequestCommand::Ask { member, body, within } => {
-                self.ask(cx, swim, member, body, within).map(|id| Reply::Asked { id })
+                self.start(cx, swim, member, body, within).map(|id| Reply::Asked { id })
             }
             RequestCommand::Read(RequestId(id)) => {
                 self.on_read(cx, swim, id);
                 Ok(Reply::Done)
             }
             RequestCommand::Answer { id: RequestId(id), body } => {
-                if let Some(open) = self.handed(id) {
+                if let Some(open) = self.delivered(id) {
                     open.stage = Stage::Answering { rest: body, credit: WINDOW };
                     self.send_answer(cx, swim, id);
                 }
                 Ok(Reply::Done)
             }
             RequestCommand::Refuse { id: RequestId(id), reason } => {
-                if let Some(open) = self.handed(id) {
-                    say(cx, swim, id, open, FrameBody::Refused(&reason));
+                if let Some(open) = self.delivered(id) {
+                    send_frame(cx, swim, id, open, FrameBody::Refused(&reason));
                     self.end(cx, swim, id);
                 }
                 Ok(Reply::Done)
@@ -125,11 +122,11 @@ impl Requests {
         reply(cx, token, done.map_err(CommandError::Request));
     }
 
-    fn handed(&mut self, id: StreamId) -> Option<&mut Open> {
-        self.open.get_mut(&id).filter(|open| matches!(open.stage, Stage::Handed))
+    fn delivered(&mut self, id: StreamId) -> Option<&mut OpenRequest> {
+        self.open.get_mut(&id).filter(|open| matches!(open.stage, Stage::Delivered))
     }
 
-    fn ask(
+    fn start(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
@@ -151,18 +148,18 @@ impl Requests {
             return Err(not_reached("it has left"));
         }
         if !known.identity.takes_requests() {
-            return Err(not_reached("it does not say that it takes requests, as older agents do not"));
+            return Err(not_reached("it does not advertise support for requests, like older agents"));
         }
-        // One that has failed may be back before anybody has heard of it.
+        // A failed member may be back before gossip reports it.
         let (peer, addr) = (known.identity.name.clone(), known.addr());
         if let Some(full) = self.full(&cx.config, false, &peer) {
             return Err(RequestError::Refused { member, reason: full.into() });
         }
         let id = swim.dial_request(cx, addr, cx.now + within.min(SILENCE_MAX));
         let drawn = cx.rng.u64();
-        let open = Open {
+        let open = OpenRequest {
             peer,
-            stage: Stage::Asking { body },
+            stage: Stage::Opening { body },
             receive_nonce: drawn,
             send_nonce: drawn,
             sent: 0,
@@ -188,18 +185,18 @@ impl Requests {
     /// The stream of an own request is connected.
     pub(crate) fn on_connected(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
         let Some(open) = self.open.get_mut(&id) else { return };
-        let Stage::Asking { body } = &open.stage else { return };
+        let Stage::Opening { body } = &open.stage else { return };
         let (size, to) = (body.len() as u32, open.peer.clone());
-        say(cx, swim, id, open, FrameBody::Ask { size, to: &to, from: &swim.me });
+        send_frame(cx, swim, id, open, FrameBody::Open { size, to: &to, from: &swim.me });
     }
 
-    /// Another member has opened a stream for a request. It is let in, or told why not.
-    pub(crate) fn on_ask(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
+    /// Admits or refuses a request on a stream that another member opened.
+    pub(crate) fn on_open(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, message: &[u8]) {
         let frame = match Frame::decode(message) {
             Ok(frame) => frame,
             Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),
         };
-        let FrameBody::Ask { size, to, from } = frame.says else {
+        let FrameBody::Open { size, to, from } = frame.content else {
             return swim.refuse_stream(cx, id, UNEXPECTED);
         };
         let size = size as usize;
@@ -212,7 +209,7 @@ impl Requests {
         } else {
             self.full(&cx.config, true, from).map(Refusal::Other)
         };
-        let mut open = Open {
+        let mut open = OpenRequest {
             peer: from.into(),
             stage: Stage::Arriving { body: BytesMut::new() },
             receive_nonce: cx.rng.u64(),
@@ -223,7 +220,7 @@ impl Requests {
             size,
         };
         if let Some(refusal) = refusal {
-            say(cx, swim, id, &mut open, FrameBody::Refused(&refusal.to_string()));
+            send_frame(cx, swim, id, &mut open, FrameBody::Refused(&refusal.to_string()));
             if let Some(stream) = swim.streams.get_mut(id) {
                 cx.refuse(stream.peer, refusal);
             }
@@ -233,7 +230,7 @@ impl Requests {
         cx.timers.set(Key::Stream(id), cx.now + SILENCE_MAX);
         cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         let tag = open.receive_nonce;
-        say(cx, swim, id, &mut open, FrameBody::GoOn { tag });
+        send_frame(cx, swim, id, &mut open, FrameBody::Continue { tag });
         self.bytes += size;
         self.open.insert(id, open);
     }
@@ -251,27 +248,27 @@ impl Requests {
         };
         open.received = open.received.wrapping_add(1);
         cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
-        match (frame.says, &mut open.stage) {
+        match (frame.content, &mut open.stage) {
             (FrameBody::Alive, _) if id.is_accepted() => {}
-            (FrameBody::Alive, _) => say(cx, swim, id, open, FrameBody::Alive),
-            (FrameBody::GoOn { tag }, Stage::Asking { body }) => {
+            (FrameBody::Alive, _) => send_frame(cx, swim, id, open, FrameBody::Alive),
+            (FrameBody::Continue { tag }, Stage::Opening { body }) => {
                 let body = core::mem::take(body);
-                (open.send_nonce, open.stage) = (tag, Stage::Asked { unread: 0 });
+                (open.send_nonce, open.stage) = (tag, Stage::Sent { unread: 0 });
                 send_request(cx, swim, id, open, body);
             }
-            (FrameBody::Refused(why), Stage::Asking { .. } | Stage::Asked { unread: 0 }) => {
+            (FrameBody::Refused(why), Stage::Opening { .. } | Stage::Sent { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
                 self.end(cx, swim, id);
-                tell(cx, id, RequestEvent::Failed(error));
+                emit(cx, id, RequestEvent::Failed(error));
             }
-            (FrameBody::Part { bytes, last }, Stage::Asked { unread }) if *unread < WINDOW => {
+            (FrameBody::Part { bytes, last }, Stage::Sent { unread }) if *unread < WINDOW => {
                 *unread += 1;
                 if !bytes.is_empty() {
-                    tell(cx, id, RequestEvent::Part(Bytes::copy_from_slice(bytes)));
+                    emit(cx, id, RequestEvent::Part(Bytes::copy_from_slice(bytes)));
                 }
                 if last {
                     self.end(cx, swim, id);
-                    tell(cx, id, RequestEvent::Answered);
+                    emit(cx, id, RequestEvent::Answered);
                 }
             }
             (FrameBody::Part { bytes, last }, Stage::Arriving { body }) => {
@@ -282,8 +279,8 @@ impl Requests {
                 body.extend_from_slice(bytes);
                 if last {
                     let (from, body) = (open.peer.clone(), core::mem::take(body).freeze());
-                    open.stage = Stage::Handed;
-                    tell(cx, id, RequestEvent::Asked { from, body });
+                    open.stage = Stage::Delivered;
+                    emit(cx, id, RequestEvent::Asked { from, body });
                 }
             }
             (FrameBody::Read, Stage::Answering { credit, .. }) => {
@@ -297,35 +294,34 @@ impl Requests {
     /// The application has read a part of an answer.
     fn on_read(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
         let Some(open) = self.open.get_mut(&id) else { return };
-        if let Stage::Asked { unread: unread @ 1.. } = &mut open.stage {
+        if let Stage::Sent { unread: unread @ 1.. } = &mut open.stage {
             *unread -= 1;
-            say(cx, swim, id, open, FrameBody::Read);
+            send_frame(cx, swim, id, open, FrameBody::Read);
         }
     }
 
-    /// Sends as much of an answer as may be on its way.
+    /// Sends as much of an answer as the window allows.
     fn send_answer(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
         let Some(open) = self.open.get_mut(&id) else { return };
         while let Stage::Answering { rest, credit: credit @ 1.. } = &mut open.stage {
             *credit -= 1;
             let part = rest.split_to(rest.len().min(PART));
             let last = rest.is_empty();
-            say(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
+            send_frame(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
             if last {
                 return self.end(cx, swim, id);
             }
         }
     }
 
-    /// Who was asked says that it is still there.
     pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
         if let Some(open) = self.open.get_mut(&id) {
-            say(cx, swim, id, open, FrameBody::Alive);
+            send_frame(cx, swim, id, open, FrameBody::Alive);
             cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         }
     }
 
-    /// The stream of a request is gone.
+    /// The stream of a request has failed.
     pub(crate) fn on_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
         let Some(open) = self.forget(cx, id) else { return };
         let reason = if cx.now < open.until {
@@ -334,14 +330,14 @@ impl Requests {
             format!("it took longer than {} minutes", REQUEST_TIME_MAX.as_secs() / 60)
         };
         let member = open.peer.to_string();
-        let news = match open.stage {
-            Stage::Asking { .. } => RequestEvent::Failed(RequestError::NotReached { member, reason }),
-            Stage::Asked { .. } => RequestEvent::Failed(RequestError::AnswerLost { member, reason }),
-            Stage::Handed => RequestEvent::Withdrawn,
+        let event = match open.stage {
+            Stage::Opening { .. } => RequestEvent::Failed(RequestError::NotReached { member, reason }),
+            Stage::Sent { .. } => RequestEvent::Failed(RequestError::AnswerLost { member, reason }),
+            Stage::Delivered => RequestEvent::Withdrawn,
             // The application knows nothing of it yet, or has done its part.
             Stage::Arriving { .. } | Stage::Answering { .. } => return,
         };
-        tell(cx, id, news);
+        emit(cx, id, event);
     }
 
     fn end(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
@@ -350,7 +346,7 @@ impl Requests {
         }
     }
 
-    fn forget(&mut self, cx: &mut Context, id: StreamId) -> Option<Open> {
+    fn forget(&mut self, cx: &mut Context, id: StreamId) -> Option<OpenRequest> {
         let open = self.open.remove(&id)?;
         cx.timers.cancel(&Key::KeepAlive(id));
         self.bytes -= open.size;
@@ -358,21 +354,21 @@ impl Requests {
     }
 }
 
-/// Sends an own request, which has a bounded size, as a whole.
-fn send_request(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, mut body: Bytes) {
+/// Sends an outgoing request without flow control: its size is bounded.
+fn send_request(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut OpenRequest, mut body: Bytes) {
     loop {
         let part = body.split_to(body.len().min(PART));
         let last = body.is_empty();
-        say(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
+        send_frame(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
         if last {
             return;
         }
     }
 }
 
-fn say(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, says: FrameBody<'_>) {
-    let message = Frame { tag: open.send_nonce, count: open.sent, says }.encode();
-    // The first message of who dials carries the cluster's label.
+fn send_frame(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut OpenRequest, content: FrameBody<'_>) {
+    let message = Frame { tag: open.send_nonce, count: open.sent, content }.encode();
+    // The client's first message carries the cluster's label.
     let first = open.sent == 0 && !id.is_accepted();
     open.sent = open.sent.wrapping_add(1);
     let mut out = BytesMut::new();
@@ -381,6 +377,6 @@ fn say(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut Open, says: Frame
     cx.stream(id, StreamAction::Send(out.freeze()));
 }
 
-fn tell(cx: &mut Context, id: StreamId, news: RequestEvent) {
-    cx.outputs.push_back(Output::Request { id: RequestId(id), news });
+fn emit(cx: &mut Context, id: StreamId, event: RequestEvent) {
+    cx.outputs.push_back(Output::Request { id: RequestId(id), news: event });
 }

@@ -56,7 +56,7 @@ impl Compound {
         Compound { lengths: Vec::new(), parts: Vec::new() }
     }
 
-    /// Forgets the messages, keeps the memory.
+    /// Removes the messages, and retains the capacity.
     pub fn clear(&mut self) {
         self.lengths.clear();
         self.parts.clear();
@@ -83,7 +83,7 @@ impl Compound {
         }
     }
 
-    /// Adds a message and says whether it could: there is room for
+    /// Adds a message and returns whether it fit: there is room for
     /// [`COMPOUND_PARTS_MAX`] of them, each of at most [`COMPOUND_PART_MAX`] bytes.
     pub fn push(&mut self, message: &[u8]) -> bool {
         self.push_with(|parts| parts.put_slice(message))

@@ -34,8 +34,7 @@ pub fn expand(body: &[u8], out: &mut Vec<u8>, max: usize) -> Result<(), Malforme
     if out.len() == before { Err(Malformed::Empty) } else { Ok(()) }
 }
 
-/// Compresses `message` into `scratch` (cleared first) and says how long the compress message
-/// with it will be.
+/// Compresses `message` into `scratch` (cleared first), and returns the length of the resulting compress message.
 pub fn prepare(message: &[u8], scratch: &mut Vec<u8>) -> usize {
     scratch.clear();
     lzw::encode(message, scratch);

@@ -1,4 +1,4 @@
-//! What members on rings say to each other beside the updates themselves (`core/docs/gossip.md#digests`).
+//! The control messages of ring gossip (`core/docs/gossip.md#digests`).
 
 use alloc::vec::Vec;
 
@@ -17,7 +17,7 @@ pub const ID_LEN: usize = 8;
 pub struct Ids<'a>(&'a [[u8; ID_LEN]]);
 
 impl Ids<'_> {
-    /// Each of them.
+    /// Iterates over the IDs.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = u64> {
         self.0.iter().map(|id| u64::from_be_bytes(*id))
     }
@@ -26,40 +26,39 @@ impl Ids<'_> {
 /// A message about updates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Digest<'a> {
-    /// The sender has these.
+    /// The sender advertises these updates.
     Have {
         /// Its name.
         from: &'a str,
-        /// What it has.
+        /// The updates that it has.
         ids: Ids<'a>,
     },
-    /// The sender asks for these.
+    /// The sender requests these updates.
     Want {
         /// Its name.
         from: &'a str,
-        /// What it lacks.
+        /// The updates that it lacks.
         ids: Ids<'a>,
     },
-    /// The updates before it in the packet are all there is to say about these.
+    /// The preceding updates in the packet are the complete response for these IDs.
     Given(Ids<'a>),
     /// How old each of the updates behind it in the packet is.
     Ages(Ages<'a>),
 }
 
-/// Ages of updates: milliseconds since somebody first said it, without the time on the way, and how many members
-/// passed it on.
+/// Ages of updates: milliseconds since the originator sent each, excluding network time, and its hops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ages<'a>(&'a [[u8; AGE_LEN]]);
 
 impl Ages<'_> {
-    /// Each of them.
+    /// Iterates over the ages.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (u16, u8)> {
         self.0.iter().map(|&[high, low, hops]| (u16::from_be_bytes([high, low]), hops))
     }
 }
 
 const HAVE: u8 = 0;
-const WANT: u8 = 1;
+const REQUEST: u8 = 1;
 const GIVEN: u8 = 2;
 const AGES: u8 = 3;
 
@@ -71,7 +70,7 @@ impl<'a> Digest<'a> {
     pub fn decode(body: &'a [u8]) -> Result<Self, Malformed> {
         let (&kind, rest) = body.split_first().ok_or(Malformed::Empty)?;
         Ok(match kind {
-            HAVE | WANT => {
+            HAVE | REQUEST => {
                 let (&len, rest) = rest.split_first().ok_or(Malformed::Truncated)?;
                 let (from, rest) = rest.split_at_checked(len.into()).ok_or(Malformed::Truncated)?;
                 let (from, ids) = (str::from_utf8(from).map_err(|_| Malformed::Utf8)?, ids(rest)?);
@@ -115,7 +114,7 @@ pub fn encode_have(from: &str, ids: impl Iterator<Item = u64>, out: &mut Vec<u8>
 
 /// Appends [`Digest::Want`], type bytes first.
 pub fn encode_want(from: &str, ids: impl Iterator<Item = u64>, out: &mut Vec<u8>) {
-    named(WANT, from, ids, out);
+    named(REQUEST, from, ids, out);
 }
 
 /// Appends [`Digest::Given`], type bytes first.
@@ -160,18 +159,18 @@ mod tests {
     }
 
     #[quickcheck]
-    fn what_is_written_is_read(from: String, said: Vec<u64>, old: Vec<(u16, u8)>) {
+    fn what_is_written_is_read(from: String, sent: Vec<u64>, old: Vec<(u16, u8)>) {
         let from: String = from.chars().take(60).collect();
-        let have = decoded(|out| encode_have(&from, said.iter().copied(), out));
-        assert_eq!(have.len() + 2, overhead(&from) + ID_LEN * said.len());
+        let have = decoded(|out| encode_have(&from, sent.iter().copied(), out));
+        assert_eq!(have.len() + 2, overhead(&from) + ID_LEN * sent.len());
         let Ok(Digest::Have { from: name, ids }) = Digest::decode(&have) else { panic!("{have:x?}") };
-        assert_eq!((name, ids.iter().collect()), (&*from, said.clone()));
-        let want = decoded(|out| encode_want(&from, said.iter().copied(), out));
-        let Ok(Digest::Want { from: name, ids }) = Digest::decode(&want) else { panic!("{want:x?}") };
-        assert_eq!((name, ids.iter().collect()), (&*from, said.clone()));
-        let given = decoded(|out| encode_given(said.iter().copied(), out));
+        assert_eq!((name, ids.iter().collect()), (&*from, sent.clone()));
+        let request = decoded(|out| encode_want(&from, sent.iter().copied(), out));
+        let Ok(Digest::Want { from: name, ids }) = Digest::decode(&request) else { panic!("{request:x?}") };
+        assert_eq!((name, ids.iter().collect()), (&*from, sent.clone()));
+        let given = decoded(|out| encode_given(sent.iter().copied(), out));
         let Ok(Digest::Given(ids)) = Digest::decode(&given) else { panic!("{given:x?}") };
-        assert_eq!(ids.iter().collect::<Vec<_>>(), said);
+        assert_eq!(ids.iter().collect::<Vec<_>>(), sent);
         let ages = decoded(|out| encode_ages(old.iter().copied(), out));
         assert_eq!(ages.len() + 2, AGES_OVERHEAD + AGE_LEN * old.len());
         let Ok(Digest::Ages(ages)) = Digest::decode(&ages) else { panic!("{ages:x?}") };

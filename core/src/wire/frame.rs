@@ -1,9 +1,9 @@
-//! Messages on streams: found in what arrives piece by piece, and wrapped for sending
+//! Stream framing: incremental decoding of received messages, and wrapping for sending
 //! (`core/docs/gossip.md#streams`).
 //!
-//! A stream carries one message in each direction. Plain ones have no length, so their end is
-//! found by walking their MessagePack; nobody waits for the other side to close. Only members that
-//! keep a registry talk longer: their messages follow each other, each wrapped by itself.
+//! A stream carries one message in each direction. Plain ones have no length, so their end is found by scanning their
+//! MessagePack, without waiting for the peer to close. Only registry streams carry several messages, each wrapped
+//! separately.
 
 mod decoder;
 mod scan;
@@ -25,10 +25,10 @@ use crate::error::{Malformed, Refusal};
 /// Bytes of the type and the length before a message of a registry stream.
 const REGISTRY_HEADER_MAX: usize = 6;
 
-/// Which end of a stream this is: the label and what may be said depend on it.
+/// Which end of a stream this is: the label and the allowed messages depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Side {
-    /// This node connected: it asks.
+    /// This node connected, and sends first.
     Dialled,
     /// The other node connected: this one answers.
     Accepted,
@@ -43,12 +43,12 @@ pub struct Frame {
     tail: usize,
 }
 
-/// What a [`Frame`] says.
+/// The content of a [`Frame`].
 #[derive(Clone, Debug)]
 pub enum StreamMessage<'a> {
-    /// Are you there? (accepted streams)
+    /// A ping. (accepted streams)
     Ping(Ping<'a>),
-    /// Yes. (dialled streams)
+    /// Its ack. (dialled streams)
     Ack(Ack<'a>),
     /// The other side could not read what it was sent. (dialled streams)
     Error(ErrorMessage<'a>),
@@ -56,7 +56,7 @@ pub enum StreamMessage<'a> {
     PushPull(PushPull<'a>),
     /// A message of the Serf layer, its own type byte first. (accepted streams)
     User(&'a [u8]),
-    /// Part of a talk about the registry. More may follow it on the same stream.
+    /// A registry message. More may follow on the same stream.
     Registry(&'a [u8]),
 }
 
@@ -87,8 +87,7 @@ impl PushPull<'_> {
 
 /// Iterates over the member records of a push/pull.
 ///
-/// One that makes no sense comes out as an error, and the next ones still follow: a single odd
-/// member must not keep a cluster from merging.
+/// A malformed record yields an error and iteration continues: one bad member must not prevent a merge.
 #[derive(Clone, Debug)]
 pub struct PushNodes<'a> {
     reader: Reader<'a>,
@@ -103,7 +102,7 @@ impl<'a> Iterator for PushNodes<'a> {
         let start = self.reader.clone();
         let node = PushNode::decode_from(&mut self.reader);
         if node.is_err() {
-            // Where it stopped in an odd record says nothing: the next one is behind its last byte.
+            // The reader's position in a malformed record is unspecified, so skip from its start.
             self.reader = start;
             if let Err(error) = self.reader.skip() {
                 self.left = 0;
@@ -131,7 +130,7 @@ impl Frame {
         &self.bytes
     }
 
-    /// What it says.
+    /// Decodes the message.
     ///
     /// # Errors
     /// [`Refusal::Malformed`] with what the decoder met; of a push/pull only the head is decoded
@@ -190,7 +189,7 @@ pub fn encode_registry(message: &[u8], out: &mut impl BufMut) {
 }
 
 /// Appends what is to be sent on a stream for a message: compressed, encrypted and labelled as
-/// configured. `nonce` is asked for 12 fresh random bytes only if they are needed.
+/// configured. `nonce` is called for 12 new random bytes only if they are needed.
 pub fn close(
     message: &[u8],
     side: Side,
@@ -199,7 +198,7 @@ pub fn close(
     nonce: impl FnOnce() -> [u8; NONCE],
     out: &mut BytesMut,
 ) {
-    // Streams are compressed even where that makes them longer, as the original does.
+    // Streams are compressed even if that makes them longer, as in memberlist.
     let compress = config.packet.compression;
     if side == Side::Dialled {
         label::encode(&config.security.label, out);

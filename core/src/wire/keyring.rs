@@ -15,7 +15,7 @@ pub(super) const NONCE: usize = 12;
 /// Bytes of an authentication tag.
 pub(super) const TAG: usize = 16;
 
-/// Why a keyring did not change, in the words members tell each other.
+/// Why a keyring did not change. The texts are sent in key responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum KeyError {
     /// The key has none of the three sizes of AES.
@@ -120,7 +120,7 @@ impl Keyring {
         self.keys.first().and_then(|key| key.cipher.encrypt(nonce, ad, message))
     }
 
-    /// Decrypts `sealed` into `plain` with the first key that can, and says whether there was one.
+    /// Decrypts `sealed` into `plain` with the first key that works, and returns whether one did.
     pub(super) fn decrypt(
         &self,
         nonce: &[u8; NONCE],

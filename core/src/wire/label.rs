@@ -26,7 +26,7 @@ pub const fn overhead(label: &str) -> usize {
     if label.is_empty() { 0 } else { 2 + label.len() }
 }
 
-/// What the start of some bytes says about a label.
+/// The result of looking for a label header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Split<'a> {
     /// The label, empty if there is no header, and what follows it.
@@ -38,7 +38,7 @@ pub enum Split<'a> {
     },
     /// The header is not complete yet.
     Partial,
-    /// The header has an empty label, which nobody may send.
+    /// The header has an empty label, which is invalid.
     Empty,
 }
 

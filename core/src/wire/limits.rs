@@ -2,11 +2,11 @@
 //!
 //! What a user may choose is in [`Config`](crate::Config) instead (message sizes, budgets).
 
-/// Bytes of a member's meta (encoded tags): the original's limit.
+/// Bytes of a member's meta (encoded tags): memberlist's limit.
 pub const META_MAX: usize = 512;
-/// Bytes of a node's name; the original has no limit, DNS and file systems stop here.
+/// Bytes of a node's name; memberlist has no limit, DNS and file systems stop here.
 pub const NAME_MAX: usize = 255;
-/// Bytes of a user event that no configuration of the original may exceed.
+/// Bytes of a user event that no configuration of Serf may exceed.
 pub const USER_EVENT_MAX: usize = 9216;
 /// Bytes of an event, a query or an answer that no configuration may exceed. Some are remembered and passed on, so that
 /// each costs its size several times.
@@ -24,7 +24,7 @@ pub const COMPOUND_OVERHEAD: usize = 2;
 /// Bytes a compound message adds for each part.
 pub const COMPOUND_PART_OVERHEAD: usize = 2;
 /// Levels of compound and compress messages within each other. Real peers use two; without a
-/// limit a packet could take the stack.
+/// limit a packet could overflow the stack.
 pub const NESTING_MAX: usize = 8;
 /// Bytes the checksum header adds.
 pub const CRC_OVERHEAD: usize = 5;
@@ -35,14 +35,14 @@ pub const SEAL_OVERHEAD: usize = 1 + 12 + 16;
 pub const SEAL_V0_OVERHEAD_MAX: usize = SEAL_OVERHEAD + 16;
 /// Bytes of the header before an encrypted stream message: type and length.
 pub const STREAM_SEAL_HEADER: usize = 5;
-/// Member records in one push/pull: the limit of newer originals.
+/// Member records in one push/pull: the limit of newer memberlist versions.
 pub const PUSH_PULL_NODES_MAX: usize = 1 << 20;
 /// Bytes of the user state in one push/pull, and of a user message on a stream: the limit of newer
-/// originals.
+/// memberlist versions.
 pub const USER_STATE_MAX: usize = 20 << 20;
 /// Bytes of one record of the registry.
 pub const REGISTRY_RECORD_MAX: usize = 256 << 10;
-/// Bytes of one message of a registry stream: a whole record, and what frames it.
+/// Bytes of one message of a registry stream: the largest record and its framing.
 pub const REGISTRY_FRAME_MAX: usize = REGISTRY_RECORD_MAX + (64 << 10);
 /// Bytes of scratch a node keeps between packets. More is given back, so that many nodes in one
 /// process do not hold their largest packet for ever; less would allocate for common packets.

@@ -42,7 +42,7 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>, max: usize) -> Result<(), Malform
 }
 
 /// Every code stands for the string before the last one emitted, and one byte more: so it starts
-/// where that one starts in the output and ends one byte behind it. `starts[code]` is the place of
+/// where that one starts in the output and ends one byte behind it. `starts[code]` is the offset of
 /// the first, `starts[code + 1]` that of the string after it.
 fn decode_with(starts: &mut [u32], input: &[u8], out: &mut Vec<u8>, max: usize) -> Result<(), Malformed> {
     let base = out.len();

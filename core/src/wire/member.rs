@@ -1,27 +1,27 @@
-//! What messages say of a member beside its name and address: incarnation, state, status and versions.
+//! A member's attributes in messages: incarnation, state, status and versions.
 
 use core::fmt;
 
-/// How often a member has asserted itself; higher wins.
+/// The version of a member's state. Only the member raises it; the higher one wins.
 pub type Incarnation = u32;
 
-/// What SWIM thinks of a member (`core/docs/gossip.md#precedence`).
+/// A member's state in SWIM (`core/docs/gossip.md#precedence`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum State {
-    /// It answers, or nobody has said otherwise.
+    /// It answers, or no member has accused it.
     Alive = 0,
     /// A member could not reach it; it has time to refute.
     Suspect = 1,
-    /// The suspicion ran out without a refutation.
+    /// The suspicion timed out without a refutation.
     Dead = 2,
-    /// It said that it leaves.
+    /// It announced that it left.
     Left = 3,
     /// SWIM has forgotten it; the Serf layer still remembers.
     Forgotten = 4,
 }
 
-/// What the application is told about a member (`core/docs/serf.md#status`).
+/// A member's status for the application (`core/docs/serf.md#status`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Status {
@@ -29,7 +29,7 @@ pub enum Status {
     None = 0,
     /// Normal.
     Alive = 1,
-    /// It announced its leave and is not gone yet.
+    /// It announced its leave and has not completed it.
     Leaving = 2,
     /// It left gracefully.
     Left = 3,
@@ -80,7 +80,7 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// What this implementation says of itself when it speaks Serf protocol `delegate_cur`.
+    /// The versions that Tidings advertises with Serf protocol `delegate_cur`.
     #[must_use]
     pub const fn ours(delegate_cur: u8) -> Self {
         Versions {
@@ -95,7 +95,7 @@ impl Versions {
 
     /// Whether they can be true: each layer speaks a version within the range that it understands.
     ///
-    /// Others are damaged or forged. Believed, one flipped bit would leave the cluster no version that
+    /// Others are damaged or forged. If accepted, one flipped bit would leave the cluster no version that
     /// all understand, and no push/pull would pass.
     #[must_use]
     pub const fn are_consistent(self) -> bool {

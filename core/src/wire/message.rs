@@ -27,17 +27,17 @@ use crate::wire::member::Versions;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum MessageType {
-    /// Are you there?
+    /// A direct probe.
     Ping = 0,
-    /// Ask another node whether it is there.
+    /// A request to probe another node.
     IndirectPing = 1,
-    /// Yes.
+    /// The answer to a ping.
     Ack = 2,
-    /// It may have failed.
+    /// A member may have failed.
     Suspect = 3,
-    /// It is there.
+    /// A member is alive.
     Alive = 4,
-    /// It failed, or left.
+    /// A member failed or left.
     Dead = 5,
     /// Full state; streams only.
     PushPull = 6,
@@ -49,13 +49,13 @@ pub enum MessageType {
     Compress = 9,
     /// An encrypted stream message.
     Encrypt = 10,
-    /// The other node did not answer me either.
+    /// An indirect probe got no ack.
     Nack = 11,
     /// A packet with a checksum.
     HasCrc = 12,
-    /// Something went wrong; streams only.
+    /// An error; streams only.
     Error = 13,
-    /// Part of the talk of two members that keep a registry; streams only.
+    /// A registry message; streams only.
     Registry = b'T',
     /// A label in front of everything else.
     HasLabel = 244,
@@ -216,14 +216,14 @@ pub(super) fn write_ip<B: BufMut>(w: &mut Writer<'_, B>, ip: IpAddr) {
     };
 }
 
-/// The six version bytes; fewer say nothing that could be relied on, more are ignored.
+/// The six version bytes; fewer count as none, more are ignored.
 fn read_versions(r: &mut Reader<'_>) -> Result<Option<Versions>, Malformed> {
     let mut bytes = [0; 6];
     let len = r.short_bytes(&mut bytes)?;
     Ok((len >= bytes.len()).then(|| Versions::from_bytes(bytes)))
 }
 
-/// Peers that said nothing are relayed as they were: without version bytes.
+/// Peers that sent no version bytes are relayed without them.
 fn write_versions<B: BufMut>(w: &mut Writer<'_, B>, versions: Option<Versions>) {
     match versions {
         Some(versions) => w.bytes(&versions.to_bytes()),

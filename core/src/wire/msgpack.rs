@@ -6,8 +6,7 @@
 //! else Go's decoder takes; a [`Writer`] emits exactly one. A [`Scanner`] finds the end of a value
 //! that arrives in pieces.
 //!
-//! Nothing here recurses or allocates, and no claimed length is believed beyond the bytes that
-//! are really there.
+//! Nothing here recurses or allocates, and claimed lengths are checked against the available bytes.
 
 mod reader;
 mod scanner;
@@ -19,7 +18,7 @@ pub use writer::{Dialect, Writer};
 
 use crate::error::Malformed;
 
-/// What the first bytes of a value say about it.
+/// The type and size in a value's first bytes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Head {
     Nil,
@@ -41,7 +40,7 @@ enum Head {
 }
 
 impl Head {
-    /// Reads the head at the start of `bytes` and says how many bytes it has.
+    /// Reads the head at the start of `bytes`, and returns it with its length.
     fn parse(bytes: &[u8]) -> Result<(Head, usize), Malformed> {
         let (&tag, rest) = bytes.split_first().ok_or(Malformed::Truncated)?;
         Ok(match tag {

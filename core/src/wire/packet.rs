@@ -1,4 +1,4 @@
-//! Opening received datagrams and closing those to be sent (`core/docs/gossip.md#datagrams`).
+//! Unwraps received datagrams and wraps those to be sent (`core/docs/gossip.md#datagrams`).
 //!
 //! From the outside in: label, encryption, checksum; then compress and compound messages in any
 //! nesting; then the messages themselves.
@@ -40,7 +40,7 @@ pub fn unwrap<'a>(
     } else {
         match seal::open(keyring, packet, security.label.as_bytes(), plain) {
             Ok(()) => plain,
-            // Nothing in a packet says whether it is encrypted.
+            // Packets have no marker for encryption.
             Err(_) if !security.verify_incoming => packet,
             Err(refusal) => return Err(refusal),
         }
@@ -80,7 +80,7 @@ impl Opener {
             Ok(message) => self.expand(message, &config.packet, each),
             Err(refusal) => each(Err(refusal)),
         }
-        self.plain = keep(plain);
+        self.plain = recycle(plain);
     }
 
     /// As [`open`](Self::open), for what [`unwrap`] left of a datagram.
@@ -97,7 +97,7 @@ impl Opener {
     }
 }
 
-/// What is left of a packet's allowances while its messages are looked at.
+/// The remaining budgets of a packet that is being decoded.
 struct Walk<'w, F> {
     levels: &'w mut Vec<Vec<u8>>,
     bytes_left: usize,
@@ -106,8 +106,7 @@ struct Walk<'w, F> {
 }
 
 impl<F: FnMut(Result<&[u8], Refusal>)> Walk<'_, F> {
-    /// An error ends the whole packet: an allowance is used up. What is wrong with a single part
-    /// is told to `each`.
+    /// An exhausted budget is an error for the entire packet. Errors of a single part go to `each`.
     fn message(&mut self, message: &[u8], depth: usize) -> Result<(), Refusal> {
         self.messages_left =
             self.messages_left.checked_sub(1).ok_or(malformed("packet", Malformed::TooLarge))?;
@@ -156,13 +155,13 @@ impl<F: FnMut(Result<&[u8], Refusal>)> Walk<'_, F> {
                 Ok(())
             }
         };
-        self.levels.push(keep(buffer));
+        self.levels.push(recycle(buffer));
         result
     }
 }
 
-/// Empties a buffer, and gives back what is more than packets commonly need.
-fn keep(mut buffer: Vec<u8>) -> Vec<u8> {
+/// Empties a buffer, and frees the capacity that common packets do not need.
+fn recycle(mut buffer: Vec<u8>) -> Vec<u8> {
     buffer.clear();
     buffer.shrink_to(SCRATCH_KEEP);
     buffer
@@ -180,7 +179,7 @@ pub fn overhead(config: &Config, keyring: &Keyring) -> usize {
 #[derive(Clone, Debug, Default)]
 pub struct Closer {
     compressed: Vec<u8>,
-    /// What that was before: most packets go to several members.
+    /// The input of `compressed`, cached because most packets go to several members.
     message: Vec<u8>,
     /// Bytes of the compress message with it.
     len: usize,
@@ -195,7 +194,7 @@ impl Closer {
 
     /// Appends to `out` the datagram for a message (or compound message): compressed if that saves
     /// bytes, with a checksum if the receiver is known to understand it, encrypted and labelled as
-    /// configured. `nonce` is asked for 12 fresh random bytes only if they are needed.
+    /// configured. `nonce` is called for 12 new random bytes only if they are needed.
     pub fn close(
         &mut self,
         message: &[u8],

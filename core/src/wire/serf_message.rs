@@ -22,21 +22,21 @@ pub use state::{EventSlot, Events, PushPull, StatusTimes, UserEvents, encode_pus
 pub enum SerfType {
     /// A member is about to leave, or was forced to.
     Leave = 0,
-    /// A member is back.
+    /// A member joins.
     Join = 1,
     /// Full state, carried by push/pull.
     PushPull = 2,
     /// An application's event.
     UserEvent = 3,
-    /// A question.
+    /// A query.
     Query = 4,
-    /// Its answer, or the acknowledgement of it.
+    /// A response or an ack to a query.
     QueryResponse = 5,
     /// What is known of a member whose name is disputed.
     ConflictResponse = 6,
     /// An operation on the keyring.
     KeyRequest = 7,
-    /// How that went.
+    /// The result of that operation.
     KeyResponse = 8,
     /// A message for a third node.
     Relay = 9,

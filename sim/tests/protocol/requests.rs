@@ -310,8 +310,8 @@ fn who_does_not_know_requests_is_not_asked() {
     cluster.run(secs(5));
     let dialled = cluster.host(0).node().unwrap().metrics().streams_dialled;
     for (name, words) in [
-        ("n1", "it does not say that it takes requests, as older agents do not"),
-        ("n2", "it does not say that it takes requests, as older agents do not"),
+        ("n1", "it does not advertise support for requests, like older agents"),
+        ("n2", "it does not advertise support for requests, like older agents"),
         ("n0", "it is this node"),
         ("n9", "no such member is known"),
     ] {

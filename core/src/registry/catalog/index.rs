@@ -12,20 +12,19 @@ use crate::registry::record::{Body, Entry, Key, Kind};
 /// index of one node, the instance's for checks of the node itself, the check's for an instance.
 pub(super) type SortKey<'a> = [&'a str; 3];
 
-/// Something that an index can sort.
-pub(super) trait Placed {
-    fn place(&self) -> SortKey<'_>;
+pub(super) trait HasSortKey {
+    fn sort_key(&self) -> SortKey<'_>;
 }
 
 /// For look-ups, which borrow their texts.
-impl Placed for SortKey<'_> {
-    fn place(&self) -> SortKey<'_> {
+impl HasSortKey for SortKey<'_> {
+    fn sort_key(&self) -> SortKey<'_> {
         *self
     }
 }
 
-impl Placed for Arc<Entry> {
-    fn place(&self) -> SortKey<'_> {
+impl HasSortKey for Arc<Entry> {
+    fn sort_key(&self) -> SortKey<'_> {
         let Key { node, kind, id, .. } = &self.key;
         // Most comparisons are spared the body, which lies elsewhere in memory than the key.
         if *kind == Kind::Check
@@ -37,21 +36,21 @@ impl Placed for Arc<Entry> {
     }
 }
 
-impl Placed for CatalogEntry {
-    fn place(&self) -> SortKey<'_> {
+impl HasSortKey for CatalogEntry {
+    fn sort_key(&self) -> SortKey<'_> {
         within(self.record.entry())
     }
 }
 
-/// The place of a record among those of its node.
+/// The sort key of a record among those of its node.
 pub(super) fn within(entry: &Arc<Entry>) -> SortKey<'_> {
-    let [_, instance, check] = entry.place();
+    let [_, instance, check] = entry.sort_key();
     ["", instance, check]
 }
 
-/// Sorts a record by its place.
+/// Orders a record by its sort key.
 ///
-/// The texts of the place lie within the record, so that an index needs no more than a pointer to it.
+/// The key's texts lie within the record, so an index needs only a pointer to it.
 #[derive(Clone, Debug)]
 pub(super) struct Sorted<T: ?Sized>(pub(super) T);
 
@@ -64,7 +63,7 @@ pub(super) fn set<T: Ord>(index: &mut BTreeSet<T>, it: T, there: bool) {
     }
 }
 
-/// Comparing so many pointers takes less time than comparing the texts behind a few of them.
+/// Up to this size, a linear scan of pointers is faster than a tree search that compares texts.
 const FEW: usize = 32;
 
 /// Finds a record among those of its node.
@@ -73,35 +72,35 @@ pub(super) fn find<'a>(
     entry: &Arc<Entry>,
 ) -> Option<&'a CatalogEntry> {
     let found = if known.len() > FEW {
-        known.get::<Sorted<dyn Placed>>(&Sorted(within(entry)))
+        known.get::<Sorted<dyn HasSortKey>>(&Sorted(within(entry)))
     } else {
         known.iter().find(|it| Arc::ptr_eq(it.0.record.entry(), entry))
     };
     found.map(|it| &it.0)
 }
 
-impl<'a, T: Placed + 'a> Borrow<Sorted<dyn Placed + 'a>> for Sorted<T> {
-    fn borrow(&self) -> &Sorted<dyn Placed + 'a> {
+impl<'a, T: HasSortKey + 'a> Borrow<Sorted<dyn HasSortKey + 'a>> for Sorted<T> {
+    fn borrow(&self) -> &Sorted<dyn HasSortKey + 'a> {
         self
     }
 }
 
-impl<T: Placed + ?Sized> PartialEq for Sorted<T> {
+impl<T: HasSortKey + ?Sized> PartialEq for Sorted<T> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl<T: Placed + ?Sized> Eq for Sorted<T> {}
+impl<T: HasSortKey + ?Sized> Eq for Sorted<T> {}
 
-impl<T: Placed + ?Sized> PartialOrd for Sorted<T> {
+impl<T: HasSortKey + ?Sized> PartialOrd for Sorted<T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<T: Placed + ?Sized> Ord for Sorted<T> {
+impl<T: HasSortKey + ?Sized> Ord for Sorted<T> {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.0.place().cmp(&other.0.place())
+        self.0.sort_key().cmp(&other.0.sort_key())
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use smallvec::SmallVec;
 
-use super::index::{Placed, Sorted, set, within};
+use super::index::{HasSortKey, Sorted, set, within};
 use super::{Catalog, CatalogEntry, Claim, Node, lower};
 use crate::lamport::LamportTime;
 use crate::registry::record::{Body, Kind, Record};
@@ -18,15 +18,15 @@ use crate::view::View;
 /// What an update has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Nodes that came, went or changed, and nodes whose instances or checks did.
+    /// Nodes that were added, removed or changed, or whose instances or checks were.
     pub nodes: BTreeSet<Text>,
-    /// Services whose look-up has another result now, by their names in small letters.
+    /// Lower-case names of the services whose look-up result changed.
     pub services: BTreeSet<Text>,
-    /// Some node came, went or changed.
+    /// A node was added, removed or changed.
     pub any_node: bool,
-    /// Some instance came, went or changed.
+    /// An instance was added, removed or changed.
     pub any_service: bool,
-    /// Some check came, went or changed.
+    /// A check was added, removed or changed.
     pub any_check: bool,
 }
 
@@ -39,8 +39,7 @@ impl Changes {
 }
 
 impl Catalog {
-    /// Takes in the members and records that a node has now, and returns what that has changed. The cost follows
-    /// the changes since the last update.
+    /// Applies a node's current members and records, and returns the changes. The cost is proportional to them.
     pub fn update(&mut self, view: &View, records: &Trie<Record>) -> Changes {
         let mut update = Update { at: self.index + 1, changes: Changes::default() };
         let before = core::mem::replace(&mut self.view, view.clone());
@@ -63,20 +62,20 @@ impl Catalog {
     }
 
     /// Whether the records of an agent are shown.
-    fn speaks(&self, owner: &str) -> bool {
+    fn is_visible_owner(&self, owner: &str) -> bool {
         let member = self.nodes.get(owner).and_then(|node| node.member.as_ref());
-        member.is_some_and(|member| is_there(member.status()) && !member.identity().lacks_registry())
+        member.is_some_and(|member| is_visible(member.status()) && !member.identity().lacks_registry())
     }
 }
 
 /// Whether a member with this status is shown.
-fn is_there(status: Status) -> bool {
+fn is_visible(status: Status) -> bool {
     !matches!(status, Status::None | Status::Left)
 }
 
 /// An update under way.
 struct Update {
-    /// The [count](Catalog::index) of the update.
+    /// The [index](Catalog::index) of the update.
     at: u64,
     changes: Changes,
 }
@@ -113,9 +112,9 @@ impl Update {
         self.changes
     }
 
-    /// A member came, went or changed.
+    /// Applies an added, removed or changed member.
     fn member(&mut self, catalog: &mut Catalog, name: &Text, member: Option<Member>) {
-        let spoke = catalog.speaks(name);
+        let was_visible = catalog.is_visible_owner(name);
         let node =
             catalog.nodes.entry(name.clone()).or_insert_with(|| Box::new(Node::new(name.clone(), self.at)));
         let standing = |member: &Option<Member>| {
@@ -134,7 +133,7 @@ impl Update {
         if catalog.nodes.get(name).is_some_and(|node| node.shown) {
             self.node_changed(catalog, name);
         }
-        if spoke != catalog.speaks(name) {
+        if was_visible != catalog.is_visible_owner(name) {
             let others: Vec<Text> = catalog.external_nodes.get(name).into_iter().flatten().cloned().collect();
             for other in others {
                 self.update_visibility(catalog, &other);
@@ -143,7 +142,7 @@ impl Update {
         self.drop_if_empty(catalog, name);
     }
 
-    /// A record came, went or changed.
+    /// Applies an added, removed or changed record.
     fn record(&mut self, catalog: &mut Catalog, old: Option<&Record>, new: Option<&Record>) {
         let key = new.or(old).map(Record::key);
         debug_assert!(key.is_some(), "what differs is there on one side at least");
@@ -153,8 +152,8 @@ impl Update {
             .nodes
             .entry(key.node.clone())
             .or_insert_with(|| Box::new(Node::new(key.node.clone(), at)));
-        let place = match node.claims.iter().position(|claim| claim.owner == key.owner) {
-            Some(place) => place,
+        let slot = match node.claims.iter().position(|claim| claim.owner == key.owner) {
+            Some(slot) => slot,
             None => {
                 node.claims.push(Claim::new(key.owner.clone()));
                 if key.owner != key.node {
@@ -163,8 +162,8 @@ impl Update {
                 node.claims.len() - 1
             }
         };
-        let shown = node.shows(place);
-        let claim = &mut node.claims[place];
+        let shown = node.shows(slot);
+        let claim = &mut node.claims[slot];
         let records = match key.kind {
             Kind::Node => {
                 claim.info = new.cloned();
@@ -177,7 +176,7 @@ impl Update {
             Kind::Service => &mut claim.services,
             Kind::Check => &mut claim.checks,
         };
-        let before = old.and_then(|old| records.take::<Sorted<dyn Placed>>(&Sorted(within(old.entry()))));
+        let before = old.and_then(|old| records.take::<Sorted<dyn HasSortKey>>(&Sorted(within(old.entry()))));
         if let Some(record) = new.cloned() {
             let created = before.map_or(at, |shown| shown.0.created);
             records.insert(Sorted(CatalogEntry { record, created, modified: at }));
@@ -211,7 +210,7 @@ impl Update {
                 let name = lower(&service.name);
                 let named = catalog.services.entry(name.clone()).or_default();
                 set(&mut named.instances, Sorted(record.entry().clone()), found);
-                catalog.places.place(record, found);
+                catalog.addresses.set_instance(record, found);
                 self.changes.any_service = true;
                 self.changes.services.insert(name);
             }
@@ -242,47 +241,45 @@ impl Update {
     fn update_visibility(&mut self, catalog: &mut Catalog, name: &Text) {
         let Some(node) = catalog.nodes.get(name) else { return };
         let best = match &node.member {
-            // A member speaks for itself.
-            Some(member) if member.status() != Status::None => is_there(member.status()).then(|| {
-                let speaker = node.speaker();
-                node.claims.iter().position(|claim| claim.owner == speaker)
+            // A member owns its own node.
+            Some(member) if member.status() != Status::None => is_visible(member.status()).then(|| {
+                let visible_owner = node.visible_owner();
+                node.claims.iter().position(|claim| claim.owner == visible_owner)
             }),
             _ => {
                 let claim = |claim: &Claim| -> Option<(LamportTime, Text)> {
                     Some((claim.info.as_ref()?.node()?.claimed, claim.owner.clone()))
                 };
                 let valid = node.claims.iter().enumerate().filter(|(_, claim)| {
-                    claim.owner != *name && claim.info.is_some() && catalog.speaks(&claim.owner)
+                    claim.owner != *name && claim.info.is_some() && catalog.is_visible_owner(&claim.owner)
                 });
-                valid.max_by_key(|(_, it)| claim(it)).map(|(place, _)| Some(place))
+                valid.max_by_key(|(_, it)| claim(it)).map(|(slot, _)| Some(slot))
             }
         };
         let same = match best {
             None => !node.shown,
-            Some(place) => {
-                node.shown && place.unwrap_or(0) == 0 && (place.is_some() || node.claims.is_empty())
-            }
+            Some(slot) => node.shown && slot.unwrap_or(0) == 0 && (slot.is_some() || node.claims.is_empty()),
         };
         if same {
             return;
         }
         self.hide(catalog, name);
-        if let Some(place) = best {
-            self.show(catalog, name, place);
+        if let Some(slot) = best {
+            self.show(catalog, name, slot);
         }
     }
 
     /// Shows a node as one of its claims has it, or without any.
-    fn show(&mut self, catalog: &mut Catalog, name: &Text, place: Option<usize>) {
+    fn show(&mut self, catalog: &mut Catalog, name: &Text, slot: Option<usize>) {
         let Some(node) = catalog.nodes.get_mut(name) else { return };
-        match place {
-            Some(place) => node.claims.swap(0, place),
+        match slot {
+            Some(slot) => node.claims.swap(0, slot),
             // The member's own records have not come yet, and those of others do not count.
-            None => node.claims.insert(0, Claim::new(node.speaker())),
+            None => node.claims.insert(0, Claim::new(node.visible_owner())),
         }
         node.shown = true;
         node.created = self.at;
-        catalog.places.spell(name, true);
+        catalog.addresses.spell(name, true);
         // `serfHealth` comes with a member.
         self.changes.any_check |= node.member.is_some();
         self.node_changed(catalog, name);
@@ -295,9 +292,9 @@ impl Update {
         let listed = listed(catalog, name);
         let Some(node) = catalog.nodes.get_mut(name).filter(|node| node.shown) else { return };
         node.shown = false;
-        catalog.places.spell(name, false);
-        catalog.places.move_node(name, node.placed.take(), None);
-        catalog.places.serve(name, false);
+        catalog.addresses.spell(name, false);
+        catalog.addresses.move_node(name, node.indexed_addr.take(), None);
+        catalog.addresses.serve(name, false);
         self.changes.any_node = true;
         self.changes.any_check |= node.member.is_some();
         self.changes.nodes.insert(name.clone());
@@ -311,9 +308,9 @@ impl Update {
         if let Some(node) = catalog.nodes.get_mut(name) {
             node.modified = self.at;
             let addr = node.address();
-            catalog.places.move_node(name, core::mem::replace(&mut node.placed, addr), addr);
+            catalog.addresses.move_node(name, core::mem::replace(&mut node.indexed_addr, addr), addr);
             catalog
-                .places
+                .addresses
                 .serve(name, node.member.is_some() && node.info().is_some_and(|info| info.answers_dns));
         }
         self.changes.any_node = true;
@@ -332,10 +329,10 @@ impl Update {
             }
         }
         let first = node.shown;
-        let mut place = 0;
+        let mut slot = 0;
         node.claims.retain(|claim| {
-            place += 1;
-            !claim.is_empty() || (first && place == 1)
+            slot += 1;
+            !claim.is_empty() || (first && slot == 1)
         });
         if !node.shown && node.member.is_none() && node.claims.iter().all(Claim::is_empty) {
             catalog.nodes.remove(name);
@@ -350,7 +347,7 @@ impl Node {
             member: None,
             claims: SmallVec::new(),
             shown: false,
-            placed: None,
+            indexed_addr: None,
             created: at,
             modified: at,
             status_modified: at,
@@ -358,16 +355,16 @@ impl Node {
         }
     }
 
-    /// The owner whose records are shown for a member: the member itself. Nobody, if it came back without a
-    /// registry, since it will never delete what it registered before.
-    fn speaker(&self) -> Text {
+    /// The owner whose records are shown for a member: the member itself. Empty if it came back without a registry,
+    /// since it will never delete its earlier registrations.
+    fn visible_owner(&self) -> Text {
         let lacks = |member: &Member| member.identity().lacks_registry();
         if self.member.as_ref().is_some_and(lacks) { "".into() } else { self.name.clone() }
     }
 
-    /// Whether the claim in this place is the one that is shown.
-    const fn shows(&self, place: usize) -> bool {
-        self.shown && place == 0
+    /// Whether the claim at this position is the visible one.
+    const fn shows(&self, slot: usize) -> bool {
+        self.shown && slot == 0
     }
 }
 

@@ -1,4 +1,4 @@
-//! The bodies of records as bytes: what an update says of a node, an instance or a check.
+//! Encoding of record bodies: nodes, instances and checks.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_a_check_is_done_is_kept_whole() {
+    fn a_definition_is_read_as_it_was_written() {
         let second = Duration::from_secs(1);
         let run = |action| Probe::Run { interval: second, timeout: 2 * second, action: Arc::new(action) };
         let probes = [

@@ -25,15 +25,15 @@ pub struct OwnCheck<'a> {
 pub(super) struct Tracked {
     pub(super) number: u64,
     pub(super) state: CheckState,
-    pub(super) pace: OutputBackoff,
+    pub(super) backoff: OutputBackoff,
 }
 
 /// The second of two outputs in a row waits for so long, each further one [`SLOWER`] times as long.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const SLOWER: u32 = 4;
 
-/// When a new output is told to others, where the status is the same: at once if there was none for long. One that
-/// changes with every probe is told more and more rarely.
+/// Rate limit for gossiping a new output with an unchanged status: at once after a quiet period, and with growing
+/// pauses if it changes with every probe.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OutputBackoff {
     /// When the check's record was written last.
@@ -48,8 +48,7 @@ impl OutputBackoff {
         self.pause.min(longest).saturating_sub(passed)
     }
 
-    /// An output is told.
-    pub(super) fn told(&mut self, now: Time, longest: Duration) {
+    pub(super) fn mark_sent(&mut self, now: Time, longest: Duration) {
         let quiet = self.written.is_none_or(|written| now.since(written) >= 2 * longest);
         self.pause = if quiet {
             FIRST_PAUSE
@@ -78,14 +77,15 @@ pub(super) struct Checks {
 }
 
 impl Checks {
-    /// Adds a check under a fresh number. There must be none with its ID.
+    /// Adds a check under a new number. There must be none with its ID.
     pub(super) fn insert(&mut self, state: CheckState) {
         let number = self.next_number;
         self.next_number += 1;
         let CheckSpec { id, service_id, .. } = &*state.spec;
         self.by_number.insert(number, id.clone());
         self.by_instance.entry(service_id.clone()).or_default().insert(id.clone());
-        let before = self.by_id.insert(id.clone(), Tracked { number, state, pace: OutputBackoff::default() });
+        let before =
+            self.by_id.insert(id.clone(), Tracked { number, state, backoff: OutputBackoff::default() });
         debug_assert!(before.is_none(), "a check is removed before another one takes its ID");
     }
 
@@ -149,16 +149,16 @@ mod tests {
 
     /// A check whose output changes each second, and rests for an hour in between.
     #[test]
-    fn an_output_is_told_at_once_and_one_that_always_changes_ever_more_rarely() {
-        let (mut pace, longest) = (OutputBackoff::default(), Duration::from_secs(300));
-        let mut told = Vec::new();
+    fn an_output_is_sent_at_once_and_then_with_back_off() {
+        let (mut backoff, longest) = (OutputBackoff::default(), Duration::from_secs(300));
+        let mut sent = Vec::new();
         for second in (0..1100).chain(5000..5005) {
             let now = Time::ZERO + Duration::from_secs(second);
-            if pace.wait(now, longest).is_zero() {
-                pace.told(now, longest);
-                told.push(second);
+            if backoff.wait(now, longest).is_zero() {
+                backoff.mark_sent(now, longest);
+                sent.push(second);
             }
         }
-        assert_eq!(told, [0, 2, 10, 42, 170, 470, 770, 1070, 5000, 5002]);
+        assert_eq!(sent, [0, 2, 10, 42, 170, 470, 770, 1070, 5000, 5002]);
     }
 }

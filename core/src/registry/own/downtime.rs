@@ -1,7 +1,7 @@
-//! The time of TTL checks goes on while the agent is off.
+//! TTL checks count the time in which the agent is down.
 //!
-//! Its log says when the agent was last known to run. That is written along with reports, of which most change
-//! nothing else, and only now and then: so a check may be believed for up to [`EVERY`] too long, never too short.
+//! The log records when the agent last ran. That is written with reports, but at most once per [`EVERY`], since most
+//! reports change nothing else. So a TTL may expire up to that much late, but never early.
 
 use core::time::Duration;
 
@@ -13,14 +13,14 @@ use crate::registry::check::{CheckSpec, Probe};
 const EVERY: Duration = Duration::from_secs(10);
 
 impl LocalRecords {
-    /// The time of day in milliseconds, if the configuration says what it was at the start.
+    /// The wall-clock time in milliseconds, provided that the generation is the start time.
     pub(super) fn time_of_day(&self, cx: &Context) -> u64 {
         let runs = cx.now.since(self.started).as_millis();
         cx.config.registry.generation.saturating_add(u64::try_from(runs).unwrap_or(u64::MAX))
     }
 
-    /// Somebody has reported.
-    pub(super) fn is_awake(&mut self, cx: &Context) {
+    /// Called for each report of a TTL check.
+    pub(super) fn record_running(&mut self, cx: &Context) {
         let now = self.time_of_day(cx);
         if Duration::from_millis(now.saturating_sub(self.last_running)) >= EVERY {
             self.last_running = now;

@@ -92,9 +92,9 @@ impl LocalRecords {
         table.of_owner(&self.me).filter(move |record| record.key().node == *node)
     }
 
-    /// Gives up an external node, since another agent's claim holds or the node has become an agent itself.
-    /// Returns whether this agent spoke for it. That shows in the record of the node itself, which exists
-    /// whenever any other of the node does, so that no search is needed for each member that comes.
+    /// Gives up an external node that another agent has claimed, or that has become a member. Returns whether this
+    /// agent owned it. The node record exists whenever any other record of the node does, so a joining member costs no
+    /// search.
     pub(crate) fn release_node(&mut self, cx: &Context, table: &mut Table, node: &Text) -> bool {
         let there = node != &self.me && table.get(&self.external_key(node, Kind::Node, &"".into())).is_some();
         if there {

@@ -1,5 +1,4 @@
-//! How the checks registered at this agent fare: their deadlines, probes and reports, and what becomes of
-//! their records.
+//! Runs the checks registered at this agent: deadlines, probes, reports, and the updates of their records.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -23,8 +22,7 @@ const FIRST_PROBE: Duration = Duration::from_secs(1);
 const FIRST_PROBE_APART: Duration = Duration::from_millis(10);
 
 impl LocalRecords {
-    /// Follows a check from now on. `before` is the one that it replaces; `output` is its last output, if that
-    /// is known.
+    /// Starts running a check. `before` is the one that it replaces; `output` is its last output, if known.
     pub(super) fn start_check(
         &mut self,
         cx: &mut Context,
@@ -48,7 +46,6 @@ impl LocalRecords {
         self.plan(cx, &id);
     }
 
-    /// Follows a check no longer.
     pub(super) fn stop_check(&mut self, cx: &mut Context, id: &str) -> Option<CheckState> {
         let Tracked { number, state, .. } = self.checks.remove(id)?;
         for key in [Key::Check, Key::Deregister, Key::Output] {
@@ -98,7 +95,7 @@ impl LocalRecords {
         }
     }
 
-    /// Takes in a report of how a TTL check fares.
+    /// Handles a report for a TTL check.
     pub(crate) fn report(
         &mut self,
         cx: &mut Context,
@@ -120,20 +117,20 @@ impl LocalRecords {
         });
         let (before, changed) = reported.ok_or_else(|| RegistryError::NotTtl(id.to_string()))?;
         self.on_changed(cx, table, &Text::from(id), before, changed);
-        self.is_awake(cx);
+        self.record_running(cx);
         Ok(())
     }
 
     /// A check may have changed. A new status is written at once; a new output too, unless the last one is not long
     /// ago: some change with each probe, and each write is gossiped to all.
     fn on_changed(&mut self, cx: &mut Context, table: &mut Table, id: &Text, before: Health, changed: bool) {
-        let Some(Tracked { number, state, pace }) = self.checks.known(id) else { return };
+        let Some(Tracked { number, state, backoff }) = self.checks.known(id) else { return };
         let number = *number;
         if state.status != before {
             cx.timers.cancel(&Key::Output(number));
             self.write_health(cx, table, id);
         } else if changed && !cx.timers.is_set(&Key::Output(number)) {
-            let wait = pace.wait(cx.now, cx.config.registry.output_interval);
+            let wait = backoff.wait(cx.now, cx.config.registry.output_interval);
             if wait.is_zero() {
                 self.on_output(cx, table, number);
             } else {
@@ -190,7 +187,7 @@ impl LocalRecords {
     pub(crate) fn on_output(&mut self, cx: &Context, table: &mut Table, number: u64) {
         let Some(id) = self.due(number) else { return };
         if let Some(tracked) = self.checks.get_mut(&id) {
-            tracked.pace.told(cx.now, cx.config.registry.output_interval);
+            tracked.backoff.mark_sent(cx.now, cx.config.registry.output_interval);
         }
         self.write_health(cx, table, &id);
     }

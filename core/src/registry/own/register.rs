@@ -15,7 +15,7 @@ use crate::registry::table::Table;
 
 /// The ID of the check that takes all traffic off this node.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// What stands before an instance's ID in the ID of the check that takes all traffic off that instance.
+/// The prefix of the ID of an instance's maintenance check; the instance's ID follows.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 const DEFAULT_SERVICE_REASON: &str =
@@ -24,7 +24,7 @@ const DEFAULT_NODE_REASON: &str =
     "Maintenance mode is enabled for this node, but no reason was provided. This is a default message.";
 
 impl LocalRecords {
-    /// Registers an instance with its checks, in place of one with the same ID.
+    /// Registers an instance with its checks, replacing one with the same ID.
     pub(crate) fn register(
         &mut self,
         cx: &mut Context,
@@ -87,7 +87,7 @@ impl LocalRecords {
         validate::check_fits(&self.key(Kind::Check, &spec.id), spec, output, service)
     }
 
-    /// Registers a check, in place of one with the same ID. `output` is its last output, if that is known.
+    /// Registers a check, replacing one with the same ID. `output` is its last output, if known.
     pub(super) fn put_check(&mut self, cx: &mut Context, table: &mut Table, spec: CheckSpec, output: Text) {
         let id = spec.id.clone();
         let before = self.stop_check(cx, &id);
@@ -111,7 +111,7 @@ impl LocalRecords {
         self.erase(cx, table, self.key(Kind::Check, id));
     }
 
-    /// Takes all traffic off an instance, or off the whole node; or ends that if there is no reason.
+    /// Starts maintenance mode for an instance or the node; without a reason, ends it.
     pub(crate) fn maintain(
         &mut self,
         cx: &mut Context,

@@ -1,6 +1,6 @@
 //! Catalog writes about this agent itself: they are registered as if they had been sent to its own API.
 //!
-//! Nobody else writes what the agent says of its own node, or the results of its own probes.
+//! They cannot change the agent's node record or the results of its probes.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -88,7 +88,7 @@ impl LocalRecords {
     }
 }
 
-/// A check that nobody probes: it keeps the status that was written.
+/// A check without a probe: it keeps the status that was written.
 fn fixed_check(id: Text, check: Check) -> CheckSpec {
     CheckSpec {
         id,

@@ -24,7 +24,7 @@ pub struct Difference {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SketchError {
-    /// The bytes are no whole number of symbols.
+    /// The length is not a multiple of the symbol size.
     #[error("coded symbols have {SYMBOL_BYTES} bytes each, and these do not come out even")]
     Malformed,
     /// As many symbols as are allowed did not suffice.
@@ -70,7 +70,7 @@ pub struct Decoder {
     found: Vec<Found>,
     /// The digests among `found`.
     seen: HashSet<u64, FixedState>,
-    /// The next symbol of each digest found, with its place in `found`.
+    /// The next symbol of each digest found, with its index in `found`.
     coming: BinaryHeap<Reverse<(usize, usize)>>,
     failure: Option<SketchError>,
 }
@@ -100,7 +100,7 @@ impl Decoder {
         self.cells.len()
     }
 
-    /// Whether the whole difference is known.
+    /// Whether the full difference is known.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.failure.is_none() && !self.cells.is_empty() && self.open == 0
@@ -122,9 +122,8 @@ impl Decoder {
         Some(difference)
     }
 
-    /// Takes the next symbols of the other side and says whether the difference is complete now;
-    /// what comes after that is ignored. `items` is our set, gone through only if more of our own
-    /// symbols must be made, as with [`Sketch::grow`].
+    /// Takes the other side's next symbols, and returns whether the difference is complete; later symbols are ignored.
+    /// `items` is the local set, iterated only if more local symbols are needed, as in [`Sketch::grow`].
     ///
     /// # Errors
     /// See [`SketchError`]. Further calls fail likewise.
@@ -181,7 +180,7 @@ impl Decoder {
         self.queue.push(at);
     }
 
-    /// Takes out digests as long as there are cells that give one away.
+    /// Removes digests as long as some cell holds exactly one.
     fn peel(&mut self) -> Result<(), SketchError> {
         while let Some(at) = self.queue.pop() {
             self.cells[at].queued = false;
@@ -206,8 +205,8 @@ impl Decoder {
 
     /// Notes a digest of the difference and takes it out of all cells.
     fn take_out(&mut self, item: u64, hash: u64, count: i8) -> Result<(), SketchError> {
-        // A cell gives away one digest and is empty from then on, so there are never more of them
-        // than cells; this also ends whatever a peer may have thought out.
+        // Each cell yields at most one digest, so there are never more digests than cells. This also bounds crafted
+        // input.
         if self.found.len() == self.cells.len() || !self.seen.insert(item) {
             return Err(SketchError::Nonsense);
         }

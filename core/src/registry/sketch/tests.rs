@@ -69,8 +69,8 @@ fn how_symbols_are_cut_into_messages_makes_no_difference(sizes: Vec<u8>, remote:
     let ours: Vec<u64> = digests(1, local.into()).collect();
     let theirs: Vec<u64> = digests(2, remote.into()).collect();
     let bytes = symbols(5, &theirs, 2_000);
-    let mut whole = Decoder::new(Sketch::new(5), 2_000);
-    assert_eq!(whole.accept(&bytes, ours.iter().copied()), Ok(true));
+    let mut complete = Decoder::new(Sketch::new(5), 2_000);
+    assert_eq!(complete.accept(&bytes, ours.iter().copied()), Ok(true));
 
     let mut parts = Decoder::new(Sketch::new(5), 2_000);
     let mut rest = &bytes[..];
@@ -79,14 +79,14 @@ fn how_symbols_are_cut_into_messages_makes_no_difference(sizes: Vec<u8>, remote:
         parts.accept(message, ours.iter().copied()).expect("good symbols");
         rest = after;
     }
-    parts.received() == whole.received() && parts.into_difference() == whole.into_difference()
+    parts.received() == complete.received() && parts.into_difference() == complete.into_difference()
 }
 
 #[quickcheck]
 fn symbols_are_the_same_however_the_sketch_came_to_hold_them(
     key: u64,
     items: BTreeSet<u64>,
-    gone: u64,
+    removed: u64,
 ) -> bool {
     let all: Vec<u64> = items.iter().copied().collect();
     let mut by_windows = Sketch::new(key);
@@ -95,14 +95,14 @@ fn symbols_are_the_same_however_the_sketch_came_to_hold_them(
     }
     let mut by_changes = Sketch::new(key);
     by_changes.grow(1_000, []);
-    if !items.contains(&gone) {
-        by_changes.insert(gone);
+    if !items.contains(&removed) {
+        by_changes.insert(removed);
     }
     for &item in all.iter().rev() {
         by_changes.insert(item);
     }
-    if !items.contains(&gone) {
-        by_changes.remove(gone);
+    if !items.contains(&removed) {
+        by_changes.remove(removed);
     }
     by_windows.symbols == by_changes.symbols
 }
@@ -147,7 +147,7 @@ fn a_digest_falls_into_a_symbol_as_often_as_it_should() {
     const DIGESTS: u64 = 20_000;
     let mut sketch = Sketch::new(11);
     sketch.grow(1_024, digests(4, DIGESTS));
-    // The windows' borders are where the draws start anew.
+    // The draws restart at the borders of windows.
     for at in [0, 1, 2, 5, 15, 16, 17, 31, 32, 33, 64, 100] {
         let expected = DIGESTS as f64 / (1.0 + at as f64 / 2.0);
         let found = f64::from(sketch.symbols[at].count);
@@ -219,9 +219,9 @@ fn contradictions_are_found_out() {
 fn random_bytes_end_in_an_error_or_at_the_limit(bytes: Vec<u8>, local: u8, key: u64) -> bool {
     let ours: Vec<u64> = digests(1, local.into()).collect();
     let mut decoder = Decoder::new(Sketch::new(key), 64);
-    let whole = bytes.len() / SYMBOL_BYTES * SYMBOL_BYTES;
+    let complete = bytes.len() / SYMBOL_BYTES * SYMBOL_BYTES;
     for _ in 0..64 {
-        if let Err(error) = decoder.accept(&bytes[..whole], ours.iter().copied()) {
+        if let Err(error) = decoder.accept(&bytes[..complete], ours.iter().copied()) {
             return error != SketchError::Malformed && decoder.into_difference().is_none();
         }
     }

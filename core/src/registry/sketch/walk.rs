@@ -22,7 +22,7 @@ fn window_start(symbol: usize) -> usize {
 /// Whether it falls into symbol `i` is an independent draw of probability `1 / (1 + i / 2)`. So the
 /// chance that it falls into none of those after `i` up to `j` is
 /// `(i + 1) (i + 2) / ((j + 1) (j + 2))`, which is turned round to draw the next one directly, and
-/// the draws may start anew at every window: the later symbols of a set need no state of the
+/// the draws may restart at every window: the later symbols of a set need no state of the
 /// earlier ones.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Walk {
@@ -81,7 +81,7 @@ impl Walk {
         self.at = usize::MAX;
     }
 
-    /// Starts anew at the start of a window: at symbol 0, or just before the first of a later one.
+    /// Restarts at a window: at symbol 0, or just before the first of a later one.
     fn enter(&mut self, start: usize) {
         self.state = mix(self.hash, start as u64);
         self.at = start.saturating_sub(1);

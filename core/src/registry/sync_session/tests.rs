@@ -29,18 +29,18 @@ fn service(seed: u64, id: &str, version: u64) -> Update {
     Update::Put(Record::of(seed, key(id), Stamp { generation: 1, version }, body))
 }
 
-fn gone(id: &str, version: u64) -> Update {
+fn deleted(id: &str, version: u64) -> Update {
     Update::Delete(key(id), Stamp { generation: 1, version })
 }
 
-fn hear(table: &mut Table, update: Update) -> MergeResult {
+fn receive(table: &mut Table, update: Update) -> MergeResult {
     table.merge(update, Time::MAX)
 }
 
 /// What a session cost.
 #[derive(Debug, Default)]
 struct Cost {
-    /// Bytes said on the stream, by both.
+    /// Bytes sent by both sides.
     bytes: usize,
     /// Of them those of updates.
     updates: usize,
@@ -64,7 +64,7 @@ struct Side<'t> {
 }
 
 impl Side<'_> {
-    fn hear(&mut self, frame: &[u8], cost: &mut Cost) -> Vec<Vec<u8>> {
+    fn receive(&mut self, frame: &[u8], cost: &mut Cost) -> Vec<Vec<u8>> {
         let mut framed = Vec::new();
         crate::wire::frame::encode_registry(frame, &mut framed);
         cost.bytes += framed.len();
@@ -76,7 +76,7 @@ impl Side<'_> {
         for update in updates {
             cost.updates += update.encoded_len();
             cost.count += 1;
-            if let MergeResult::Stale(better) = hear(self.table, update) {
+            if let MergeResult::Stale(better) = receive(self.table, update) {
                 self.session.reply(better);
             }
         }
@@ -88,11 +88,11 @@ impl Side<'_> {
 /// Has two tables hold a session to its end.
 fn synchronise(dialler: &mut Table, accepter: &mut Table, key: u32) -> Cost {
     let mut cost = Cost::default();
-    let mut asking = SyncSession::compare(dialler, key);
-    let hello = asking.take_opening().expect("a hello");
+    let mut dialling = SyncSession::compare(dialler, key);
+    let hello = dialling.take_opening().expect("a hello");
     let session = SyncSession::accept();
     let mut sides = [
-        Side { table: dialler, texts: Interner::new(1), session: asking, closed: false },
+        Side { table: dialler, texts: Interner::new(1), session: dialling, closed: false },
         Side { table: accepter, texts: Interner::new(2), session, closed: false },
     ];
     let mut under_way = VecDeque::from([(1, hello)]);
@@ -100,8 +100,8 @@ fn synchronise(dialler: &mut Table, accepter: &mut Table, key: u32) -> Cost {
         if sides[to].closed {
             continue;
         }
-        let said = sides[to].hear(&frame, &mut cost);
-        under_way.extend(said.into_iter().map(|frame| (1 - to, frame)));
+        let sent = sides[to].receive(&frame, &mut cost);
+        under_way.extend(sent.into_iter().map(|frame| (1 - to, frame)));
     }
     for (side, name) in sides.iter().zip(["who dialled", "who was dialled"]) {
         assert!(
@@ -123,14 +123,14 @@ fn alike(count: usize) -> [Table; 2] {
     [1, 2].map(|seed| {
         let mut table = table(seed);
         for i in 0..count {
-            hear(&mut table, service(seed, &format!("i{i}"), 1));
+            receive(&mut table, service(seed, &format!("i{i}"), 1));
         }
         table
     })
 }
 
 #[test]
-fn who_agrees_says_next_to_nothing() {
+fn equal_tables_exchange_almost_nothing() {
     let [mut a, mut b] = alike(1000);
     let cost = synchronise(&mut a, &mut b, 1);
     assert_eq!((cost.frames, cost.count), (2, 0));
@@ -149,15 +149,15 @@ fn the_cost_follows_the_difference() {
         let mut beside = 0;
         for run in 0..runs {
             for i in 0..changed {
-                // Either side has news of its own.
+                // Each side has changes of its own.
                 let id = format!("i{}", (i * 97 + run * 13) % 30_000);
                 let (table, seed) = if i % 2 == 0 { (&mut a, 1) } else { (&mut b, 2) };
-                hear(table, service(seed, &id, version));
+                receive(table, service(seed, &id, version));
             }
             version += 1;
             let cost = synchronise(&mut a, &mut b, run as u32);
             assert_eq!(a.records().digest(), b.records().digest());
-            assert!(cost.count <= 2 * changed, "{} records told for {changed} changes", cost.count);
+            assert!(cost.count <= 2 * changed, "{} records sent for {changed} changes", cost.count);
             beside += cost.beside();
         }
         let each = beside / (runs * changed);
@@ -167,12 +167,12 @@ fn the_cost_follows_the_difference() {
 }
 
 #[test]
-fn who_has_next_to_nothing_is_told_everything_at_once() {
+fn a_nearly_empty_table_receives_everything_at_once() {
     for newcomer_dials in [true, false] {
         let [mut old, _] = alike(5_000);
-        hear(&mut old, gone("i7", 2));
+        receive(&mut old, deleted("i7", 2));
         let mut new = table(9);
-        hear(&mut new, service(9, "its own", 1));
+        receive(&mut new, service(9, "its own", 1));
         let cost = if newcomer_dials {
             synchronise(&mut new, &mut old, 1)
         } else {
@@ -181,46 +181,47 @@ fn who_has_next_to_nothing_is_told_everything_at_once() {
         assert_eq!(holds(&new), holds(&old));
         assert_eq!(new.records().len(), 5_000);
         assert!(cost.largest <= 64 << 10, "a frame of {} bytes", cost.largest);
-        assert!(cost.count <= 5_003, "{} told", cost.count);
-        // What is gone stays gone.
-        assert!(matches!(hear(&mut new, service(9, "i7", 1)), MergeResult::Stale(Update::Delete(..))));
+        assert!(cost.count <= 5_003, "{} sent", cost.count);
+        // A deleted record stays deleted.
+        assert!(matches!(receive(&mut new, service(9, "i7", 1)), MergeResult::Stale(Update::Delete(..))));
     }
 }
 
 #[test]
-fn what_a_full_table_refused_is_told_again_only_when_there_is_room() {
+fn refused_records_are_resent_only_when_there_is_room() {
     for full_dials in [true, false] {
-        let [mut whole, _] = alike(100);
+        let [mut complete, _] = alike(100);
         let mut full = Table::new(9, Limits { records: 90, bytes: 1 << 20, tombstones: 10 });
-        let synchronise = |whole: &mut Table, full: &mut Table| {
-            let cost = if full_dials { synchronise(full, whole, 1) } else { synchronise(whole, full, 1) };
-            assert_eq!((full.records().len(), full.digest()), (90, whole.digest()));
+        let synchronise = |complete: &mut Table, full: &mut Table| {
+            let cost =
+                if full_dials { synchronise(full, complete, 1) } else { synchronise(complete, full, 1) };
+            assert_eq!((full.records().len(), full.digest()), (90, complete.digest()));
             cost
         };
-        synchronise(&mut whole, &mut full);
-        let again = synchronise(&mut whole, &mut full);
+        synchronise(&mut complete, &mut full);
+        let again = synchronise(&mut complete, &mut full);
         assert!(again.count == 0 && again.bytes <= 64, "{again:?}");
 
-        // What was refused changes: that is told, once.
+        // A refused record changes, and is sent once.
         let refused = (0..100).map(|i| format!("i{i}")).find(|id| full.get(&key(id)).is_none()).unwrap();
-        hear(&mut whole, service(1, &refused, 2));
-        assert_eq!([1, 0].map(|_| synchronise(&mut whole, &mut full).count), [1, 0]);
+        receive(&mut complete, service(1, &refused, 2));
+        assert_eq!([1, 0].map(|_| synchronise(&mut complete, &mut full).count), [1, 0]);
 
-        // Something held goes: one of the ten has its room, whichever comes first.
+        // A deletion makes room for the first of the ten to arrive.
         let held = full.records().nth(0).unwrap().key().id.clone();
-        for table in [&mut whole, &mut full] {
-            hear(table, gone(&held, 2));
+        for table in [&mut complete, &mut full] {
+            receive(table, deleted(&held, 2));
         }
-        assert_ne!(full.digest(), whole.digest());
-        assert_eq!([1, 0].map(|_| synchronise(&mut whole, &mut full).count), [10, 0]);
+        assert_ne!(full.digest(), complete.digest());
+        assert_eq!([1, 0].map(|_| synchronise(&mut complete, &mut full).count), [10, 0]);
     }
 }
 
 #[test]
-fn a_record_that_others_know_to_be_gone_goes() {
+fn a_tombstone_deletes_the_record_on_the_other_side() {
     for owner_dials in [true, false] {
         let [mut a, mut b] = alike(100);
-        hear(&mut a, gone("i7", 2));
+        receive(&mut a, deleted("i7", 2));
         let cost = if owner_dials { synchronise(&mut a, &mut b, 1) } else { synchronise(&mut b, &mut a, 1) };
         assert_eq!((a.records().len(), holds(&b)), (99, holds(&a)));
         assert!(cost.count <= 2, "{cost:?}");
@@ -234,18 +235,18 @@ fn the_largest_record_fits_a_frame() {
     let body = Body::Service(Service { tags, ..Service::default() });
     let update = Update::Put(Record::of(1, key("large"), Stamp { generation: 1, version: 1 }, body));
     assert!(update.encoded_len() <= RECORD_MAX);
-    hear(&mut a, update);
+    receive(&mut a, update);
     let cost = synchronise(&mut a, &mut b, 1);
     assert_eq!(holds(&a), holds(&b));
     assert!(cost.largest <= REGISTRY_FRAME_MAX);
 }
 
 #[test]
-fn a_difference_too_large_to_be_found_is_told_as_a_whole() {
+fn a_difference_too_large_to_decode_is_sent_in_full() {
     let mut tables = [1, 2].map(|seed| {
         let mut table = table(seed);
         for i in 0..15_000 {
-            hear(&mut table, service(seed, &format!("{seed}.{i}"), 1));
+            receive(&mut table, service(seed, &format!("{seed}.{i}"), 1));
         }
         table
     });
@@ -255,12 +256,12 @@ fn a_difference_too_large_to_be_found_is_told_as_a_whole() {
 }
 
 #[test]
-fn what_is_wanted_is_fetched_and_what_is_unknown_is_not_waited_for() {
+fn a_fetch_returns_known_records_and_skips_unknown_ones() {
     let [mut holder, _] = alike(10);
-    let mut asker = table(5);
-    hear(&mut holder, gone("i3", 2));
-    let wanted = [gone("i2", 1), gone("i3", 1), gone("unknown", 1)];
-    let mut session = SyncSession::fetch(&wanted);
+    let mut fetcher = table(5);
+    receive(&mut holder, deleted("i3", 2));
+    let pending = [deleted("i2", 1), deleted("i3", 1), deleted("unknown", 1)];
+    let mut session = SyncSession::fetch(&pending);
     let mut answering = SyncSession::accept();
     let (mut texts, mut out) = (Interner::new(1), vec![]);
     let fetch = session.take_opening().unwrap();
@@ -268,16 +269,16 @@ fn what_is_wanted_is_fetched_and_what_is_unknown_is_not_waited_for() {
     assert!(!answering.advance(&holder, &mut out));
     let [records] = &out[..] else { panic!("{} frames", out.len()) };
     let mut none = vec![];
-    let updates = session.on_frame(records, &mut asker, &mut texts, &mut none).unwrap();
-    assert!(session.advance(&asker, &mut none) && session.is_over() && none.is_empty());
-    assert_eq!(updates, [service(5, "i2", 1), gone("i3", 2)]);
+    let updates = session.on_frame(records, &mut fetcher, &mut texts, &mut none).unwrap();
+    assert!(session.advance(&fetcher, &mut none) && session.is_over() && none.is_empty());
+    assert_eq!(updates, [service(5, "i2", 1), deleted("i3", 2)]);
     updates
         .into_iter()
-        .for_each(|update| assert!(matches!(hear(&mut asker, update), MergeResult::Applied(_))));
+        .for_each(|update| assert!(matches!(receive(&mut fetcher, update), MergeResult::Applied(_))));
 }
 
 #[test]
-fn what_does_not_belong_ends_the_synchronise() {
+fn an_unexpected_frame_ends_the_session() {
     let [mut a, mut b] = alike(100);
     let mut texts = Interner::new(1);
     for frame in [
@@ -296,20 +297,20 @@ fn what_does_not_belong_ends_the_synchronise() {
     for frame in [Frame::Hello { key: 1, records: 1, symbols: &[] }, Frame::Symbols(&[]), Frame::Fetch(&[])] {
         assert!(session.on_frame(&frame.encode(), &mut a, &mut texts, &mut vec![]).is_err(), "{frame:?}");
     }
-    // A peer that asks for symbols for ever is stopped.
+    // A peer that requests symbols for ever is stopped.
     let more = Frame::More(u16::MAX).encode();
-    let mut asked = 0;
+    let mut rounds = 0;
     while session.on_frame(&more, &mut a, &mut texts, &mut vec![]).is_ok() {
-        asked += 1;
+        rounds += 1;
     }
-    assert!(asked <= SYMBOLS_MAX / SYMBOLS_PER_FRAME);
+    assert!(rounds <= SYMBOLS_MAX / SYMBOLS_PER_FRAME);
 }
 
 #[quickcheck]
 fn no_bytes_do_harm(frames: Vec<(u8, Vec<u8>)>) {
     let [mut a, _] = alike(20);
     for mut session in
-        [SyncSession::compare(&mut a, 1), SyncSession::accept(), SyncSession::fetch(&[gone("i1", 1)])]
+        [SyncSession::compare(&mut a, 1), SyncSession::accept(), SyncSession::fetch(&[deleted("i1", 1)])]
     {
         for (kind, body) in &frames {
             let frame = [&[kind % 11][..], body].concat();
@@ -321,24 +322,23 @@ fn no_bytes_do_harm(frames: Vec<(u8, Vec<u8>)>) {
     }
 }
 
-/// Whatever either side holds and knows to be gone: after two sessions both hold the same, and what
-/// stands is the newest of what either held.
+/// For any records and tombstones, both sides end with the newest version of each.
 #[quickcheck]
 fn after_a_session_both_hold_the_same(held: [Vec<(u8, u8)>; 2], keys: (u32, u32)) {
     let mut tables = [1, 2].map(table);
     let mut newest: BTreeMap<u8, u8> = BTreeMap::new();
     // A stamp is given once: one and the same is never a record here and a deletion there.
-    let is_gone = |version: u8| version % 3 == 1;
+    let is_deleted = |version: u8| version % 3 == 1;
     for ((table, updates), seed) in tables.iter_mut().zip(&held).zip([1, 2]) {
         for (id, version) in updates {
             let (id, version) = (id % 40, version % 8);
             let name = format!("{id}");
-            let update = if is_gone(version) {
-                gone(&name, version.into())
+            let update = if is_deleted(version) {
+                deleted(&name, version.into())
             } else {
                 service(seed, &name, version.into())
             };
-            hear(table, update);
+            receive(table, update);
             let newest = newest.entry(id).or_default();
             *newest = version.max(*newest);
         }
@@ -347,7 +347,7 @@ fn after_a_session_both_hold_the_same(held: [Vec<(u8, u8)>; 2], keys: (u32, u32)
     synchronise(a, b, keys.0);
     assert_eq!(holds(a), holds(b));
     assert_eq!(synchronise(a, b, SHARED_KEY).count, 0);
-    let stands = newest.values().filter(|version| !is_gone(**version)).count();
+    let stands = newest.values().filter(|version| !is_deleted(**version)).count();
     assert_eq!(holds(a).len(), stands);
     let again = synchronise(b, a, keys.1);
     assert!(a.records().is_empty() || again.count == 0, "{again:?}");

@@ -30,29 +30,29 @@ fn head(owner: &str, floor: u64, generation: u64, version: u64) -> Update {
     Update::Put(Record::of(SEED, key(owner, Kind::Node, ""), Stamp { generation, version }, body))
 }
 
-fn gone(owner: &str, id: &str, generation: u64, version: u64) -> Update {
+fn deleted(owner: &str, id: &str, generation: u64, version: u64) -> Update {
     Update::Delete(key(owner, Kind::Service, id), Stamp { generation, version })
 }
 
 #[test]
 fn the_newer_one_stays() {
-    // What is known, what is told, what follows, and whether the record stands after it.
+    // Known updates, the received one, the result, and whether the record exists afterwards.
     let cases = [
-        (vec![], service("a", "s", 1, 1), "news", true),
+        (vec![], service("a", "s", 1, 1), "applied", true),
         (vec![service("a", "s", 1, 1)], service("a", "s", 1, 1), "known", true),
-        (vec![service("a", "s", 1, 1)], service("a", "s", 1, 2), "news", true),
+        (vec![service("a", "s", 1, 1)], service("a", "s", 1, 2), "applied", true),
         (vec![service("a", "s", 1, 2)], service("a", "s", 1, 1), "older", true),
         (vec![service("a", "s", 2, 1)], service("a", "s", 1, 9), "older", true),
-        (vec![service("a", "s", 1, 1)], gone("a", "s", 1, 1), "news", false),
-        (vec![service("a", "s", 1, 2)], gone("a", "s", 1, 1), "older", true),
-        (vec![gone("a", "s", 1, 2)], service("a", "s", 1, 1), "older", false),
-        (vec![gone("a", "s", 1, 2)], service("a", "s", 1, 2), "older", false),
-        (vec![gone("a", "s", 1, 2)], gone("a", "s", 1, 2), "known", false),
-        (vec![gone("a", "s", 1, 2)], gone("a", "s", 1, 3), "news", false),
-        (vec![gone("a", "s", 1, 2)], service("a", "s", 1, 3), "news", true),
+        (vec![service("a", "s", 1, 1)], deleted("a", "s", 1, 1), "applied", false),
+        (vec![service("a", "s", 1, 2)], deleted("a", "s", 1, 1), "older", true),
+        (vec![deleted("a", "s", 1, 2)], service("a", "s", 1, 1), "older", false),
+        (vec![deleted("a", "s", 1, 2)], service("a", "s", 1, 2), "older", false),
+        (vec![deleted("a", "s", 1, 2)], deleted("a", "s", 1, 2), "known", false),
+        (vec![deleted("a", "s", 1, 2)], deleted("a", "s", 1, 3), "applied", false),
+        (vec![deleted("a", "s", 1, 2)], service("a", "s", 1, 3), "applied", true),
         (vec![head("a", 5, 5, 1)], service("a", "s", 4, 9), "older", false),
-        (vec![head("a", 5, 5, 1)], service("a", "s", 5, 9), "news", true),
-        (vec![head("b", 5, 5, 1)], service("a", "s", 4, 9), "news", true),
+        (vec![head("a", 5, 5, 1)], service("a", "s", 5, 9), "applied", true),
+        (vec![head("b", 5, 5, 1)], service("a", "s", 4, 9), "applied", true),
     ];
     for (known, update, expected, stands) in cases {
         let mut table = table();
@@ -60,7 +60,7 @@ fn the_newer_one_stays() {
             table.merge(update, LATER);
         }
         let merged = match table.merge(update.clone(), LATER) {
-            MergeResult::Applied(_) => "news",
+            MergeResult::Applied(_) => "applied",
             MergeResult::Known => "known",
             MergeResult::Stale(_) => "older",
             MergeResult::Full => "full",
@@ -81,8 +81,8 @@ fn a_new_floor_voids_what_stands_below_it() {
     assert!(table.get(&key("a", Kind::Service, "new")).is_some());
     assert!(table.get(&key("b", Kind::Service, "other")).is_some());
     let merged = table.merge(service("a", "old", 4, 1), LATER);
-    assert_eq!(merged, MergeResult::Stale(gone("a", "old", 5, 0)));
-    // Who holds an older head, or an older version of what stands, is not told that it is gone.
+    assert_eq!(merged, MergeResult::Stale(deleted("a", "old", 5, 0)));
+    // An older version of an existing record is answered with the current one, not with a deletion.
     let merged = table.merge(head("a", 4, 4, 1), LATER);
     assert_eq!(merged, MergeResult::Stale(head("a", 5, 6, 2)));
     let merged = table.merge(service("a", "new", 4, 1), LATER);
@@ -93,7 +93,7 @@ fn a_new_floor_voids_what_stands_below_it() {
 fn tombstones_end_and_are_bounded() {
     let mut table = table();
     for i in 0..20u64 {
-        table.merge(gone("a", &std::format!("{i}"), 1, 1), Time::from_nanos(i));
+        table.merge(deleted("a", &std::format!("{i}"), 1, 1), Time::from_nanos(i));
     }
     assert_eq!(table.deletions().count(), 10);
     table.expire(Time::from_nanos(18));
@@ -111,7 +111,7 @@ fn a_full_table_takes_newer_versions_only() {
     }
     assert_eq!(table.merge(service("a", "100", 1, 1), LATER), MergeResult::Full);
     assert!(matches!(table.merge(service("a", "99", 1, 2), LATER), MergeResult::Applied(Some(_))));
-    table.merge(gone("a", "99", 1, 3), LATER);
+    table.merge(deleted("a", "99", 1, 3), LATER);
     assert!(matches!(table.merge(service("a", "100", 1, 1), LATER), MergeResult::Applied(None)));
     assert!(matches!(table.write(service("me", "1", 1, 1), LATER), MergeResult::Applied(None)));
 }
@@ -129,7 +129,7 @@ fn a_record_that_takes_too_much_memory_is_not_kept_and_counts_as_known() {
         roomy.merge(update, LATER);
     }
     assert_eq!((table.records().len(), roomy.records().len()), (1, 2), "the older version is void");
-    assert_eq!(table.digest(), roomy.digest(), "nothing is left to be told");
+    assert_eq!(table.digest(), roomy.digest(), "nothing is left to send");
     assert_eq!(table.merge(swollen(3), LATER), MergeResult::Full);
     assert!(matches!(table.merge(service("a", "1", 1, 4), LATER), MergeResult::Applied(None)));
     assert!(matches!(table.write(swollen(5), LATER), MergeResult::Applied(Some(_))), "its own have room");
@@ -139,42 +139,42 @@ fn a_record_that_takes_too_much_memory_is_not_kept_and_counts_as_known() {
 #[quickcheck]
 fn what_is_kept_of_all_records_follows_every_change(updates: Vec<(u8, u8, bool)>, first: u8) {
     let mut table = Table::new(SEED, Limits { records: 12, ..table().limits });
-    for (turn, (id, version, dead)) in updates.into_iter().enumerate() {
-        if turn == usize::from(first % 8) {
+    for (step, (id, version, dead)) in updates.into_iter().enumerate() {
+        if step == usize::from(first % 8) {
             table.sketch(SHARED_KEY);
         }
         let (id, version) = (std::format!("{}", id % 16), version.into());
         let update = match id.as_str() {
             "0" => head("a", version / 64, version / 64, version),
-            _ if dead => gone("a", &id, version / 64, version),
+            _ if dead => deleted("a", &id, version / 64, version),
             _ => service("a", &id, version / 64, version),
         };
         table.merge(update, LATER);
     }
-    let mut anew = Sketch::new(SHARED_KEY.into());
-    anew.grow(SYMBOLS_KEPT, table.records.iter().map(Record::digest).chain(table.refused()));
+    let mut rebuilt = Sketch::new(SHARED_KEY.into());
+    rebuilt.grow(SYMBOLS_CACHED, table.records.iter().map(Record::digest).chain(table.refused()));
     let symbols = |sketch: Sketch| {
         let mut bytes = vec![];
-        sketch.encode(0..SYMBOLS_KEPT, &mut bytes);
+        sketch.encode(0..SYMBOLS_CACHED, &mut bytes);
         bytes
     };
-    assert_eq!(symbols(table.sketch(SHARED_KEY)), symbols(anew));
+    assert_eq!(symbols(table.sketch(SHARED_KEY)), symbols(rebuilt));
     assert_eq!(table.bytes(), table.records.iter().map(Record::bytes).sum::<usize>());
 }
 
 #[test]
-fn an_owner_is_forgotten_as_a_whole() {
+fn forgetting_an_owner_drops_its_records_and_tombstones() {
     let mut table = table();
     for (owner, id) in [("a", "1"), ("b", "1"), ("a", "2"), ("c", "1")] {
         table.merge(service(owner, id, 1, 1), LATER);
     }
-    table.merge(gone("a", "3", 1, 1), LATER);
+    table.merge(deleted("a", "3", 1, 1), LATER);
     assert_eq!(table.of_owner("a").count(), 2);
     table.forget("a");
     assert_eq!((table.of_owner("a").count(), table.records().len(), table.deletions().count()), (0, 2, 0));
 }
 
-/// What is told, in any order and any number of times, ends in the same table.
+/// The same updates, in any order and with any repetition, give the same table.
 #[quickcheck]
 fn order_does_not_matter(updates: Vec<(u8, u8, u8, bool)>, order: Vec<usize>) -> bool {
     let updates: Vec<Update> = updates
@@ -184,7 +184,7 @@ fn order_does_not_matter(updates: Vec<(u8, u8, u8, bool)>, order: Vec<usize>) ->
                 (std::format!("{}", id % 4), u64::from(generation % 3), u64::from(version % 4));
             match (version, dead) {
                 (0, _) => head("a", generation, generation, version),
-                (_, true) => gone("a", &id, generation, version),
+                (_, true) => deleted("a", &id, generation, version),
                 (_, false) => service("a", &id, generation, version),
             }
         })
@@ -196,7 +196,7 @@ fn order_does_not_matter(updates: Vec<(u8, u8, u8, bool)>, order: Vec<usize>) ->
     }
     let settle = |list: &[Update]| {
         let mut table = Table::new(SEED, Limits { tombstones: 100, ..table().limits });
-        // Twice: what was told too early is told again.
+        // Twice: updates that came too early are sent again.
         for update in list.iter().chain(list) {
             table.merge(update.clone(), LATER);
         }

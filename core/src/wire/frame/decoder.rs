@@ -1,4 +1,4 @@
-//! Taking a stream apart as it arrives.
+//! Incremental decoding of a stream.
 
 use alloc::vec::Vec;
 use core::mem;
@@ -21,7 +21,7 @@ use crate::error::{Malformed, Refusal};
 pub struct StreamRefusal {
     /// What was wrong.
     pub refusal: Refusal,
-    /// Whether whoever accepted the stream answers with an
+    /// Whether the accepting side answers with an
     /// [`ErrorMessage`](crate::wire::message::ErrorMessage) before closing: nothing inside the
     /// wrappers has been seen yet (`core/docs/gossip.md#streams`).
     pub reply: bool,
@@ -32,7 +32,7 @@ impl StreamRefusal {
         StreamRefusal { refusal, reply: false }
     }
 
-    fn told(refusal: Refusal) -> Self {
+    fn with_reply(refusal: Refusal) -> Self {
         StreamRefusal { refusal, reply: true }
     }
 }
@@ -90,7 +90,7 @@ impl FrameDecoder {
     }
 
     /// Whether nothing has arrived yet.
-    pub(crate) const fn is_fresh(&self) -> bool {
+    pub(crate) const fn is_unused(&self) -> bool {
         !self.begun
     }
 
@@ -125,7 +125,7 @@ impl FrameDecoder {
         result
     }
 
-    /// The other side has finished sending. `None`: it said nothing at all, or all it had to say.
+    /// The peer has finished sending. `None`: it sent nothing, or only complete messages.
     #[must_use]
     pub fn finish(&self) -> Option<StreamRefusal> {
         match self.stage {
@@ -133,7 +133,7 @@ impl FrameDecoder {
             Stage::Between if self.buffer.is_empty() => None,
             _ if !self.begun => None,
             Stage::Label | Stage::Plain(_) => Some(StreamRefusal::silent(Refusal::StreamTruncated)),
-            _ => Some(StreamRefusal::told(Refusal::StreamTruncated)),
+            _ => Some(StreamRefusal::with_reply(Refusal::StreamTruncated)),
         }
     }
 
@@ -145,11 +145,11 @@ impl FrameDecoder {
                 Stage::Sealed => return self.sealed(config, keyring),
                 Stage::Compressed(scanner) => {
                     let body = self.buffer.get(1..).unwrap_or_default();
-                    let found = scanner.scan(body).map_err(|error| told("compress message", error))?;
+                    let found = scanner.scan(body).map_err(|error| with_reply("compress message", error))?;
                     let Some(body) = found.and_then(|len| body.get(..len)) else { return Ok(None) };
                     let (used, inner) = (1 + body.len(), expand(body, config)?);
                     self.use_up(used);
-                    return whole(inner, self.side, config).map(Some);
+                    return complete_frame(inner, self.side, config).map(Some);
                 }
                 Stage::Plain(scan) => {
                     let found = scan.advance(&self.buffer).map_err(StreamRefusal::silent)?;
@@ -200,13 +200,13 @@ impl FrameDecoder {
         self.sealed = first == MessageType::Encrypt as u8;
         if self.sealed {
             return if keyring.is_empty() {
-                Err(StreamRefusal::told(Refusal::Encrypted))
+                Err(StreamRefusal::with_reply(Refusal::Encrypted))
             } else {
                 Ok(Some(Stage::Sealed))
             };
         }
         if !keyring.is_empty() && config.security.verify_incoming {
-            return Err(StreamRefusal::told(Refusal::Plaintext));
+            return Err(StreamRefusal::with_reply(Refusal::Plaintext));
         }
         if first == MessageType::Compress as u8 {
             return Ok(Some(Stage::Compressed(Scanner::new(max))));
@@ -215,7 +215,7 @@ impl FrameDecoder {
         Ok(Some(Stage::Plain(scan)))
     }
 
-    /// Waits for the whole envelope, then opens it.
+    /// Waits for the complete envelope, then decrypts it.
     fn sealed(&mut self, config: &Config, keyring: &Keyring) -> Result<Option<Frame>, StreamRefusal> {
         let Some((header, rest)) = self.buffer.split_first_chunk::<STREAM_SEAL_HEADER>() else {
             return Ok(None);
@@ -226,37 +226,37 @@ impl FrameDecoder {
         if len as usize > limit {
             let what = "encrypted stream message";
             let refusal = Refusal::TooLarge { what, size: len.into(), limit: limit as u64 };
-            return Err(StreamRefusal::told(refusal));
+            return Err(StreamRefusal::with_reply(refusal));
         }
         let Some(envelope) = rest.get(..len as usize) else { return Ok(None) };
         let ad = seal::StreamAd::new(len, &config.security.label);
         let mut plain = Vec::new();
-        seal::open(keyring, envelope, ad.as_bytes(), &mut plain).map_err(StreamRefusal::told)?;
+        seal::open(keyring, envelope, ad.as_bytes(), &mut plain).map_err(StreamRefusal::with_reply)?;
         self.use_up(STREAM_SEAL_HEADER + len as usize);
         match plain.split_first() {
-            None => Err(told("encrypted stream message", Malformed::Empty)),
+            None => Err(with_reply("encrypted stream message", Malformed::Empty)),
             Some((&first, body)) if first == MessageType::Compress as u8 => {
                 let inner = expand(body, config)?;
-                whole(inner, self.side, config).map(Some)
+                complete_frame(inner, self.side, config).map(Some)
             }
-            Some(_) => whole(plain, self.side, config).map(Some),
+            Some(_) => complete_frame(plain, self.side, config).map(Some),
         }
     }
 }
 
-fn told(what: &'static str, error: Malformed) -> StreamRefusal {
-    StreamRefusal::told(malformed(what, error))
+fn with_reply(what: &'static str, error: Malformed) -> StreamRefusal {
+    StreamRefusal::with_reply(malformed(what, error))
 }
 
 fn expand(body: &[u8], config: &Config) -> Result<Vec<u8>, StreamRefusal> {
     let mut inner = Vec::new();
     compress::expand(body, &mut inner, config.stream.decompressed_max)
-        .map_err(|error| told("compress message", error))?;
+        .map_err(|error| with_reply("compress message", error))?;
     Ok(inner)
 }
 
 /// A message whose bytes are all there.
-fn whole(mut bytes: Vec<u8>, side: Side, config: &Config) -> Result<Frame, StreamRefusal> {
+fn complete_frame(mut bytes: Vec<u8>, side: Side, config: &Config) -> Result<Frame, StreamRefusal> {
     let first = bytes.first().copied().unwrap_or_default();
     // What was decompressed may be as large as decompression allows.
     let max = config.stream.message_max.max(config.stream.decompressed_max);

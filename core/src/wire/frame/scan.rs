@@ -52,12 +52,12 @@ impl MessageScan {
         Ok(MessageScan { kind, stage: Stage::Head(Scanner::new(max.saturating_sub(1))), max })
     }
 
-    /// The word for what is being read.
+    /// The message's name, for errors.
     pub(super) const fn what(&self) -> &'static str {
         self.kind.as_str()
     }
 
-    /// Looks on; `bytes` starts with the type byte in every call and holds all there is so far.
+    /// Continues the scan; `bytes` always starts with the type byte and holds all bytes so far.
     pub(super) fn advance(&mut self, bytes: &[u8]) -> Result<Option<Found>, Refusal> {
         let malformed = |error| malformed(self.kind.as_str(), error);
         loop {

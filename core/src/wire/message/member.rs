@@ -1,4 +1,4 @@
-//! What is said about members: alive, suspect, dead.
+//! Claims about members: alive, suspect, dead.
 
 use core::net::IpAddr;
 
@@ -9,18 +9,18 @@ use super::{MessageType, need_ip, read_ip, read_meta, read_name, read_versions, 
 use crate::error::Malformed;
 use crate::wire::member::{Incarnation, Versions};
 
-/// A member is there, under this address and with these properties.
+/// A member is alive, at this address and with these properties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Alive<'a> {
-    /// Who; never empty.
+    /// The member's name; never empty.
     pub node: &'a str,
-    /// Where.
+    /// Its IP address.
     pub addr: IpAddr,
     /// Gossip port; 0: the receiver's own.
     pub port: u16,
     /// Encoded tags, at most [`META_MAX`](crate::wire::limits::META_MAX) bytes.
     pub meta: &'a [u8],
-    /// How often it has asserted itself.
+    /// The version of its state.
     pub incarnation: Incarnation,
     /// Its protocol versions; `None`: it did not send all six bytes, and must be refused, or no
     /// push/pull in the cluster works any more (`core/docs/gossip.md#versions`).
@@ -28,7 +28,7 @@ pub struct Alive<'a> {
 }
 
 impl<'a> Alive<'a> {
-    /// Declaration order of the original, for peers that send structures as arrays.
+    /// memberlist's field order, for peers that send structures as arrays.
     const FIELDS: [&'static str; 6] = ["Incarnation", "Node", "Addr", "Port", "Meta", "Vsn"];
 
     /// Decodes the body.
@@ -109,7 +109,7 @@ impl<'a> Accusation<'a> {
 pub struct Suspect<'a> {
     /// The incarnation it was last known in.
     pub incarnation: Incarnation,
-    /// Who.
+    /// The suspect's name.
     pub node: &'a str,
     /// The name of the accuser.
     pub from: &'a str,
@@ -132,12 +132,12 @@ impl<'a> Suspect<'a> {
     }
 }
 
-/// A member failed; or it left, if it says so itself.
+/// A member failed; or it left, if it is the sender itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dead<'a> {
     /// The incarnation it was last known in.
     pub incarnation: Incarnation,
-    /// Who.
+    /// The member's name.
     pub node: &'a str,
     /// The name of the accuser; the member's own: it left.
     pub from: &'a str,
@@ -145,7 +145,7 @@ pub struct Dead<'a> {
 
 impl<'a> Dead<'a> {
     #[doc(hidden)]
-    #[deprecated(note = "a member that left says so itself: `node == from`")]
+    #[deprecated(note = "a member that left is the sender itself: `node == from`")]
     #[must_use]
     pub fn is_leave(&self) -> bool {
         self.node == self.from

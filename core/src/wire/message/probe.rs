@@ -8,19 +8,19 @@ use super::super::msgpack::{Dialect, Reader, Writer};
 use super::{MessageType, need_ip, read_ip, read_name, write_ip};
 use crate::error::Malformed;
 
-/// Where an answer goes, as far as the asker says. Absent fields are not sent.
+/// The reply address that a sender claims. Absent fields are not sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Source<'a> {
-    /// The asker's address.
+    /// The sender's address.
     pub addr: Option<IpAddr>,
-    /// The asker's gossip port; 0: not said.
+    /// The sender's gossip port; 0: absent.
     pub port: u16,
-    /// The asker's name; empty: not said.
+    /// The sender's name; empty: absent.
     pub node: &'a str,
 }
 
 impl<'a> Source<'a> {
-    /// A node that says everything.
+    /// A source with all fields set.
     #[must_use]
     pub const fn new(addr: SocketAddr, node: &'a str) -> Self {
         Source { addr: Some(addr.ip()), port: addr.port(), node }
@@ -60,14 +60,14 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Are you there?
+/// A direct probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ping<'a> {
-    /// Ties the answer to the question.
+    /// The sequence number, echoed in the ack.
     pub seq: u32,
     /// The name of the member that is meant; empty: any.
     pub node: &'a str,
-    /// The asker's name and address.
+    /// The sender's name and address.
     pub source: Source<'a>,
 }
 
@@ -109,10 +109,10 @@ impl<'a> Ping<'a> {
     }
 }
 
-/// Ask another node whether it is there, and tell me.
+/// A request to ping another node and relay its ack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndirectPing<'a> {
-    /// The asker's number, echoed in the answer.
+    /// The sender's sequence number, echoed in the ack or nack.
     pub seq: u32,
     /// The other node's address.
     pub target: IpAddr,
@@ -120,9 +120,9 @@ pub struct IndirectPing<'a> {
     pub port: u16,
     /// The other node's name.
     pub node: &'a str,
-    /// Whether the asker wants to hear of a failure too.
+    /// Whether the sender requests a nack on failure.
     pub nack: bool,
-    /// The asker's name and address.
+    /// The sender's name and address.
     pub source: Source<'a>,
 }
 
@@ -166,7 +166,7 @@ impl<'a> IndirectPing<'a> {
     }
 }
 
-/// Yes, I am there.
+/// The answer to a ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ack<'a> {
     /// The number of the ping.
@@ -203,7 +203,7 @@ impl<'a> Ack<'a> {
     }
 }
 
-/// The node you asked me about does not answer me either.
+/// The answer of a helper whose indirect probe got no ack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nack {
     /// The number of the indirect ping.

@@ -63,17 +63,17 @@ fn read_count(r: &mut Reader<'_>, max: usize) -> Result<usize, Malformed> {
 /// A member record of a push/pull. It has no type byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PushNode<'a> {
-    /// Who; never empty.
+    /// The member's name; never empty.
     pub name: &'a str,
-    /// Where.
+    /// Its IP address.
     pub addr: IpAddr,
     /// Gossip port; 0: the receiver's own.
     pub port: u16,
     /// Encoded tags.
     pub meta: &'a [u8],
-    /// How often it has asserted itself.
+    /// The version of its state.
     pub incarnation: Incarnation,
-    /// What the sender thinks of it; never [`State::Forgotten`].
+    /// Its state in the sender's view; never [`State::Forgotten`].
     pub state: State,
     /// Its protocol versions, if the sender knows all six.
     pub versions: Option<Versions>,
@@ -86,7 +86,7 @@ impl<'a> PushNode<'a> {
     ///
     /// # Errors
     /// What is malformed; [`Malformed::Empty`] without a name, [`Malformed::Address`] without an
-    /// address, [`Malformed::Range`] for a state nobody knows, [`Malformed::TooLarge`] for a name
+    /// address, [`Malformed::Range`] for an unknown state, [`Malformed::TooLarge`] for a name
     /// or meta above its limit.
     pub fn decode_from(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
         let (mut name, mut addr, mut port, mut meta) = ("", None, 0, &[][..]);
@@ -168,7 +168,7 @@ impl UserHeader {
 /// The other side could not read what it was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorMessage<'a> {
-    /// Why, in words.
+    /// The error text.
     pub error: &'a str,
 }
 

@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
         matches!(self.rest, [0xc0, ..])
     }
 
-    /// Reads a nil if there is one, and says whether there was.
+    /// Reads a nil if one is next, and returns whether it did.
     pub fn take_nil(&mut self) -> bool {
         if let [0xc0, rest @ ..] = self.rest {
             self.rest = rest;
@@ -135,7 +135,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A truth value; 0 and 1 count as such.
+    /// A boolean; 0 and 1 are accepted too.
     ///
     /// # Errors
     /// [`Malformed::Type`] if it is neither.
@@ -213,7 +213,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Passes over one value of any kind, however nested.
+    /// Skips one value of any kind, however nested.
     ///
     /// # Errors
     /// [`Malformed::Truncated`] if it is incomplete, [`Malformed::Type`] if it is no MessagePack.
@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
         self.value().map(|_| ())
     }
 
-    /// Passes over one value and returns its bytes.
+    /// Skips one value and returns its bytes.
     ///
     /// # Errors
     /// As [`skip`](Self::skip).
@@ -256,12 +256,12 @@ impl<'a> Reader<'a> {
             Head::Array(len) => (len, false),
             _ => return Err(Malformed::Type),
         };
-        for place in 0..len {
+        for nth in 0..len {
             let index = if named {
                 let key = self.text()?;
                 names.iter().position(|name| name.as_bytes() == key)
             } else {
-                (place < names.len()).then_some(place)
+                (nth < names.len()).then_some(nth)
             };
             match index {
                 Some(index) => field(index, self)?,
@@ -288,7 +288,7 @@ impl<'a> Reader<'a> {
         self.long_raw(bin)
     }
 
-    /// As [`raw`](Self::raw), however long. By itself, since the short way is wanted in many places.
+    /// The slow path of [`raw`](Self::raw), separate because the fast path has many callers.
     #[inline(never)]
     fn long_raw(&mut self, bin: bool) -> Result<&'a [u8], Malformed> {
         match self.head()? {

@@ -31,8 +31,8 @@ impl Scanner {
         Scanner { at: 0, pending: 1, max }
     }
 
-    /// Looks on. `bytes` starts with the value's first byte in every call and holds all that has
-    /// arrived since; the answer is the value's length once it is complete.
+    /// Continues the scan. `bytes` always starts with the value's first byte and holds all bytes so far. Returns the
+    /// value's length once it is complete.
     ///
     /// # Errors
     /// [`Malformed::TooLarge`] when the value must become longer than `max`, [`Malformed::Type`]

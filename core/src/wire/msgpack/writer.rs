@@ -15,7 +15,7 @@ pub enum Dialect {
 /// Writes MessagePack behind what a buffer already holds.
 ///
 /// The caller keeps counts and values in step: after [`map`](Writer::map)`(n)` come `n` keys, each
-/// with its value. Buffers that cannot grow panic when they are full, as [`BufMut`] says.
+/// with its value. Buffers that cannot grow panic when they are full; see [`BufMut`].
 ///
 /// ```
 /// use tidings_core::wire::msgpack::{Dialect, Writer};
@@ -41,7 +41,7 @@ impl<'b, B: BufMut> Writer<'b, B> {
         self.tag(0xc0)
     }
 
-    /// A truth value.
+    /// A boolean.
     pub fn bool(&mut self, value: bool) -> &mut Self {
         self.tag(if value { 0xc3 } else { 0xc2 })
     }
@@ -96,12 +96,12 @@ impl<'b, B: BufMut> Writer<'b, B> {
         self
     }
 
-    /// A byte string, or nil when it is empty: what Go makes of a slice nobody set.
+    /// A byte string, or nil when it is empty, as Go encodes an unset slice.
     pub fn bytes_or_nil(&mut self, bytes: &[u8]) -> &mut Self {
         if bytes.is_empty() { self.nil() } else { self.bytes(bytes) }
     }
 
-    /// A value that is encoded already, or nil in place of no bytes.
+    /// An already encoded value, or nil if it is empty.
     pub fn encoded_or_nil(&mut self, encoded: &[u8]) -> &mut Self {
         if encoded.is_empty() {
             return self.nil();

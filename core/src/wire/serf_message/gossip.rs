@@ -1,4 +1,4 @@
-//! What spreads to everyone: intents and user events.
+//! Messages gossiped to all members: intents and user events.
 
 use bytes::BufMut;
 
@@ -11,11 +11,11 @@ use crate::lamport::LamportTime;
 /// A member is about to leave, or was forced to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leave<'a> {
-    /// When it was said, on the member clock.
+    /// When it was sent, on the member clock.
     pub ltime: LamportTime,
     /// The member that leaves.
     pub node: &'a str,
-    /// Forget it at once.
+    /// Prune it at once.
     pub prune: bool,
 }
 
@@ -47,10 +47,10 @@ impl<'a> Leave<'a> {
     }
 }
 
-/// A member is back.
+/// A member joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Join<'a> {
-    /// When it was said, on the member clock.
+    /// When it was sent, on the member clock.
     pub ltime: LamportTime,
     /// The member that joined.
     pub node: &'a str,
@@ -91,7 +91,7 @@ pub struct UserEvent<'a> {
     pub name: &'a str,
     /// Its payload, empty if it has none.
     pub payload: &'a [u8],
-    /// It may be folded into a newer one of the same name.
+    /// It may be coalesced into a newer one of the same name.
     pub coalesce: bool,
 }
 

@@ -38,7 +38,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// Reads a whole array or map whose elements `element` can read, and returns its bytes.
+/// Validates an array or map by reading each element with `element`, and returns its bytes.
 fn checked<'a>(
     reader: &mut Reader<'a>,
     len: impl FnOnce(&mut Reader<'a>) -> Result<usize, Malformed>,
@@ -153,7 +153,7 @@ impl<'a> Filters<'a> {
         checked_array(reader, |r| r.bytes().map(drop)).map(|encoded| Filters { encoded })
     }
 
-    /// Their encoded form; empty if nothing was said about filters.
+    /// Their encoded form; empty if the query has no such field.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.encoded
@@ -179,7 +179,7 @@ pub enum Filter<'a> {
         /// The expression.
         expr: &'a str,
     },
-    /// A kind of filter nobody knows: no node passes.
+    /// An unknown kind of filter: no node passes.
     Unknown(u8),
 }
 

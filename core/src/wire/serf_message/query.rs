@@ -1,4 +1,4 @@
-//! Queries, their filters, their answers, and relays of these.
+//! Queries, their filters, their responses, and relayed responses.
 
 use alloc::vec::Vec;
 use core::net::IpAddr;
@@ -11,18 +11,18 @@ use super::{Filter, Filters, SerfType};
 use crate::error::Malformed;
 use crate::lamport::LamportTime;
 
-/// A question to the cluster.
+/// A query to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Query<'a> {
-    /// When it was asked, on the query clock.
+    /// When it was sent, on the query clock.
     pub ltime: LamportTime,
     /// The random part of its identity.
     pub id: u32,
-    /// Where answers go.
+    /// The IP address for responses.
     pub addr: IpAddr,
-    /// Where answers go.
+    /// The port for responses.
     pub port: u16,
-    /// The asker's name; empty if an old peer did not say.
+    /// The originator's name; empty if an old peer omitted it.
     pub source_node: &'a str,
     /// The conditions that a member has to meet to answer.
     pub filters: Filters<'a>,
@@ -35,7 +35,7 @@ pub struct Query<'a> {
     pub timeout: i64,
     /// Its name.
     pub name: &'a str,
-    /// The question itself, empty if it has none.
+    /// Its payload, empty if it has none.
     pub payload: &'a [u8],
 }
 
@@ -199,9 +199,9 @@ impl<'a> QueryResponse<'a> {
 /// A message for a third node (`core/docs/serf.md#relays`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Relay<'a> {
-    /// Where it goes.
+    /// The destination's IP address.
     pub addr: IpAddr,
-    /// Where it goes.
+    /// The destination's port.
     pub port: u16,
     /// The name of the member that it is for.
     pub dest_name: &'a str,

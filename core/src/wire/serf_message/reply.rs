@@ -10,7 +10,7 @@ use super::{Pairs, SerfType, Texts};
 use crate::error::Malformed;
 use crate::wire::member::{Status, Versions};
 
-/// An operation on the keyring; the query's name says which.
+/// An operation on the keyring; the query's name selects which.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyRequest<'a> {
     /// The key itself, decoded; empty for a listing.
@@ -38,7 +38,7 @@ impl<'a> KeyRequest<'a> {
     }
 }
 
-/// How an operation on the keyring went at one member.
+/// The result of a keyring operation at one member.
 #[derive(Clone, Debug)]
 pub struct KeyResponse<'a> {
     /// It was carried out.
@@ -70,7 +70,7 @@ impl<'a> KeyResponse<'a> {
         Ok(this)
     }
 
-    /// Appends such a message, its type byte first; without keys there is nil in their place.
+    /// Appends such a message, its type byte first; an empty list of keys is written as nil.
     pub fn encode<'k>(
         result: bool,
         message: &str,
@@ -98,13 +98,13 @@ impl<'a> KeyResponse<'a> {
 /// A member as the Serf layer describes it to others.
 #[derive(Clone, Debug)]
 pub struct MemberRecord<'a> {
-    /// Who.
+    /// The member's name.
     pub name: &'a str,
-    /// Where.
+    /// Its IP address.
     pub addr: IpAddr,
     /// Its gossip port.
     pub port: u16,
-    /// What is thought of it, as a number of the wire: see [`Status`].
+    /// Its status in the sender's view: see [`Status`].
     pub status: Status,
     /// Its protocol versions.
     pub versions: Versions,
@@ -138,7 +138,7 @@ impl<'a> ConflictResponse<'a> {
     ///
     /// # Errors
     /// What is malformed; [`Malformed::Address`] for a member without an address,
-    /// [`Malformed::Range`] for a status nobody knows.
+    /// [`Malformed::Range`] for an unknown status.
     pub fn decode(body: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(body);
         if reader.take_nil() {
@@ -182,7 +182,7 @@ impl<'a> ConflictResponse<'a> {
 }
 
 impl MemberRecord<'_> {
-    /// Appends the answer about a known member, its type byte first, with `tags` in place of the
+    /// Appends the answer about a known member, its type byte first, with `tags` instead of the
     /// record's own: they can then come from anywhere.
     pub fn encode_with<'t>(
         &self,

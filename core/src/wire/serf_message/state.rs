@@ -24,7 +24,7 @@ pub struct PushPull<'a> {
     pub left_members: Texts<'a>,
     /// The user events it remembers.
     pub events: Events<'a>,
-    /// What its registry comes to; empty if it keeps none.
+    /// The digest of its registry; empty if it has none.
     pub registry: &'a [u8],
 }
 
@@ -178,8 +178,7 @@ impl ExactSizeIterator for UserEvents<'_> {}
 ///
 /// `clocks` are the member, event and query clock. `events` are the slots of the event buffer, an
 /// empty one as `None`; peers expect as many as their own buffer has, 512. Every iterator is
-/// walked twice, first to count. `registry` is what the registry comes to, empty without one: real
-/// agents pass over it.
+/// walked twice, first to count. `registry` is the registry's digest, empty without one; Serf agents skip it.
 pub fn encode_push_pull<'i, E: Iterator<Item = (&'i str, &'i [u8])> + Clone>(
     clocks: [LamportTime; 3],
     status_ltimes: impl Iterator<Item = (&'i str, LamportTime)> + Clone,

@@ -35,10 +35,10 @@ impl World {
     }
 
     fn member(&mut self, name: &str, status: Status) {
-        self.member_saying(name, status, b"\xff\x80\xc1T\x01");
+        self.member_with_meta(name, status, b"\xff\x80\xc1T\x01");
     }
 
-    fn member_saying(&mut self, name: &str, status: Status, meta: &'static [u8]) {
+    fn member_with_meta(&mut self, name: &str, status: Status, meta: &'static [u8]) {
         let addr = SocketAddr::from(([10, 0, 0, name.as_bytes()[0]], 7946));
         let identity = Identity::new(name.into(), addr, Bytes::from_static(meta), Versions::ours(5));
         let member = Member {
@@ -208,7 +208,7 @@ fn of_two_claims_the_later_is_shown_while_its_agent_is_there() {
     world.member("b", Status::Left);
     world.update();
     assert_eq!(world.found("db")[0].1, "of a");
-    // A member speaks for itself.
+    // A member owns its own node.
     world.member("x", Status::Alive);
     world.update();
     assert!(world.found("db").is_empty());
@@ -219,7 +219,7 @@ fn of_two_claims_the_later_is_shown_while_its_agent_is_there() {
 }
 
 #[test]
-fn what_is_told_of_a_node_before_it_is_a_member_waits() {
+fn records_are_hidden_until_their_node_is_a_member() {
     let mut world = World::new();
     world.service("a", "a", "1", "web");
     assert!(world.update().is_empty());
@@ -230,7 +230,7 @@ fn what_is_told_of_a_node_before_it_is_a_member_waits() {
 }
 
 #[test]
-fn who_comes_back_without_a_registry_has_nothing_registered() {
+fn a_member_that_returns_without_a_registry_has_no_registrations() {
     let mut world = World::new();
     world.member("a", Status::Alive);
     world.service("a", "a", "1", "web");
@@ -239,12 +239,12 @@ fn who_comes_back_without_a_registry_has_nothing_registered() {
     world.update();
     let shown = |world: &World| (world.found("web").len(), world.found("db").len());
     assert_eq!(shown(&world), (1, 1));
-    // Nobody has noticed that it was away. Others go on telling what it registered.
-    world.member_saying("a", Status::Alive, b"\xff\x80");
+    // It restarts unnoticed. Other members still gossip its registrations.
+    world.member_with_meta("a", Status::Alive, b"\xff\x80");
     assert_eq!(world.update().services, names(&["db", "web"]));
     world.service("a", "a", "1", "web");
     world.update();
-    world.member_saying("a", Status::Failed, b"\xff\x80");
+    world.member_with_meta("a", Status::Failed, b"\xff\x80");
     world.update();
     assert_eq!(shown(&world), (0, 0));
     let node = world.catalog.node("a").unwrap();
@@ -275,14 +275,14 @@ fn counts_only_grow_and_only_where_something_changed() {
     let removed = world.catalog.service_index("nobody");
     world.remove("a", "a", Kind::Service, "2");
     world.update();
-    assert!(world.catalog.service_index("api") > api, "gone: when it went");
+    assert!(world.catalog.service_index("api") > api, "the index of its removal");
     assert!(world.catalog.service_index("nobody") > removed);
     let index = world.catalog.index();
     world.update();
     assert_eq!(world.catalog.index(), index);
 }
 
-/// Everything a catalog shows, but its counts.
+/// Everything a catalog shows, except its indexes.
 fn picture(catalog: &Catalog) -> Vec<String> {
     let mut lines = Vec::new();
     for node in catalog.nodes() {
@@ -396,9 +396,8 @@ fn nothing_holds_a_record_that_was_replaced() {
     assert!(old.iter().all(|record| Arc::strong_count(record.entry()) == 1));
 }
 
-/// However it came to be, a catalog shows what one made at once would.
 #[quickcheck]
-fn following_step_by_step_is_looking_anew(steps: Vec<(u8, u8, u8, u8)>) -> bool {
+fn incremental_updates_equal_a_rebuild(steps: Vec<(u8, u8, u8, u8)>) -> bool {
     let mut world = World::new();
     for (what, who, which, how) in steps {
         let name = |n: u8| ["a", "b", "C"][usize::from(n % 3)];
@@ -430,7 +429,7 @@ fn following_step_by_step_is_looking_anew(steps: Vec<(u8, u8, u8, u8)>) -> bool 
         }
     }
     world.update();
-    let mut anew = Catalog::new(1);
-    anew.update(&world.view, &world.records);
-    picture(&world.catalog) == picture(&anew)
+    let mut rebuilt = Catalog::new(1);
+    rebuilt.update(&world.view, &world.records);
+    picture(&world.catalog) == picture(&rebuilt)
 }

@@ -1,4 +1,4 @@
-//! Keeping one registration in a store.
+//! Maintains one registration in a store.
 
 use core::time::Duration;
 
@@ -6,78 +6,77 @@ use super::backoff::Backoff;
 use super::{Outcome, REFUSED_PAUSE, REQUEST_TIMEOUT};
 use crate::Time;
 
-/// Signs of life in the time after which a store forgets a registration.
+/// Renewals of a lease per TTL.
 const RENEWALS: u32 = 3;
 
-/// What to ask the store for.
+/// The next request to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegistrationRequest {
     /// Write the record, on a new lease.
     Put,
     /// Renew the lease. If the record is not there any more, that is [`Outcome::Gone`] as well.
     Keep,
-    /// Take the record away.
+    /// Delete the record.
     Remove,
 }
 
 #[doc(hidden)]
 pub use self::RegistrationRequest as Upkeep;
 
-/// How a registration stands, as far as can be said here.
+/// The status of a registration, as far as the client knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegistrationStatus {
     /// The store has not accepted it yet.
     Starting,
     /// The store has it.
     Up,
-    /// The last request failed. The store has it still, unless it lost its memory.
+    /// The last request failed. The store still has the record, unless it lost its data.
     Doubtful,
-    /// The store has accepted nothing for a whole TTL, and has forgotten it by now. It is put there again once that is
-    /// possible.
+    /// The store has accepted nothing for a full TTL, so the record has expired. It is rewritten as soon as possible.
     Gone,
 }
 
 #[doc(hidden)]
 pub use self::RegistrationStatus as Link;
 
-/// Keeps one registration in a store until it is withdrawn.
+/// Maintains one registration in a store until it is withdrawn.
 ///
-/// There is one request at a time. A lost lease, a store that has lost its memory and a record that somebody deleted
-/// are one and the same: the record is put there again, at once.
+/// One request is pending at a time. After a lost lease, data loss in the store or a deletion by another client, the
+/// record is rewritten at once.
 ///
 /// ```
 /// use core::time::Duration;
 /// use tidings_core::Time;
-/// use tidings_core::discovery::{Keeper, Link, Outcome, Upkeep};
+/// use tidings_core::discovery::{Outcome, Registrar, RegistrationRequest, RegistrationStatus};
 ///
 /// let (start, ttl) = (Time::ZERO, Duration::from_secs(15));
-/// let mut keeper = Keeper::new(ttl, [1; 32], start);
-/// assert_eq!(keeper.poll_request(start), Some(Upkeep::Put));
-/// keeper.handle_outcome(start, Outcome::Done);
-/// assert_eq!(keeper.link(start), Link::Up);
-/// // A sign of life each five seconds.
-/// assert_eq!(keeper.poll_timeout(), Some(start + Duration::from_secs(5)));
+/// let mut registrar = Registrar::new(ttl, [1; 32], start);
+/// assert_eq!(registrar.poll_request(start), Some(RegistrationRequest::Put));
+/// registrar.handle_outcome(start, Outcome::Done);
+/// assert_eq!(registrar.link(start), RegistrationStatus::Up);
+/// // A renewal every five seconds.
+/// assert_eq!(registrar.poll_timeout(), Some(start + Duration::from_secs(5)));
 /// ```
 #[derive(Clone, Debug)]
 pub struct Registrar {
     ttl: Duration,
     backoff: Backoff,
     /// The store has a record of ours, as far as is known.
-    is_there: bool,
-    /// The record is to be written anew.
+    is_stored: bool,
+    /// The record must be rewritten.
     is_changed: bool,
     is_leaving: bool,
     is_over: bool,
     /// The request under way, and when it was sent.
     pending: Option<(RegistrationRequest, Time)>,
-    /// The next request is due.
+    /// When the next request is due.
     due: Time,
-    /// The newest request that the store has accepted was sent then.
+    /// When the last accepted request was sent.
     accepted: Option<Time>,
     /// The last request has failed.
     has_failed: bool,
-    /// Time stood there when a request was last looked for.
-    seen: Time,
+    /// The time of the last `poll_request`.
+    polled_at: Time,
 }
 
 #[doc(hidden)]
@@ -85,14 +84,13 @@ pub struct Registrar {
 pub type Keeper = Registrar;
 
 impl Registrar {
-    /// A registration that the store forgets `ttl` after the last sign of life. The seed is for the pauses between
-    /// attempts.
+    /// Creates a registration that expires `ttl` after the last renewal. The RNG seed is for back-off jitter.
     #[must_use]
     pub fn new(ttl: Duration, seed: [u8; 32], now: Time) -> Self {
         Registrar {
             ttl,
             backoff: Backoff::new(seed),
-            is_there: false,
+            is_stored: false,
             is_changed: true,
             is_leaving: false,
             is_over: false,
@@ -100,21 +98,21 @@ impl Registrar {
             due: now,
             accepted: None,
             has_failed: false,
-            seen: now,
+            polled_at: now,
         }
     }
 
-    /// How long an answer is to be awaited; after that it is [`Outcome::Failed`].
+    /// The time-out of a request; after it, report [`Outcome::Failed`].
     #[must_use]
     pub fn patience(&self) -> Duration {
-        // At least two attempts before the store forgets us.
+        // At least two attempts before the lease expires.
         REQUEST_TIMEOUT.min(self.ttl / RENEWALS).max(Duration::from_secs(1))
     }
 
     /// The record has changed. The store gets the newest one.
     pub fn replace(&mut self, now: Time) {
         self.is_changed = true;
-        // A store that does not answer is not asked more often for that.
+        // A change does not shorten the back-off.
         if !self.has_failed {
             self.due = now;
         }
@@ -124,17 +122,17 @@ impl Registrar {
     pub fn leave(&mut self, now: Time) {
         if !self.is_leaving {
             (self.is_leaving, self.due) = (true, now);
-            self.end_if_gone(now);
+            self.end_if_absent(now);
         }
     }
 
-    /// What to ask the store for now. It counts as sent, and [`handle_outcome`](Self::handle_outcome) is to follow.
+    /// The next request. It counts as sent, and [`handle_outcome`](Self::handle_outcome) must follow.
     pub fn poll_request(&mut self, now: Time) -> Option<RegistrationRequest> {
-        self.seen = now;
+        self.polled_at = now;
         if self.pending.is_some() || self.is_over || now < self.due {
             return None;
         }
-        let request = match (self.is_leaving, self.is_changed || !self.is_there) {
+        let request = match (self.is_leaving, self.is_changed || !self.is_stored) {
             (true, _) => RegistrationRequest::Remove,
             (false, true) => RegistrationRequest::Put,
             (false, false) => RegistrationRequest::Keep,
@@ -146,7 +144,7 @@ impl Registrar {
         Some(request)
     }
 
-    /// What came of the last request.
+    /// Handles the outcome of the last request.
     pub fn handle_outcome(&mut self, now: Time, outcome: Outcome) {
         let Some((request, sent)) = self.pending.take() else { return };
         self.has_failed = matches!(outcome, Outcome::Failed | Outcome::Refused);
@@ -158,25 +156,25 @@ impl Registrar {
                 self.is_over = true
             }
             (RegistrationRequest::Put | RegistrationRequest::Keep, Outcome::Done) => {
-                (self.is_there, self.accepted) = (true, Some(sent));
+                (self.is_stored, self.accepted) = (true, Some(sent));
                 self.backoff.reset();
                 self.due = if self.is_changed || self.is_leaving { now } else { sent + self.ttl / RENEWALS };
             }
-            (RegistrationRequest::Keep, Outcome::Gone) => (self.is_there, self.due) = (false, now),
+            (RegistrationRequest::Keep, Outcome::Gone) => (self.is_stored, self.due) = (false, now),
             (_, Outcome::Refused) => self.due = now + REFUSED_PAUSE,
             (_, Outcome::Gone | Outcome::Failed) => self.due = self.backoff.retry(sent).max(now),
         }
         if self.is_leaving {
-            self.end_if_gone(now);
+            self.end_if_absent(now);
         }
     }
 
-    /// There is nothing to withdraw where the record never came, or which has forgotten it by now.
-    fn end_if_gone(&mut self, now: Time) {
-        self.is_over |= self.pending.is_none() && (!self.is_there || self.is_forgotten(now));
+    /// A record that was never written, or has expired, need not be withdrawn.
+    fn end_if_absent(&mut self, now: Time) {
+        self.is_over |= self.pending.is_none() && (!self.is_stored || self.is_expired(now));
     }
 
-    fn is_forgotten(&self, now: Time) -> bool {
+    fn is_expired(&self, now: Time) -> bool {
         self.accepted.is_some_and(|sent| now.since(sent) > self.ttl)
     }
 
@@ -192,16 +190,16 @@ impl Registrar {
         let due = (self.pending.is_none() && !self.is_over).then_some(self.due);
         // Then `link` changes.
         let forgotten = self.accepted.map(|sent| sent + self.ttl + Duration::from_nanos(1));
-        due.into_iter().chain(forgotten.filter(|at| *at > self.seen && !self.is_over)).min()
+        due.into_iter().chain(forgotten.filter(|at| *at > self.polled_at && !self.is_over)).min()
     }
 
-    /// How the registration stands.
+    /// The status of the registration.
     #[must_use]
     pub fn link(&self, now: Time) -> RegistrationStatus {
         match self.accepted {
             None => RegistrationStatus::Starting,
-            Some(_) if self.is_forgotten(now) => RegistrationStatus::Gone,
-            Some(_) if self.has_failed || !self.is_there => RegistrationStatus::Doubtful,
+            Some(_) if self.is_expired(now) => RegistrationStatus::Gone,
+            Some(_) if self.has_failed || !self.is_stored => RegistrationStatus::Doubtful,
             Some(_) => RegistrationStatus::Up,
         }
     }

@@ -1,4 +1,4 @@
-//! Look-ups for name servers: nodes and instances by address, and nodes by name in any spelling.
+//! Look-ups for DNS: nodes and instances by address, and nodes by case-insensitive name.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -16,7 +16,7 @@ use crate::registry::service::{Service, Text};
 /// What the catalog shows, by address and by spelling.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AddressIndex {
-    /// Nodes whose names have capital letters, by their names in small ones.
+    /// Nodes whose names contain upper-case letters, by lower-case name.
     spellings: BTreeSet<(Text, Text)>,
     /// Nodes whose names have dots, by their [`reversed`] names.
     dotted: BTreeSet<(Text, Text)>,
@@ -24,12 +24,12 @@ pub(super) struct AddressIndex {
     nodes: BTreeSet<(IpAddr, Text)>,
     /// Agents that answer the cluster's DNS.
     name_servers: BTreeSet<Text>,
-    /// Instances that have an address of their own, by its [`stand_in`]. `None` is only used in look-ups, since it
+    /// Instances that have an address of their own, by its [`address_hash`]. `None` is only used in look-ups, since it
     /// sorts before all instances.
     instances: BTreeSet<(u64, Option<Sorted<Arc<Entry>>>)>,
 }
 
-/// A name in small letters from its last label to its first, so that names that end alike stand together.
+/// The lower-case name with its labels reversed, so that names with the same suffix sort together.
 fn reversed(name: &str) -> String {
     let mut reversed = String::with_capacity(name.len());
     for (n, label) in name.rsplit('.').enumerate() {
@@ -41,9 +41,8 @@ fn reversed(name: &str) -> String {
     reversed
 }
 
-/// A number for an address, which takes less room and less time to compare. Two addresses may have the same,
-/// though hardly ever do, and the order of addresses does not matter.
-const fn stand_in(addr: IpAddr) -> u64 {
+/// Smaller and faster to compare than the address. Collisions are rare but possible.
+const fn address_hash(addr: IpAddr) -> u64 {
     let bits = match addr {
         IpAddr::V4(addr) => addr.to_bits() as u128,
         IpAddr::V6(addr) => addr.to_bits(),
@@ -71,9 +70,9 @@ impl AddressIndex {
     }
 
     /// Notes whether an instance is shown.
-    pub(super) fn place(&mut self, record: &Record, shown: bool) {
+    pub(super) fn set_instance(&mut self, record: &Record, shown: bool) {
         if let Some(addr) = record.service().and_then(address_of) {
-            let instance = (stand_in(addr), Some(Sorted(record.entry().clone())));
+            let instance = (address_hash(addr), Some(Sorted(record.entry().clone())));
             set(&mut self.instances, instance, shown);
         }
     }
@@ -107,13 +106,12 @@ impl Node {
 }
 
 impl Catalog {
-    /// The node whose name in small letters is `lower`. Of several, the one that is spelt so itself, or else the
-    /// first.
+    /// The node whose lower-case name is `lower`. Of several, an exact match, or else the first.
     #[must_use]
     pub fn node_in_any_spelling(&self, lower: &str) -> Option<&Node> {
         let spelt = || {
             let start = (Text::from(lower), Text::from(""));
-            let from = self.places.spellings.range((Bound::Included(start), Bound::Unbounded));
+            let from = self.addresses.spellings.range((Bound::Included(start), Bound::Unbounded));
             let (_, name) = from.into_iter().next().filter(|(small, _)| **small == *lower)?;
             self.node(name)
         };
@@ -126,31 +124,30 @@ impl Catalog {
         let mut beginning = reversed(name);
         beginning.push('.');
         let start = (Text::from(beginning.as_str()), Text::from(""));
-        let from = self.places.dotted.range((Bound::Included(start), Bound::Unbounded));
+        let from = self.addresses.dotted.range((Bound::Included(start), Bound::Unbounded));
         from.into_iter().next().is_some_and(|(reversed, _)| reversed.starts_with(&*beginning))
     }
 
     /// The nodes at an address, by name.
     pub fn nodes_at(&self, addr: IpAddr) -> impl Iterator<Item = &Node> {
         let start = (addr, Text::from(""));
-        let from = self.places.nodes.range((Bound::Included(start), Bound::Unbounded));
+        let from = self.addresses.nodes.range((Bound::Included(start), Bound::Unbounded));
         from.take_while(move |(at, _)| *at == addr).filter_map(|(_, name)| self.node(name))
     }
 
-    /// The agents that answer the cluster's DNS and are not failed, in the order of their names. The first is the
-    /// one behind `name`; after the last follow the others, up to `name` itself.
+    /// The agents that serve DNS and have not failed, in name order, starting after `name` and wrapping around.
     pub fn name_servers_from(&self, name: &str) -> impl Iterator<Item = &Node> {
         let start = Text::from(name);
-        let behind = self.places.name_servers.range((Bound::Excluded(start.clone()), Bound::Unbounded));
-        let before = self.places.name_servers.range(..=start);
+        let behind = self.addresses.name_servers.range((Bound::Excluded(start.clone()), Bound::Unbounded));
+        let before = self.addresses.name_servers.range(..=start);
         let nodes = behind.chain(before).filter_map(|name| self.node(name));
         nodes.filter(|node| node.membership() == Some(Health::Passing))
     }
 
     /// The instances that have this address as their own, by node and ID.
     pub fn instances_at(&self, addr: IpAddr) -> impl Iterator<Item = Instance<'_>> {
-        let number = stand_in(addr);
-        let here = self.places.instances.range((number, None)..).take_while(move |(at, _)| *at == number);
+        let number = address_hash(addr);
+        let here = self.addresses.instances.range((number, None)..).take_while(move |(at, _)| *at == number);
         let instances = here.filter_map(|(_, entry)| Instance::of(self, &entry.as_ref()?.0));
         instances.filter(move |it| address_of(it.service) == Some(addr))
     }

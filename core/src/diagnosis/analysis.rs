@@ -1,4 +1,4 @@
-//! The evidence in a form that can be judged, and what it has come to so far.
+//! The indexed evidence, and the findings so far.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -14,10 +14,10 @@ use super::{
 };
 use crate::wire::member::Status;
 
-/// Names in one sentence; of more their number is told.
+/// Maximum names in one sentence; the rest are counted.
 const NAMES_MAX: usize = 5;
 
-/// What one witness says of one member. Members are numbered as in [`Evidence::members`].
+/// One member's report about another. Members are numbered as in [`Evidence::members`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Report<'e> {
     pub(super) from: usize,
@@ -27,47 +27,47 @@ pub(super) struct Report<'e> {
 
 pub(super) struct Analysis<'e> {
     pub(super) evidence: &'e Evidence,
-    /// Who is at an address; `None`: more than one.
-    places: BTreeMap<(IpAddr, u16), Option<usize>>,
-    pub(super) asker: usize,
-    pub(super) heard: Vec<(usize, &'e Reporter)>,
-    pub(super) said: BTreeMap<usize, &'e MemberReport>,
-    /// Sorted by whom they are about.
+    /// The member at each address; `None`: more than one.
+    by_addr: BTreeMap<(IpAddr, u16), Option<usize>>,
+    pub(super) originator: usize,
+    pub(super) reporters: Vec<(usize, &'e Reporter)>,
+    pub(super) by_member: BTreeMap<usize, &'e MemberReport>,
+    /// Sorted by `about`.
     pub(super) reports: Vec<Report<'e>>,
-    /// Members that a finding of the present is about: what else is seen of them follows from it.
+    /// Members with a current finding, which explains their other symptoms.
     pub(super) blamed: BTreeSet<usize>,
     findings: Vec<Finding>,
 }
 
 impl<'e> Analysis<'e> {
     pub(super) fn new(evidence: &'e Evidence) -> Self {
-        let (mut names, mut marks, mut places) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (mut names, mut hashes, mut by_addr) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for (index, member) in evidence.members.iter().enumerate() {
             names.insert(member.name.as_str(), index);
             if member.status != Status::Left {
-                marks.insert(short_hash(member.name.as_bytes()), index);
-                let place = (member.addr.ip(), member.addr.port());
-                places.entry(place).and_modify(|one| *one = None).or_insert(Some(index));
+                hashes.insert(short_hash(member.name.as_bytes()), index);
+                let endpoint = (member.addr.ip(), member.addr.port());
+                by_addr.entry(endpoint).and_modify(|one| *one = None).or_insert(Some(index));
             }
         }
-        let (mut heard, mut said, mut reports) = (Vec::new(), BTreeMap::new(), Vec::new());
-        for witness in &evidence.witnesses {
-            let Some(&from) = names.get(witness.name.as_str()) else { continue };
-            heard.push((from, witness));
-            said.insert(from, &witness.said);
-            for peer in &witness.said.peers {
-                let about = marks.get(&peer.member).copied().filter(|about| *about != from);
+        let (mut reporters, mut by_member, mut reports) = (Vec::new(), BTreeMap::new(), Vec::new());
+        for reporter in &evidence.witnesses {
+            let Some(&from) = names.get(reporter.name.as_str()) else { continue };
+            reporters.push((from, reporter));
+            by_member.insert(from, &reporter.said);
+            for peer in &reporter.said.peers {
+                let about = hashes.get(&peer.member).copied().filter(|about| *about != from);
                 reports.extend(about.map(|about| Report { from, about, peer }));
             }
         }
         reports.sort_by_key(|report: &Report<'_>| (report.about, report.from));
-        let asker = names.get(evidence.asker.as_str()).copied().unwrap_or(0);
+        let originator = names.get(evidence.asker.as_str()).copied().unwrap_or(0);
         Analysis {
             evidence,
-            places,
-            asker,
-            heard,
-            said,
+            by_addr,
+            originator,
+            reporters,
+            by_member,
             reports,
             blamed: BTreeSet::new(),
             findings: Vec::new(),
@@ -78,20 +78,19 @@ impl<'e> Analysis<'e> {
         &self.evidence.members[index]
     }
 
-    /// The members that should be there.
+    /// The members that have not left.
     pub(super) fn present(&self) -> impl Iterator<Item = (usize, &'e KnownMember)> + use<'e> {
         self.evidence.members.iter().enumerate().filter(|(_, member)| member.status != Status::Left)
     }
 
-    /// The member that has an address, if it is one alone; with port 0, of all ports.
+    /// The only member at this address; port 0 matches all ports.
     pub(super) fn at(&self, addr: SocketAddr) -> Option<usize> {
         let ports = if addr.port() == 0 { 0..=u16::MAX } else { addr.port()..=addr.port() };
-        let mut found = self.places.range((addr.ip(), *ports.start())..=(addr.ip(), *ports.end()));
+        let mut found = self.by_addr.range((addr.ip(), *ports.start())..=(addr.ip(), *ports.end()));
         found.next().filter(|_| found.next().is_none()).and_then(|(_, index)| *index)
     }
 
-    /// What is said of pairs of whom nobody is blamed yet, one entry for each pair: how often that failed, and was
-    /// tried.
+    /// Failures and attempts for each pair of members that are not blamed yet.
     pub(super) fn pairs(&self, weigh: impl Fn(&Peer) -> (u32, u32)) -> Vec<Pair> {
         let mut sums: BTreeMap<(usize, usize), (u32, u32)> = BTreeMap::new();
         for report in self.open_reports() {
@@ -105,21 +104,20 @@ impl<'e> Analysis<'e> {
         sums.into_iter().map(|((a, b), (failed, tried))| Pair { a, b, failed, tried }).collect()
     }
 
-    /// As [`pairs`](Self::pairs), for what either holds or not: one of the two that says so is enough.
+    /// As [`pairs`](Self::pairs), for a boolean symptom: a report from either side is enough.
     pub(super) fn pairs_where(&self, holds: impl Fn(&Peer) -> bool) -> Vec<Pair> {
         let tried = |peer: &Peer| (u32::from(holds(peer)), u32::from(peer.tries > 0));
         let once = |pair: Pair| Pair { failed: pair.failed.min(1), tried: 1, ..pair };
         self.pairs(tried).into_iter().map(once).collect()
     }
 
-    /// As [`pairs`](Self::pairs), but each way for itself: a witness stands there by twice its number, whom it tried
-    /// by twice the number and one.
-    pub(super) fn ways(&self, weigh: impl Fn(&Peer) -> Option<bool>) -> Vec<Pair> {
-        let way = |report: &Report<'_>| {
+    /// As [`pairs`](Self::pairs), but directed: member `n` is `2n` as the reporter and `2n + 1` as the target.
+    pub(super) fn directed_pairs(&self, weigh: impl Fn(&Peer) -> Option<bool>) -> Vec<Pair> {
+        let direction = |report: &Report<'_>| {
             let failed = u32::from(weigh(report.peer)?);
             Some(Pair { a: 2 * report.from, b: 2 * report.about + 1, failed, tried: 1 })
         };
-        self.open_reports().filter_map(way).collect()
+        self.open_reports().filter_map(direction).collect()
     }
 
     pub(super) fn open_reports(&self) -> impl Iterator<Item = &Report<'e>> {
@@ -127,8 +125,8 @@ impl<'e> Analysis<'e> {
         self.reports.iter().filter(move |report| open(report.from) && open(report.about))
     }
 
-    /// Who says something of a member that `holds`.
-    pub(super) fn witnesses(&self, about: usize, holds: impl Fn(&Peer) -> bool) -> Vec<usize> {
+    /// The members whose report about this one satisfies `holds`.
+    pub(super) fn reporters_of(&self, about: usize, holds: impl Fn(&Peer) -> bool) -> Vec<usize> {
         let first = self.reports.partition_point(|report| report.about < about);
         let of = self.reports[first..].iter().take_while(|report| report.about == about);
         of.filter(|report| holds(report.peer)).map(|report| report.from).collect()
@@ -137,24 +135,25 @@ impl<'e> Analysis<'e> {
     /// The members that exchange datagrams with this one.
     pub(super) fn partners(&self, who: usize) -> BTreeSet<usize> {
         let pinged = self.reports.iter().filter(|it| it.from == who && it.peer.small > 0);
-        pinged.map(|it| it.about).chain(self.witnesses(who, |peer| peer.small > 0)).collect()
+        pinged.map(|it| it.about).chain(self.reporters_of(who, |peer| peer.small > 0)).collect()
     }
 
     /// Discards the failed pings of a member that is cut off by its own fault: they are no evidence against others. If
-    /// it is the member that asked, neither are missing responses and the statuses in its view.
+    /// it is the originator, neither are missing responses and the statuses in its view.
     pub(super) fn discredit(&mut self, who: usize) {
         self.reports.retain(|report| report.from != who || report.peer.small > 0);
-        if who == self.asker {
-            let is_unknown =
-                |index: &usize| !self.said.contains_key(index) && self.witnesses(*index, |_| true).is_empty();
+        if who == self.originator {
+            let is_unknown = |index: &usize| {
+                !self.by_member.contains_key(index) && self.reporters_of(*index, |_| true).is_empty()
+            };
             let unknown: Vec<usize> = self.present().map(|(index, _)| index).filter(is_unknown).collect();
             self.blamed.extend(unknown);
         }
     }
 
-    /// The witnesses that a member held for failed.
+    /// The reporters that this member accused of having failed.
     pub(super) fn accused_by(&self, who: usize) -> Vec<usize> {
-        self.witnesses(who, |peer| peer.accusations > 0)
+        self.reporters_of(who, |peer| peer.accusations > 0)
     }
 
     pub(super) fn name(&self, index: usize) -> String {
@@ -165,7 +164,7 @@ impl<'e> Analysis<'e> {
         members.iter().map(|index| self.name(*index)).collect()
     }
 
-    /// Names as they stand in a sentence.
+    /// Formats names for a sentence.
     pub(super) fn listed(&self, members: &[usize]) -> String {
         let mut names = self.names(members);
         if names.len() > NAMES_MAX {
@@ -207,7 +206,7 @@ impl<'e> Analysis<'e> {
         self.note_of(trouble, members, by, seen, advice, past);
     }
 
-    /// As [`note`](Self::note), of somebody who need not be a member.
+    /// As [`note`](Self::note), for a sender that may not be a member.
     pub(super) fn note_of(
         &mut self,
         trouble: ProblemKind,
@@ -232,7 +231,7 @@ impl<'e> Analysis<'e> {
             self.reports.iter().filter(|it| it.peer.tries > 0).map(|report| report.about).collect();
         let quiet = self
             .present()
-            .filter(|(index, _)| !self.said.contains_key(index) && !self.blamed.contains(index));
+            .filter(|(index, _)| !self.by_member.contains_key(index) && !self.blamed.contains(index));
         for (index, member) in quiet.filter(|(_, member)| !named.contains(member.name.as_str())) {
             let list = if !tried.contains(&index) {
                 &mut untried
@@ -243,9 +242,9 @@ impl<'e> Analysis<'e> {
             };
             list.push(member.name.clone());
         }
-        let (members, witnesses) = (self.present().count(), self.said.len());
+        let (members, witnesses) = (self.present().count(), self.by_member.len());
         let mut findings = self.findings;
-        // Of one kind first those that most have seen.
+        // Within one kind, findings with more reporters come first.
         findings.sort_by(|a, b| {
             let rank = |it: &Finding| (it.past, it.trouble.rank(), Reverse(it.by.len()));
             rank(a).cmp(&rank(b)).then_with(|| a.members.cmp(&b.members))
