@@ -1,0 +1,206 @@
+//! The modules of the core and of the agent form layers: a module imports only from its own layer and those below.
+//!
+//! An import is a path that starts at the crate's root, by `crate::` or by enough `super::`. Comments and unit tests
+//! do not count.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+struct Rules {
+    /// The top-level modules, highest layer first. Modules in one string may import each other.
+    layers: &'static [&'static str],
+    /// Upward imports that are allowed: the start of the file's path, the start of the import, and the reason.
+    exceptions: &'static [(&'static str, &'static str, &'static str)],
+}
+
+const CORE: Rules = Rules {
+    layers: &[
+        "embedding testing diagnosis discovery store",
+        "node datagram exchange",
+        "requests deferred state_cache",
+        "registry",
+        "serf",
+        "swim",
+        "context",
+        "timers trouble_log",
+        "command event input output trace view evidence",
+        // Released functions of `wire` take a `Config`, which is validated against the limits of `wire`.
+        "wire config",
+        "error hash holdings lamport log metrics rng time trie",
+    ],
+    exceptions: &[
+        ("command.rs", "registry::command", DATA),
+        ("command.rs", "requests::Request", DATA),
+        ("config", "swim::table::tags::Tags", DATA),
+        ("config/registry.rs", "registry::node::NodeInfo", DATA),
+        ("config/registry.rs", "registry::service::Text", DATA),
+        ("event.rs", "swim::table::member::Member", DATA),
+        ("input.rs", "registry::check::Health", DATA),
+        ("output.rs", "registry::check::CheckSpec", DATA),
+        ("output.rs", "requests::Request", DATA),
+        ("trace.rs", "registry::record", DATA),
+        ("view.rs", "swim::table", DATA),
+        ("config.rs", "serf::events::delivered", "the released field `Events::told` has this type"),
+        ("config", "testing", FAULTS),
+        ("context.rs", "testing::rare", FAULTS),
+        ("swim/packets.rs", "testing::garble", FAULTS),
+    ],
+};
+const DATA: &str = "the types of the node's interface carry plain data of all layers";
+const FAULTS: &str = "fault injection, compiled only with the feature `testing`";
+
+const AGENT: Rules = Rules {
+    layers: &[
+        "cli fuzz released",
+        "start",
+        "daemon",
+        "consul rpc joining",
+        "blued checks dns operations",
+        "event_hub persist control",
+        "config",
+        "handlers store",
+        "web filter",
+        "catalog append_file socket",
+        "child_process clients counters duration errors files go hostname listen log output quote rng text tls uuid",
+    ],
+    exceptions: &[
+        ("handlers/", "checks::http", "webhooks use the HTTP client of health checks"),
+        ("handlers/services.rs", "consul::json", "handlers receive instances in the JSON of the HTTP API"),
+    ],
+};
+
+/// Source texts by their path below `src`.
+type Sources = BTreeMap<String, String>;
+
+fn read_sources(dir: &Path, prefix: &str, sources: &mut Sources) {
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        let name = entry.file_name().into_string().unwrap();
+        if entry.path().is_dir() && name != "tests" {
+            read_sources(&entry.path(), &format!("{prefix}{name}/"), sources);
+        } else if name.ends_with(".rs") && name != "tests.rs" {
+            sources.insert(format!("{prefix}{name}"), fs::read_to_string(entry.path()).unwrap());
+        }
+    }
+}
+
+/// The text without comment lines and without top-level items that only tests compile. Relies on rustfmt's layout.
+fn product_code(text: &str) -> String {
+    let (mut code, mut in_test) = (Vec::new(), false);
+    for line in text.lines().filter(|line| !line.trim_start().starts_with("//")) {
+        if in_test || line == "#[cfg(test)]" {
+            in_test = line.starts_with(' ') || !line.ends_with(['}', ';']);
+        } else {
+            code.push(line);
+        }
+    }
+    code.join("\n")
+}
+
+/// Expands the path at the start of `text`, so that `a::{b, c}` adds `a::b` and `a::c`. Returns the text after it.
+fn expand<'a>(prefix: &str, text: &'a str, paths: &mut BTreeSet<String>) -> &'a str {
+    let end = text.find(|c: char| !c.is_alphanumeric() && !"_:*".contains(c)).unwrap_or(text.len());
+    let (path, mut rest) = (format!("{prefix}{}", &text[..end]), &text[end..]);
+    if !rest.starts_with('{') {
+        paths.extend((end > 0).then_some(path));
+        return rest;
+    }
+    while !rest.starts_with('}') {
+        rest = expand(&path, rest[1..].trim_start(), paths);
+        rest = &rest[rest.find([',', '}']).unwrap()..];
+    }
+    &rest[1..]
+}
+
+fn paths_after(starts: &[&str], text: &str) -> BTreeSet<String> {
+    let (code, mut paths) = (product_code(text), BTreeSet::new());
+    for (at, start) in starts.iter().flat_map(|start| code.match_indices(start)) {
+        expand("", &code[at + start.len()..], &mut paths);
+    }
+    paths
+}
+
+/// The top-level module of a file or of an import.
+fn module_of(path: &str) -> &str {
+    path.split([':', '/', '.']).next().unwrap()
+}
+
+fn violations(rules: &Rules, sources: &Sources) -> Vec<String> {
+    let layer_of =
+        |path: &str| rules.layers.iter().position(|layer| layer.split(' ').any(|m| m == module_of(path)));
+    let reexports = paths_after(&["use "], &sources["lib.rs"].replace("crate::", ""));
+    let (mut found, mut unused) = (Vec::new(), rules.exceptions.to_vec());
+    for (file, text) in sources.iter().filter(|(file, _)| !["lib", "main"].contains(&module_of(file))) {
+        let Some(layer) = layer_of(file) else {
+            found.push(format!("{file}: its module is in no layer"));
+            continue;
+        };
+        let to_root = "super::".repeat(file.trim_end_matches("/mod.rs").split('/').count());
+        for path in paths_after(&["crate::", &to_root], text) {
+            // A name that `lib.rs` re-exports counts as an import from the module that defines it.
+            let origin = reexports.iter().find(|origin| origin.ends_with(&format!("::{}", module_of(&path))));
+            let path = origin.filter(|_| layer_of(&path).is_none()).unwrap_or(&path);
+            if layer_of(path).is_some_and(|imported| imported < layer) {
+                let allows =
+                    |(from, to, _): &(&str, &str, &str)| file.starts_with(from) && path.starts_with(to);
+                unused.retain(|exception| !allows(exception));
+                if !rules.exceptions.iter().any(allows) {
+                    found.push(format!("{file}: imports {path} from a higher layer"));
+                }
+            }
+        }
+    }
+    found.extend(
+        unused.iter().map(|(from, to, _)| format!("{from}: the exception for {to} is no longer needed")),
+    );
+    let modules = rules.layers.iter().flat_map(|layer| layer.split(' '));
+    let missing = modules.filter(|module| !sources.keys().any(|file| module_of(file) == *module));
+    found.extend(missing.map(|module| format!("{module}: no such module")));
+    found
+}
+
+fn assert_layered(src: &str, rules: &Rules) {
+    let mut sources = Sources::new();
+    read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(src), "", &mut sources);
+    let found = violations(rules, &sources);
+    assert!(found.is_empty(), "{src} breaks the rules in {}:\n{}", file!(), found.join("\n"));
+}
+
+#[test]
+fn the_core_imports_only_downwards() {
+    assert_layered("core/src", &CORE);
+}
+
+#[test]
+fn the_agent_imports_only_downwards() {
+    assert_layered("adapters/agent/src", &AGENT);
+}
+
+#[test]
+fn each_kind_of_violation_is_reported() {
+    let rules = Rules {
+        layers: &["top removed", "low"],
+        exceptions: &[("low/", "top::Allowed", ""), ("low/", "top::Unused", "")],
+    };
+    let sources = [
+        ("lib.rs", "pub use top::Exported;"),
+        ("top.rs", "use crate::low::A;"),
+        ("low/braces.rs", "use crate::{\n    low::A,\n    top::{Allowed, B as C},\n};\nuse crate::Exported;"),
+        (
+            "low/inline.rs",
+            "// crate::top::A\n#[cfg(test)]\nmod t {\n    use crate::top;\n}\nfn f() { crate::top::f() }",
+        ),
+        ("low/mod.rs", "use super::top::D;"),
+        ("new.rs", ""),
+    ];
+    let expected = [
+        "low/braces.rs: imports top::Exported from a higher layer",
+        "low/braces.rs: imports top::B from a higher layer",
+        "low/inline.rs: imports top::f from a higher layer",
+        "low/mod.rs: imports top::D from a higher layer",
+        "new.rs: its module is in no layer",
+        "low/: the exception for top::Unused is no longer needed",
+        "removed: no such module",
+    ];
+    assert_eq!(violations(&rules, &sources.map(|(file, text)| (file.into(), text.into())).into()), expected);
+}
