@@ -160,6 +160,11 @@ impl<'de> Visitor<'de> for Values {
     }
 }
 
+/// Compares secrets in a time that does not reveal where they differ.
+pub(crate) fn constant_time_eq(a: &str, b: &str) -> bool {
+    a.len() == b.len() && a.bytes().zip(b.bytes()).fold(0, |all, (a, b)| all | (a ^ b)) == 0
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -207,6 +212,15 @@ mod tests {
         ] {
             let message = explained(text, &json(text).unwrap_err());
             assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
+
+    #[test]
+    fn only_the_exact_secret_matches() {
+        assert!(constant_time_eq("s3cret", "s3cret"));
+        assert!(constant_time_eq("", ""));
+        for wrong in ["", "s3cre", "s3crets", "S3cret"] {
+            assert!(!constant_time_eq(wrong, "s3cret"), "{wrong}");
         }
     }
 }

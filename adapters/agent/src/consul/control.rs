@@ -4,11 +4,12 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 
-use super::{ConsulApi, router};
+use super::ConsulApi;
 use crate::operations::{self, Done, OperationError, Operator, Outcome};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{Params, argument};
 use crate::web::request::Request;
+use crate::web::routing::not_allowed;
 
 const PATH: &str = "/v1/control";
 
@@ -43,7 +44,7 @@ pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
     let is_get = operation.reads && request.method == Method::GET;
     if !is_get && request.method != Method::POST {
         let allow = if operation.reads { "OPTIONS,GET,POST" } else { "OPTIONS,POST" };
-        return Err(router::not_allowed(request, allow));
+        return Err(not_allowed(request, allow));
     }
     let outcome = if is_get {
         let params = request.params.clone().without(&["pretty", "token", "dc", "ns"]);

@@ -12,12 +12,12 @@ use tidings_core::store::{Condition, Entry, Failure, Operation, SessionId};
 
 use super::ConsulApi;
 use super::catalog_read;
-use super::router::{cleaned, moved, not_allowed};
 use crate::quote::Quoted;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{self, Params};
 use crate::web::request::{Head, Request};
+use crate::web::routing::{cleaned, moved, not_allowed};
 use crate::web::{EncodedJson, Limits};
 
 /// Below it are the keys.

@@ -14,13 +14,13 @@ use super::catalog_read;
 use super::json;
 use super::near::Near;
 use super::query_store::KEPT_MAX;
-use super::router::not_allowed;
 use super::template;
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::web::answer::{self, Answer};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
+use crate::web::routing::not_allowed;
 
 /// `/v1/query`: all of them, or a new one.
 pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {

@@ -14,6 +14,7 @@ use crate::web::access::{Access, is_cross_origin};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, BlockingQuery, Params, Since};
 use crate::web::request::{Api, Head, Request};
+use crate::web::routing::{cleaned, moved, not_allowed};
 
 /// Earlier versions registered services with such characters.
 const UNPRINTABLE: &str = "a path must not have control characters; a service that has one in its ID \
@@ -151,46 +152,8 @@ fn stamp(catalog: &Catalog, part: &Watch) -> u64 {
     }
 }
 
-/// The place of what was asked for; who sends something is not shown a page about it.
-pub(super) fn moved(request: &Request, path: String) -> Answer {
-    let answer = ui::moved(&request.params.behind(path));
-    if matches!(request.method, Method::GET | Method::HEAD) {
-        answer
-    } else {
-        Answer { body: Body::Empty, ..answer }
-    }
-}
-
-/// A path without `//`, `.` and `..`, if it has any.
-pub(super) fn cleaned(path: &str) -> Option<String> {
-    let odd = |part: &str| part == "." || part == "..";
-    if !path.contains("//") && !path.split('/').any(odd) {
-        return None;
-    }
-    let mut parts: Vec<&str> = Vec::new();
-    for part in path.split('/').filter(|part| !part.is_empty() && *part != ".") {
-        if part == ".." {
-            parts.pop();
-        } else {
-            parts.push(part);
-        }
-    }
-    // All keys are below that path, and none is at it.
-    let slash = if path.ends_with('/') && !parts.is_empty() || parts == ["v1", "kv"] { "/" } else { "" };
-    Some(format!("/{}{slash}", parts.join("/")))
-}
-
 fn refuse_method(request: &Request, method: &Method) -> Option<Answer> {
     (request.method != method).then(|| not_allowed(request, &format!("OPTIONS,{method}")))
-}
-
-/// The answer to a method that is none of these; who asks for them is told.
-pub(super) fn not_allowed(request: &Request, allow: &str) -> Answer {
-    if request.method == Method::OPTIONS {
-        return Answer::done().with("allow", allow);
-    }
-    let words = format!("method {} not allowed", request.method);
-    Answer::error(StatusCode::METHOD_NOT_ALLOWED, words).with("allow", allow)
 }
 
 fn refuse_params(api: &ConsulApi, params: &Params) -> Option<Answer> {

@@ -12,7 +12,6 @@ use tokio::time::Instant;
 use super::ConsulApi;
 use super::catalog_write::as_spelt;
 use super::kv::{NO_UUID, read_store, with_index};
-use super::router::not_allowed;
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::duration;
@@ -21,6 +20,7 @@ use crate::store::session_invalidation::{SERF_HEALTH, health};
 use crate::uuid;
 use crate::web::answer::Answer;
 use crate::web::request::Request;
+use crate::web::routing::not_allowed;
 
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);

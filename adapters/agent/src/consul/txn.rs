@@ -8,7 +8,6 @@ use serde_json::{Map, Value, json};
 use tidings_core::store::{Condition, Operation};
 
 use super::kv::{EntryJson, NO_UUID, number};
-use super::router::not_allowed;
 use super::txn_registry::{self, Step};
 use super::{ConsulApi, unsupported};
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
@@ -17,6 +16,7 @@ use crate::store::INDEX_MAX;
 use crate::store::forward::ForwardResult;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
+use crate::web::routing::not_allowed;
 
 const OPERATIONS_MAX: usize = 64;
 

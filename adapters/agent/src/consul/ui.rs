@@ -4,6 +4,7 @@
 use http::StatusCode;
 
 use crate::web::answer::{Answer, Body};
+use crate::web::routing::redirect;
 
 const HOME: &str = "/ui/";
 /// Its files, by the path behind [`HOME`]: what they are, and what is in them.
@@ -33,14 +34,7 @@ pub(super) fn answer(path: &str) -> Answer {
             .with("x-content-type-options", "nosniff")
             .with("referrer-policy", "no-referrer")
             .with("cache-control", "no-cache"),
-        (None, Some(inside)) => moved(&format!("{HOME}#/{inside}")),
-        (None, None) => moved(HOME),
+        (None, Some(inside)) => redirect(&format!("{HOME}#/{inside}")),
+        (None, None) => redirect(HOME),
     }
-}
-
-/// What was looked for is there.
-pub(super) fn moved(place: &str) -> Answer {
-    let link = format!("<a href=\"{place}\">Moved Permanently</a>.\n\n");
-    Answer::new(StatusCode::MOVED_PERMANENTLY, Body::Other("text/html; charset=utf-8", link.into()))
-        .with("location", place)
 }

@@ -19,6 +19,7 @@ use crate::log::Level;
 use crate::operations::members::Filter;
 use crate::operations::stats;
 use crate::operations::{self, Operator};
+use crate::text::constant_time_eq;
 
 impl Connection<'_> {
     /// Carries out a request, at once or by leaving it to be finished later.
@@ -295,25 +296,4 @@ fn done<E: ToString>(result: Result<Vec<u8>, E>) -> Done {
 
 fn failed(error: &impl ToString) -> Done {
     Done { error: error.to_string(), ..Done::default() }
-}
-
-/// Compares keys in a time that does not tell how much of a wrong one was right. An empty key is
-/// right where none is needed.
-fn constant_time_eq(given: &str, wanted: &str) -> bool {
-    let differences = given.bytes().zip(wanted.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b));
-    given.len() == wanted.len() && differences == 0
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_whole_key_is_right() {
-        assert!(constant_time_eq("s3cret", "s3cret"));
-        assert!(constant_time_eq("", ""));
-        for wrong in ["", "s3cre", "s3crets", "S3cret"] {
-            assert!(!constant_time_eq(wrong, "s3cret"), "{wrong}");
-        }
-    }
 }

@@ -6,6 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use super::answer::Answer;
 use super::params::Params;
 use super::request::Head;
+use crate::text::constant_time_eq;
 
 /// What a server wants to see of its clients.
 #[derive(Clone, Copy, Debug)]
@@ -60,11 +61,6 @@ fn presented_token<'a>(headers: &'a HeaderMap, params: &'a Params) -> Option<&'a
     };
     let own = || line("x-consul-token").filter(there);
     params.get("token").filter(there).or_else(own).or_else(bearer).filter(there)
-}
-
-/// Whether two texts are equal, in a time that does not tell where they differ.
-fn constant_time_eq(a: &str, b: &str) -> bool {
-    a.len() == b.len() && a.bytes().zip(b.bytes()).fold(0, |all, (a, b)| all | (a ^ b)) == 0
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ mod limits;
 pub(crate) mod params;
 mod progress;
 pub(crate) mod request;
+pub(crate) mod routing;
 mod rules;
 mod server;
 mod streaming_body;
