@@ -1,4 +1,4 @@
-//! `keys -rotate`: a new key for the whole cluster, and no other left (`adapters/agent/docs/control.md#rotation`).
+//! `keys -rotate`: a new key for the whole cluster, and no other left (`adapters/agent/docs/control.md#key-rotation`).
 //!
 //! What is to be done next follows from the keys that the members have, and from nothing else: so a rotation that was
 //! interrupted goes on, whoever calls for it, and wherever.

@@ -1,4 +1,4 @@
-//! Parts of Consul's API that this agent does not have (`adapters/agent/docs/http.md#not-served`).
+//! Parts of Consul's API that this agent does not have (`adapters/agent/docs/http.md#unsupported-endpoints`).
 
 use http::StatusCode;
 use serde_json::json;

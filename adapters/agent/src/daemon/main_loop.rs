@@ -179,7 +179,7 @@ impl MainLoop<'_> {
     }
 }
 
-/// Takes over how gossip is encrypted (`adapters/agent/docs/control.md#encryption-for-a-running-cluster`).
+/// Takes over how gossip is encrypted (`adapters/agent/docs/control.md#enabling-encryption-in-a-running-cluster`).
 async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfig, log: &Log) {
     let node = agent.control().node();
     let was_encrypted = node.stats().await.is_ok_and(|stats| stats.encrypted);

@@ -1,5 +1,5 @@
 //! Members that look for each other on the local network (RFC 6762), in the messages of Serf's agents
-//! (`adapters/agent/docs/process.md#members-on-the-local-network`).
+//! (`adapters/agent/docs/process.md#auto-discovery-on-the-local-network-mdns`).
 //!
 //! A question goes to everybody, and the answer to the asker alone, who needs no port of his own for that. What others
 //! write is looked at only as far as its bounds say, and is a hint: whether there is a member, the join shows.

@@ -123,7 +123,7 @@ pub struct EventScript {
     /// When it runs.
     pub filter: EventFilter,
     /// What `/bin/sh -c` gets; or a URL, `unix:PATH` or an object in JSON
-    /// (`adapters/agent/docs/handlers.md#what-a-handler-is`).
+    /// (`adapters/agent/docs/handlers.md#defining-a-handler`).
     pub script: String,
 }
 

@@ -1,5 +1,5 @@
 //! `handlers`, `add-handler`, `remove-handler`: what runs on events, and how it fares
-//! (`adapters/agent/docs/handlers.md#while-the-agent-runs`).
+//! (`adapters/agent/docs/handlers.md#changing-handlers-at-run-time`).
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
