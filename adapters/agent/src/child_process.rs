@@ -1,5 +1,5 @@
-//! Programs that the agent runs, and what these leave behind where the agent is process 1 of a container: the
-//! system hands such processes to it, and each stays a zombie until somebody takes its exit status.
+//! Spawns child processes, and reaps orphans when the agent is PID 1 of a container: it inherits them, and each stays a
+//! zombie until it is waited for.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,17 +10,17 @@ use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Until it is looked again behind a program whose end somebody awaits.
+/// Retry delay when a child that another task awaits blocks the reaping.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The programs whose exit status somebody else takes.
+/// The children that other tasks wait for.
 static AWAITED: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
 
 fn awaited() -> MutexGuard<'static, BTreeSet<u32>> {
     AWAITED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A program that was started, as long as its end is awaited.
+/// Protects a child from the orphan reaper while a task awaits it.
 pub(crate) struct ChildGuard(Option<u32>);
 
 impl Drop for ChildGuard {
@@ -31,12 +31,12 @@ impl Drop for ChildGuard {
     }
 }
 
-/// Starts a program. What comes with it has to be kept until it has ended.
+/// Spawns a child. The caller must hold the guard until the child has exited.
 ///
 /// # Errors
-/// The system does not start it.
+/// The process cannot be spawned.
 pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
-    // Held meanwhile: the program may end before its ID is known.
+    // Locked across the spawn: the child may exit before its ID is recorded.
     let mut awaited = awaited();
     let child = command.spawn()?;
     let id = child.id();
@@ -44,7 +44,7 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
     Ok((child, ChildGuard(id)))
 }
 
-/// Takes the exit status of all that others left behind, as long as this runs. Only process 1 has to.
+/// Reaps orphaned processes until dropped. Only PID 1 needs to.
 pub(crate) async fn reap_orphans() {
     let Ok(mut ended) = signal(SignalKind::child()) else { return };
     loop {
@@ -55,15 +55,15 @@ pub(crate) async fn reap_orphans() {
     }
 }
 
-/// Takes those there are; false: one that is awaited stands before others.
+/// Reaps the current zombies. Returns `false` if an awaited child blocks the rest.
 fn reap() -> bool {
     let awaited = awaited();
-    let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
-    while let Ok(Some(process)) = waitid(Id::All, look).map(|status| status.pid()) {
+    let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    while let Ok(Some(process)) = waitid(Id::All, flags).map(|status| status.pid()) {
         if awaited.contains(&process.as_raw().cast_unsigned()) {
             return false;
         }
-        // Somebody may have been faster.
+        // It may have been reaped in the meantime.
         let _ = waitpid(process, Some(WaitPidFlag::WNOHANG));
     }
     true

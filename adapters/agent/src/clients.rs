@@ -14,14 +14,14 @@ use tokio::time::Instant;
 pub(crate) struct Clients(Mutex<HashMap<String, Vec<Arc<Client>>>>);
 
 pub(crate) struct Client {
-    /// Who it is, for the log: `10.0.0.7:50123`, or `process 4711`.
+    /// The client's name for the log: `10.0.0.7:50123`, or `process 4711`.
     pub(crate) from: String,
-    /// Since when it has had no request under way; `None`: it has one.
+    /// When the client became idle; `None` during a request.
     idle: Mutex<Option<Instant>>,
     evicted: Notify,
 }
 
-/// A connected client. Dropped, it makes room for another one.
+/// A connected client's slot, freed on drop.
 pub(crate) struct ClientSlot {
     clients: Arc<Clients>,
     client: Arc<Client>,
@@ -31,7 +31,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The host of a client that is named as [`Client::from`] is.
+/// The host part of a [`Client::from`].
 fn host(from: &str) -> &str {
     from.rsplit_once(':').map_or(from, |(host, _)| host)
 }
@@ -48,9 +48,9 @@ impl Clients {
         ClientSlot { clients: Arc::clone(self), client }
     }
 
-    /// Closes the client that has been idle longest, on the host with the most idle clients: so no host takes the room of
-    /// others. With `beside` only clients on the host of that one count. Returns `None` if none was idle for `at_least`
-    /// this long.
+    /// Evicts the client that has been idle longest, on the host with the most idle clients, so that no host crowds out
+    /// the others. With `beside`, only that client's host is considered. Returns `None` if none was idle for
+    /// `at_least`.
     pub(crate) fn evict_idle(&self, beside: Option<&str>, at_least: Duration) -> Option<Arc<Client>> {
         let (mut all, now) = (lock(&self.0), Instant::now());
         let hosts = all.iter().filter(|(name, _)| beside.is_none_or(|from| host(from) == **name));
@@ -90,12 +90,12 @@ impl Client {
         host(&self.from)
     }
 
-    /// It has just sent a request or got its answer; `is_busy`: a request is under way.
+    /// Records a request or response; `is_busy`: a request is in flight.
     pub(crate) fn on_activity(&self, is_busy: bool) {
         *lock(&self.idle) = (!is_busy).then(Instant::now);
     }
 
-    /// Waits until it has to make room for another client.
+    /// Waits until the connection is evicted.
     pub(crate) async fn evicted(&self) {
         self.evicted.notified().await;
     }

@@ -1,8 +1,8 @@
-//! What the node has counted, under the original's names.
+//! The node's metrics, under Serf's and memberlist's names.
 
 use tidings_core::Metrics;
 
-/// The core's counters under the original's names.
+/// Plain counters: name and value.
 pub(crate) fn counters(core: &Metrics) -> impl Iterator<Item = (&'static str, u64)> {
     [
         ("memberlist.gossip", core.gossip_packets),
@@ -37,7 +37,7 @@ pub(crate) fn counters(core: &Metrics) -> impl Iterator<Item = (&'static str, u6
     .into_iter()
 }
 
-/// Those that sum up bytes: name, how often, bytes.
+/// Byte counters: name, count and sum.
 pub(crate) fn sums(core: &Metrics) -> impl Iterator<Item = (&'static str, u64, u64)> {
     let streams = core.streams_accepted + core.streams_dialled;
     [

@@ -19,13 +19,13 @@ const UNITS: [(&str, u64); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Why a text is no duration; in Go's words.
+/// Why a string is not a duration. The messages are Go's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
-    /// It has another form, or is too long for 64 bits of nanoseconds.
+    /// The syntax is invalid, or the value overflows 64 bits of nanoseconds.
     #[error("time: invalid duration {}", Quoted(.0))]
     Invalid(String),
-    /// A number has no unit behind it.
+    /// A number has no unit.
     #[error("time: missing unit in duration {}", Quoted(.0))]
     MissingUnit(String),
     /// An unknown unit.
@@ -33,7 +33,7 @@ pub enum DurationError {
     UnknownUnit {
         /// The unit as it was written, such as `parsecs`.
         unit: String,
-        /// The text that holds it.
+        /// The complete input.
         text: String,
     },
 }
@@ -48,7 +48,7 @@ pub enum DurationError {
 /// ```
 ///
 /// # Errors
-/// If it is none.
+/// The string is not a valid duration.
 pub fn parse_nanos(text: &str) -> Result<i64, DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let (negative, mut rest) = match text.as_bytes().first() {
@@ -105,16 +105,16 @@ pub(crate) fn from_json(value: &Value) -> Option<Result<i64, DurationError>> {
     }
 }
 
-/// Reads one number with its unit at the start of `rest`; `text` is the whole, for errors.
+/// Reads one number with its unit at the start of `rest`; `text` is the complete input, for errors.
 fn parse_part<'a>(rest: &'a str, text: &str) -> Result<(u64, &'a str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let digits = |s: &str| s.bytes().take_while(u8::is_ascii_digit).count();
-    let (whole, rest) = rest.split_at(digits(rest));
+    let (integer, rest) = rest.split_at(digits(rest));
     let (fraction, rest) = match rest.strip_prefix('.') {
         Some(rest) => rest.split_at(digits(rest)),
         None => ("", rest),
     };
-    if whole.is_empty() && fraction.is_empty() {
+    if integer.is_empty() && fraction.is_empty() {
         return Err(invalid());
     }
     let unit_len = rest.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(rest.len());
@@ -125,13 +125,13 @@ fn parse_part<'a>(rest: &'a str, text: &str) -> Result<(u64, &'a str), DurationE
     let Some(&(_, scale)) = UNITS.iter().find(|known| known.0 == unit) else {
         return Err(DurationError::UnknownUnit { unit: unit.to_owned(), text: text.to_owned() });
     };
-    let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| invalid())? };
-    let whole = whole.checked_mul(scale).ok_or_else(invalid)?;
-    let nanos = whole.checked_add(fraction_of(fraction, scale)).ok_or_else(invalid)?;
+    let integer: u64 = if integer.is_empty() { 0 } else { integer.parse().map_err(|_| invalid())? };
+    let integer = integer.checked_mul(scale).ok_or_else(invalid)?;
+    let nanos = integer.checked_add(fraction_of(fraction, scale)).ok_or_else(invalid)?;
     Ok((nanos, rest))
 }
 
-/// The part of `scale` that decimal digits behind a point stand for, rounded down.
+/// The part of `scale` that decimal digits after a point stand for, rounded down.
 fn fraction_of(digits: &str, scale: u64) -> u64 {
     // No unit is so long that a nineteenth digit would count.
     let (value, power) = digits
@@ -173,14 +173,14 @@ pub fn format(duration: Duration) -> String {
     }
 }
 
-/// `value / unit` with as many digits behind the point as it needs.
+/// `value / unit` with as many digits after the point as it needs.
 fn decimal(value: u128, unit: u128) -> String {
-    let (whole, rest) = (value / unit, value % unit);
+    let (integer, rest) = (value / unit, value % unit);
     if rest == 0 {
-        return whole.to_string();
+        return integer.to_string();
     }
     let places = unit.ilog10() as usize;
-    format!("{whole}.{rest:0places$}").trim_end_matches('0').to_owned()
+    format!("{integer}.{rest:0places$}").trim_end_matches('0').to_owned()
 }
 
 #[cfg(test)]

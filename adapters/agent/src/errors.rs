@@ -1,4 +1,4 @@
-//! Errors of files and sockets, in the words that users of the original know.
+//! File and socket errors, worded as in Serf.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,37 +15,37 @@ pub enum ListenError {
     /// The address has no port.
     #[error("listen tcp: address {address}: missing port in address")]
     MissingPort {
-        /// As it was given.
+        /// The address as configured.
         address: String,
     },
-    /// The port is no number from 0 to 65535.
+    /// The port is not a number from 0 to 65535.
     #[error("listen tcp: address {address}: invalid port")]
     InvalidPort {
-        /// As it was given.
+        /// The address as configured.
         address: String,
     },
-    /// The host's name is not known.
+    /// The host name does not resolve.
     #[error("listen tcp: lookup {host}: no such host")]
     UnknownHost {
-        /// Its name.
+        /// The host name.
         host: String,
     },
-    /// The system refuses it: the port is in use, or this process may not have it.
+    /// Binding failed: the port is in use, or permission is denied.
     #[error("listen {protocol} {addr}: bind: {}", reason(source))]
     Bind {
         /// `tcp` or `udp`.
         protocol: &'static str,
         /// The address and port.
         addr: SocketAddr,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The system refuses a socket file, or there is something else at its place.
+    /// The socket file cannot be created, or another file is at its path.
     #[error("listen unix {}: bind: {}", path.display(), reason(source))]
     Unix {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         source: io::Error,
     },
     /// The port is open, and the socket cannot be used.

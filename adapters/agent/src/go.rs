@@ -1,4 +1,4 @@
-//! Truths and whole numbers as Go reads them: in flags, filters and parameters of requests.
+//! Parses booleans and integers as Go does, for flags, filters and request parameters.
 
 use std::num::IntErrorKind::{NegOverflow, PosOverflow};
 
@@ -13,7 +13,7 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Why a text is no whole number of 64 bits.
+/// Why a string is not a 64-bit integer.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub(crate) enum NoInteger {
     #[error("invalid syntax")]
@@ -22,7 +22,7 @@ pub(crate) enum NoInteger {
     Range,
 }
 
-/// Reads a whole number of 64 bits: with a sign, decimal, or with the prefix `0x`, `0o`, `0` or `0b`.
+/// Parses a 64-bit integer: with a sign, decimal, or with the prefix `0x`, `0o`, `0` or `0b`.
 pub(crate) fn parse_int(text: &str) -> Result<i64, NoInteger> {
     let (sign, unsigned) = match text.as_bytes().first() {
         Some(b'-') => ("-", &text[1..]),
@@ -36,7 +36,7 @@ pub(crate) fn parse_int(text: &str) -> Result<i64, NoInteger> {
         [b'0', _, ..] => (8, &unsigned[1..]),
         _ => (10, unsigned),
     };
-    // A second sign would be taken.
+    // The standard parser would accept a second sign.
     if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(base)) {
         return Err(NoInteger::Syntax);
     }

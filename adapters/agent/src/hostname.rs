@@ -1,6 +1,6 @@
-//! What this machine is called.
+//! The host name.
 
-/// The machine's own name, as the system has it; empty if that cannot say.
+/// The system's host name; empty if it is unavailable.
 pub(crate) fn hostname() -> String {
     nix::unistd::gethostname().map_or_else(|_| String::new(), |name| name.to_string_lossy().into_owned())
 }

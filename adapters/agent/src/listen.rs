@@ -1,4 +1,4 @@
-//! Opens ports and socket files, and sees that clients leave files for others.
+//! Opens ports and socket files, and stops clients from exhausting the file descriptors.
 
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
@@ -18,12 +18,12 @@ use crate::errors::ListenError;
 
 /// Connections that may wait to be accepted.
 const BACKLOG: i32 = 1024;
-/// Files that clients leave to gossip, checks, scripts and what is written, where a process may have many.
+/// Maximum file descriptors reserved for gossip, checks, scripts and data files.
 const RESERVED_FDS: u64 = 128;
-/// Files that clients whose requests wait leave to those that are answered at once.
+/// File descriptors that blocking queries must leave for other requests.
 const FILES_FOR_SHORT: u64 = 64;
 
-/// The address of what has no port.
+/// The placeholder address of a listener without a port.
 pub(crate) const NOWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 /// Where RPC or HTTP is served.
@@ -45,7 +45,7 @@ impl RpcListener {
     }
 }
 
-/// Opens the door of RPC: `host:port`, a socket file with these permissions, or none for `off`.
+/// Opens the RPC listener: `host:port`, a socket file with these permissions, or none for `off`.
 ///
 /// # Errors
 /// Why it cannot be opened.
@@ -59,15 +59,15 @@ pub(crate) fn rpc(address: &str, mode: u32) -> Result<Option<RpcListener>, Liste
     }))
 }
 
-/// Whether an address says that nothing is to be served.
+/// Whether an address disables the listener.
 pub(crate) fn is_off(address: &str) -> bool {
     matches!(address, "off" | "none")
 }
 
-/// The address and port in a text. An empty host means all addresses.
+/// Resolves `host:port`. An empty host means all addresses.
 ///
 /// # Errors
-/// It is none, or the host's name is not known.
+/// The address is malformed, or the host does not resolve.
 pub(crate) fn look_up(address: &str) -> Result<SocketAddr, ListenError> {
     let full = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
     let Some((host, _)) = full.rsplit_once(':') else {
@@ -85,35 +85,35 @@ pub(crate) fn look_up(address: &str) -> Result<SocketAddr, ListenError> {
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(unknown)
 }
 
-/// Opens a port for streams.
+/// Opens a TCP listener.
 ///
 /// # Errors
-/// Why it cannot be opened, in the words of the original: `listen tcp 127.0.0.1:7373: bind: ...`.
+/// Why it cannot be opened, worded as in Serf: `listen tcp 127.0.0.1:7373: bind: ...`.
 pub(crate) fn tcp(address: &str) -> Result<TcpListener, ListenError> {
     let addr = look_up(address)?;
     let listener =
         TcpListener::bind(addr).map_err(|source| ListenError::Bind { protocol: "tcp", addr, source })?;
-    // The standard library's queue is so short that many clients at once would have to connect again, a second later.
+    // The standard library's backlog is so short that many clients at once would have to connect again, a second later.
     SockRef::from(&listener).listen(BACKLOG)?;
     listener.set_nonblocking(true)?;
     Ok(listener)
 }
 
-/// A socket file. It goes with this, which is to end after its listener, unless somebody else listens there by now.
+/// Removes a socket file on drop, unless another listener has taken the path. Must be dropped after its listener.
 pub(crate) struct SocketFile {
     path: PathBuf,
     mode: u32,
 }
 
 impl SocketFile {
-    /// Opens another socket at its place if the file was removed, as cleaners of /tmp do: no client could connect again.
+    /// Recreates the socket if the file was removed, as cleaners of /tmp do: no client could connect again.
     ///
     /// # Errors
     /// Why it cannot be opened.
     pub(crate) fn restored(&self) -> Result<Option<(UnixListener, SocketFile)>, ListenError> {
-        let is_gone =
+        let is_stale =
             fs::symlink_metadata(&self.path).is_err_and(|error| error.kind() == ErrorKind::NotFound);
-        if !is_gone {
+        if !is_stale {
             return Ok(None);
         }
         match unix(&self.path, self.mode)? {
@@ -137,14 +137,14 @@ pub(crate) fn unix(path: &Path, mode: u32) -> Result<RpcListener, ListenError> {
     let failed = |source| ListenError::Unix { path: path.to_owned(), source };
     let open = || {
         if !path.is_absolute() {
-            let words = "the path of a socket begins with a slash: unix:///run/tidings.sock";
-            return Err(io::Error::new(ErrorKind::InvalidInput, words));
+            let message = "the path of a socket begins with a slash: unix:///run/tidings.sock";
+            return Err(io::Error::new(ErrorKind::InvalidInput, message));
         }
         clear(path)?;
         let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
         socket.bind(&SockAddr::unix(path)?)?;
         let file = SocketFile { path: path.to_owned(), mode };
-        // Before anybody can connect.
+        // Before a client can connect.
         fs::set_permissions(path, Permissions::from_mode(mode))?;
         socket.listen(BACKLOG)?;
         socket.set_nonblocking(true)?;
@@ -153,10 +153,10 @@ pub(crate) fn unix(path: &Path, mode: u32) -> Result<RpcListener, ListenError> {
     open().map_err(failed)
 }
 
-/// Removes the socket of a process that is gone.
+/// Removes a stale socket file.
 ///
 /// # Errors
-/// There is something else, or somebody listens.
+/// The file is not a socket, or a process listens on it.
 fn clear(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -167,7 +167,7 @@ fn clear(path: &Path) -> io::Result<()> {
         Ok(_) => {}
     }
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-    // Who listens and accepts nobody must not hold up this start.
+    // A listener that never accepts must not block the start.
     socket.set_nonblocking(true)?;
     match socket.connect(&SockAddr::unix(path)?) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => fs::remove_file(path),
@@ -176,19 +176,18 @@ fn clear(path: &Path) -> io::Result<()> {
     }
 }
 
-/// What a new connection leaves of the files that this process may open.
+/// How many file descriptors remain after a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Files {
-    /// Enough for connections that last.
+    /// Enough for long-lived connections.
     Enough,
     /// Enough for requests that are answered at once.
     Few,
-    /// Only those that are kept for other purposes.
+    /// Only the reserved ones.
     None,
 }
 
-/// What is left besides a client's new connection. A new file has the lowest free number, so that the number says how
-/// many there are.
+/// Estimates the remaining descriptors from that of a new connection, which has the lowest free number.
 pub(crate) fn files_left(connection: &impl AsRawFd) -> Files {
     let most = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
     let for_clients = most - RESERVED_FDS.min(most / 4);
@@ -199,7 +198,7 @@ pub(crate) fn files_left(connection: &impl AsRawFd) -> Files {
     }
 }
 
-/// Whether a client's new connection leaves enough files for other purposes.
+/// Whether the connection leaves enough file descriptors for other uses.
 pub(crate) fn has_spare_fds(connection: &impl AsRawFd) -> bool {
     files_left(connection) != Files::None
 }
@@ -209,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_that_cannot_be_opened_is_named_in_the_words_of_the_original() {
+    fn listen_errors_are_worded_as_in_serf() {
         let taken = tcp("127.0.0.1:0").unwrap();
         let addr = taken.local_addr().unwrap();
         let failed = |address: &str| tcp(address).unwrap_err().to_string();
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_socket_of_who_is_gone_is_replaced_and_no_other() {
+    fn only_a_stale_socket_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("rpc.sock");
         let address = format!("unix://{}", path.display());

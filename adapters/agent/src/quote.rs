@@ -1,4 +1,4 @@
-//! Quoting texts as Go's `%q` does, which the agent's and the commands' messages do.
+//! Quotes strings for messages, as Go's `%q` does.
 
 use std::fmt;
 
@@ -26,14 +26,13 @@ impl fmt::Display for Quoted<'_> {
     }
 }
 
-/// Shows a foreign text on a terminal: in one line, and with the same escapes for all
-/// that would steer the terminal.
+/// Displays untrusted text on one line, with Go's escapes for characters that would control a terminal.
 ///
 /// ```
-/// use tidings::quote::Tame;
+/// use tidings::quote::EscapedText;
 ///
-/// assert_eq!(Tame("a \"b\"\n\u{1b}[2J").to_string(), r#"a "b"\n\x1b[2J"#);
-/// assert_eq!(Tame("1\u{202e}2").to_string(), r"1\u202e2");
+/// assert_eq!(EscapedText("a \"b\"\n\u{1b}[2J").to_string(), r#"a "b"\n\x1b[2J"#);
+/// assert_eq!(EscapedText("1\u{202e}2").to_string(), r"1\u202e2");
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct EscapedText<'a>(pub &'a str);
@@ -60,8 +59,8 @@ impl fmt::Display for LogText<'_> {
     }
 }
 
-/// Whether a character changes the direction in which others are shown, so that a text may look like another one.
-pub(crate) const fn turns(c: char) -> bool {
+/// Whether this is a bidirectional control character, which can disguise text.
+pub(crate) const fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
@@ -75,7 +74,7 @@ fn escape(c: char, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         '\t' => f.write_str("\\t"),
         '\u{b}' => f.write_str("\\v"),
         c if c.is_ascii_control() => write!(f, "\\x{:02x}", u32::from(c)),
-        c if c.is_control() || turns(c) => write!(f, "\\u{:04x}", u32::from(c)),
+        c if c.is_control() || is_bidi_control(c) => write!(f, "\\u{:04x}", u32::from(c)),
         c => write!(f, "{c}"),
     }
 }

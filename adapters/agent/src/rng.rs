@@ -1,4 +1,4 @@
-//! The order of answers over DNS and of prepared queries: spread, not secret.
+//! A non-cryptographic RNG, for jitter and for shuffling the results of DNS and prepared queries.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 /// The step of the sequence: odd, and no pattern in its bits.
 const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A source of numbers (SplitMix64) that many may draw from at once.
+/// A SplitMix64 generator for concurrent use.
 #[derive(Debug)]
 pub(crate) struct SharedRng(AtomicU64);
 
@@ -15,10 +15,10 @@ impl SharedRng {
         SharedRng(AtomicU64::new(seed))
     }
 
-    /// With a seed of the system's.
+    /// Seeds the generator from the system.
     ///
     /// # Errors
-    /// It has none to give.
+    /// The system's random source is unavailable.
     pub(crate) fn seeded() -> Result<SharedRng, getrandom::Error> {
         let mut seed = [0; 8];
         getrandom::fill(&mut seed)?;
@@ -32,16 +32,16 @@ impl SharedRng {
         bits ^ bits >> 31
     }
 
-    /// A time below this one.
+    /// A random duration below `time`.
     pub(crate) fn jitter(&self, time: Duration) -> Duration {
         Duration::from_nanos(((u128::from(self.draw()) * time.as_nanos()) >> 64) as u64)
     }
 
-    /// Puts a list into an order, each as likely as any other.
+    /// Shuffles a list uniformly.
     pub(crate) fn shuffle<T>(&self, list: &mut [T]) {
         for last in (1..list.len()).rev() {
-            let place = (u128::from(self.draw()) * (last as u128 + 1)) >> 64;
-            list.swap(last, place as usize);
+            let index = (u128::from(self.draw()) * (last as u128 + 1)) >> 64;
+            list.swap(last, index as usize);
         }
     }
 }
@@ -52,11 +52,11 @@ mod tests {
 
     #[test]
     fn every_order_comes_up_about_as_often() {
-        let dice = SharedRng::new(1);
+        let rng = SharedRng::new(1);
         let mut seen = std::collections::BTreeMap::<[u8; 3], u32>::new();
         for _ in 0..6000 {
             let mut list = [0, 1, 2];
-            dice.shuffle(&mut list);
+            rng.shuffle(&mut list);
             *seen.entry(list).or_default() += 1;
         }
         assert_eq!(seen.len(), 6);

@@ -1,4 +1,4 @@
-//! A client's connection, whichever door it came by.
+//! Listeners and client connections, over TCP or a Unix socket.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,15 +12,14 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 use crate::listen::{NOWHERE, RpcListener, SocketFile, has_spare_fds};
 
-/// Silence after which a client's host is asked whether it is still there.
+/// Idle time before a TCP keep-alive.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
-/// Where clients come in.
 pub(crate) enum Listener {
     Tcp(TcpListener),
     Unix {
         listener: UnixListener,
-        /// The file goes with this.
+        /// Removes the file on drop.
         file: SocketFile,
     },
 }
@@ -31,7 +30,7 @@ pub(crate) enum Socket {
     Unix(UnixStream),
 }
 
-/// The same for both kinds.
+/// Runs the same code for both socket types.
 macro_rules! either {
     ($socket:expr, $it:ident => $done:expr) => {
         match $socket {
@@ -42,8 +41,8 @@ macro_rules! either {
 }
 
 impl Listener {
-    pub(crate) fn new(door: RpcListener) -> io::Result<Listener> {
-        Ok(match door {
+    pub(crate) fn new(bound: RpcListener) -> io::Result<Listener> {
+        Ok(match bound {
             RpcListener::Tcp(listener) => Listener::Tcp(TcpListener::from_std(listener)?),
             RpcListener::Unix(listener, file) => {
                 Listener::Unix { listener: UnixListener::from_std(listener)?, file }
@@ -59,7 +58,7 @@ impl Listener {
         }
     }
 
-    /// Makes another socket file if it was removed. Returns whether it was.
+    /// Recreates the socket file if it was removed. Returns whether it was.
     ///
     /// # Errors
     /// It cannot be made.
@@ -67,19 +66,19 @@ impl Listener {
         let Listener::Unix { listener, file } = self else { return Ok(false) };
         let Some((next, next_file)) = file.restored().map_err(io::Error::other)? else { return Ok(false) };
         *listener = UnixListener::from_std(next)?;
-        // The one before finds a socket at its place that answers, and leaves it there.
+        // On drop, the old guard finds a live socket at its path, and leaves it.
         *file = next_file;
         Ok(true)
     }
 
-    /// The next client, and who it is, for the log.
+    /// Accepts a client, and returns its name for the log too.
     pub(crate) async fn accept(&self) -> io::Result<(Socket, String)> {
         match self {
             Listener::Tcp(listener) => {
                 let (socket, from) = listener.accept().await?;
                 // Small answers must not wait for more.
                 let _ = socket.set_nodelay(true);
-                // Clients whose host has vanished must not hold their place for ever.
+                // Clients whose host has vanished must not hold their slot for ever.
                 let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
                 let _ = SockRef::from(&socket).set_tcp_keepalive(&keepalive);
                 Ok((Socket::Tcp(socket), from.to_string()))
@@ -113,7 +112,7 @@ impl Socket {
         either!(self, it => Box::new(it))
     }
 
-    /// Whether there are enough files left besides this one.
+    /// Whether the connection leaves enough file descriptors for other uses.
     pub(crate) fn leaves_files(&self) -> bool {
         either!(self, it => has_spare_fds(it))
     }
@@ -134,7 +133,7 @@ impl Socket {
         }
     }
 
-    /// Appends what arrives next; nothing: the client has finished. Cancel safe.
+    /// Appends the next bytes; 0 means end of input. Cancel safe.
     pub(crate) async fn read(&self, into: &mut BytesMut) -> io::Result<usize> {
         loop {
             either!(self, it => it.readable().await)?;

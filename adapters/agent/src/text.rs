@@ -1,5 +1,4 @@
-//! Text from outside as editors, other systems and stores of secrets save it: the one door for files, bodies
-//! and what stands in the environment.
+//! Decodes external text (files, bodies, environment variables) as editors, other systems and secret stores save it.
 
 use std::fmt;
 
@@ -16,13 +15,13 @@ use crate::quote::Quoted;
 /// What is wrong with it, in one line.
 pub(crate) fn check_expression(expression: &str) -> Result<(), String> {
     filter::check_expression(expression).map_err(|error| {
-        // The last line has the reason; those before draw where.
+        // The last line has the reason; those before show the position.
         let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
         format!("{} is no regular expression: {reason}", Quoted(expression))
     })
 }
 
-/// Reads JSON in which nothing is lost: one value, and no object with a key twice.
+/// Parses strict JSON: exactly one value, and no duplicate keys.
 ///
 /// # Errors
 /// What is wrong, and where.
@@ -72,7 +71,7 @@ pub(crate) fn pasted(rest: &str) -> Option<String> {
     }
 }
 
-/// What to write in the place of a character that only looks like one of a configuration.
+/// The replacement to suggest for a look-alike of a syntax character.
 pub(crate) fn meant(c: char) -> Option<String> {
     let (name, meant) = match c {
         '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' | '\u{2033}' => ("a typographic quote", "'\"'"),
@@ -85,7 +84,7 @@ pub(crate) fn meant(c: char) -> Option<String> {
     Some(format!("the character U+{:04X} there is {name}; write {meant}", u32::from(c)))
 }
 
-/// A whole number, also as `8080.0`, which spreadsheets and template engines write.
+/// An integer, also as `8080.0`, which spreadsheets and template engines write.
 pub(crate) fn integer(number: &serde_json::Number) -> Option<i64> {
     number.as_i64().or_else(|| {
         let float = number.as_f64()?;
@@ -93,7 +92,7 @@ pub(crate) fn integer(number: &serde_json::Number) -> Option<i64> {
     })
 }
 
-/// A JSON value without an object that has a key twice: of two values the first would be lost.
+/// A JSON value that rejects duplicate keys, whose first value would be lost.
 pub(crate) struct Unique(pub(crate) Value);
 
 impl<'de> Deserialize<'de> for Unique {
@@ -115,8 +114,8 @@ impl<'de> Visitor<'de> for Values {
         Ok(Value::Null)
     }
 
-    fn visit_bool<E>(self, truth: bool) -> Result<Value, E> {
-        Ok(truth.into())
+    fn visit_bool<E>(self, flag: bool) -> Result<Value, E> {
+        Ok(flag.into())
     }
 
     fn visit_i64<E>(self, number: i64) -> Result<Value, E> {
@@ -179,8 +178,11 @@ mod tests {
             ("{\"a\": \u{2212}1}", Some("a typographic dash")),
             ("{\"a\": x}", None),
         ] {
-            let told = explained(text, &json(text).unwrap_err());
-            assert!(expected.map_or(!told.contains("U+"), |expected| told.contains(expected)), "{told}");
+            let explanation = explained(text, &json(text).unwrap_err());
+            assert!(
+                expected.map_or(!explanation.contains("U+"), |expected| explanation.contains(expected)),
+                "{explanation}"
+            );
         }
     }
 

@@ -123,7 +123,7 @@ async fn who_may_not_or_asks_wrongly_is_told() {
     assert!(status == 400 && why.starts_with("\"(\" is no regular expression: unclosed group"), "{why}");
     let page = [("Origin", "http://evil.example")];
     let (status, why) = told("POST", "/v1/control/leave", &page, "").await;
-    assert!(status == 403 && why.contains("a page of another site"), "{why}");
+    assert!(status == 403 && why.contains("cross-site request"), "{why}");
 
     let json = Some(r#"{"http_control": false}"#);
     let beta = agent(&Spec { json, ..Spec::new("beta", &["-http-addr=127.0.0.1:0"]) }).await;

@@ -1,5 +1,5 @@
-//! JSON bodies as Go reads them (`adapters/agent/docs/http.md#json-bodies`): keys in capital or
-//! small letters alike, `null` for what is absent, durations as text or nanoseconds.
+//! Decodes JSON bodies as Go does (`adapters/agent/docs/http.md#json-bodies`): keys are case-insensitive, `null` means
+//! absent, and durations are strings or nanoseconds.
 
 use std::time::Duration;
 
@@ -7,41 +7,38 @@ use serde_json::{Map, Value};
 
 use crate::{duration, text};
 
-/// The names of a field: any letter case will do, the first is the API's, the last that of files.
+/// The case-insensitive names of a field: the API's first, that of configuration files last.
 pub(crate) type Names = &'static [&'static str];
 
-/// Why a body cannot be taken. Shown as clients read it, behind `Request decode failed: `.
+/// Why a body cannot be decoded. Clients see it after `Request decode failed: `.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DecodeError {
-    /// It is no JSON.
     #[error("{0}")]
     Json(String),
-    /// A value is of another type than its field.
-    #[error("json: cannot unmarshal {found} into Go {} of type {wanted}", place(.names))]
-    Type { names: Names, found: String, wanted: &'static str },
-    /// A text is no duration.
+    /// A value has the wrong type for its field.
+    #[error("json: cannot unmarshal {found} into Go {} of type {expected_type}", location(.names))]
+    Type { names: Names, found: String, expected_type: &'static str },
     #[error("{error}")]
     Duration { names: Names, error: String },
-    /// There is no such field.
     #[error("json: unknown field {field:?}")]
     Unknown { field: String, known: Vec<Names> },
 }
 
-fn place(names: Names) -> String {
+fn location(names: Names) -> String {
     names.first().map_or("value".into(), |name| format!("struct field .{name}"))
 }
 
 impl DecodeError {
-    /// The same in the spelling of configuration files, with what is allowed.
+    /// The message for configuration files: with their key names, and the allowed values.
     pub(crate) fn in_a_file(&self) -> String {
         let key = |names: Names| names.last().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
         match self {
-            DecodeError::Json(words) => words.clone(),
-            DecodeError::Type { names: [], found, wanted } => {
-                format!("must be {}, not {found}", type_name(wanted))
+            DecodeError::Json(message) => message.clone(),
+            DecodeError::Type { names: [], found, expected_type } => {
+                format!("must be {}, not {found}", type_name(expected_type))
             }
-            DecodeError::Type { names, found, wanted } => {
-                format!("'{}' must be {}, not {found}", key(names), type_name(wanted))
+            DecodeError::Type { names, found, expected_type } => {
+                format!("'{}' must be {}, not {found}", key(names), type_name(expected_type))
             }
             DecodeError::Duration { names, error } => {
                 format!("'{}': {error}; a duration is a number with a unit, such as 10s or 1m30s", key(names))
@@ -56,25 +53,25 @@ impl DecodeError {
     }
 }
 
-/// What a type is called in Go, for errors.
+/// Go's type names, for error messages.
 mod go {
     pub(super) const TEXT: &str = "string";
     pub(super) const TEXTS: &str = "[]string";
     pub(super) const NUMBER: &str = "int";
-    pub(super) const TRUTH: &str = "bool";
+    pub(super) const BOOL: &str = "bool";
     pub(super) const OBJECT: &str = "struct";
     pub(super) const MAP: &str = "map[string]string";
     pub(super) const LIST: &str = "slice";
     pub(super) const DURATION: &str = "time.Duration";
 }
 
-/// A type of Go in plain words.
+/// Describes a Go type in plain English.
 fn type_name(kind: &str) -> &'static str {
     match kind {
         go::TEXT => "a string",
         go::TEXTS => "a list of strings",
         go::NUMBER => "a whole number",
-        go::TRUTH => "true or false",
+        go::BOOL => "true or false",
         go::OBJECT => "an object",
         go::LIST => "a list of objects",
         go::DURATION => "a duration such as \"10s\", or a number of nanoseconds",
@@ -82,14 +79,14 @@ fn type_name(kind: &str) -> &'static str {
     }
 }
 
-/// Fields with text for people, which is often cut somewhere or in a program's own encoding.
+/// Free-text fields, which are often truncated or in a program's own encoding.
 const FREE_TEXT: [&str; 2] = ["Output", "Notes"];
 
-/// A body as JSON, in any encoding that files may have. In [`FREE_TEXT`], U+FFFD replaces what is no character, as in Go.
-/// Elsewhere that is refused: two different names would become one.
+/// Parses a JSON body, in any encoding that files may have. In [`FREE_TEXT`], U+FFFD replaces invalid sequences, as in
+/// Go. Elsewhere they are refused: two different names would become one.
 ///
 /// # Errors
-/// It is none; in Go's words where clients may look for them.
+/// The body is not JSON. Messages that clients may match on are Go's.
 pub(crate) fn body(bytes: &[u8]) -> Result<Value, DecodeError> {
     let strict = text::decode(bytes);
     let mut is_lossy = strict.is_err();
@@ -97,7 +94,7 @@ pub(crate) fn body(bytes: &[u8]) -> Result<Value, DecodeError> {
     if text.trim().is_empty() {
         return Err(DecodeError::Json("EOF".into()));
     }
-    let read = serde_json::from_str(&text).or_else(|error| match in_characters(&text) {
+    let read = serde_json::from_str(&text).or_else(|error| match replace_lone_surrogates(&text) {
         Some(text) => {
             is_lossy = true;
             serde_json::from_str(&text)
@@ -134,13 +131,13 @@ fn replaced_in<'a>(field: &'a str, value: &'a Value) -> Option<&'a str> {
     }
 }
 
-/// JSON with U+FFFD for escaped halves of characters; `None`: it has none.
-fn in_characters(text: &str) -> Option<String> {
-    let mut whole = String::with_capacity(text.len());
+/// Replaces escaped lone surrogates with U+FFFD; `None` if there are none.
+fn replace_lone_surrogates(text: &str) -> Option<String> {
+    let mut repaired = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(place) = rest.find('\\') {
-        let (before, escape) = rest.split_at(place);
-        whole += before;
+    while let Some(location) = rest.find('\\') {
+        let (before, escape) = rest.split_at(location);
+        repaired += before;
         let (shown, len) = match (half(escape), escape.get(6..).and_then(half)) {
             (Some(0xd800..0xdc00), Some(0xdc00..)) => (&escape[..12], 12),
             (Some(_), _) => ("\\ufffd", 6),
@@ -149,29 +146,29 @@ fn in_characters(text: &str) -> Option<String> {
                 (&escape[..len], len)
             }
         };
-        whole += shown;
+        repaired += shown;
         rest = &escape[len..];
     }
-    whole += rest;
-    (whole != text).then_some(whole)
+    repaired += rest;
+    (repaired != text).then_some(repaired)
 }
 
-/// Half a character beyond the first 65,536, if the text begins with the escape of one.
+/// The UTF-16 surrogate whose escape begins `text`, if any.
 fn half(text: &str) -> Option<u16> {
     let digits = text.strip_prefix("\\u")?.get(..4)?;
     u16::from_str_radix(digits, 16).ok().filter(|code| (0xd800..0xe000).contains(code))
 }
 
-/// An object of a body, whose fields are taken out one by one; what is left is unknown.
+/// A JSON object whose fields are consumed one by one. Any that remain are unknown.
 #[derive(Debug, Default)]
 pub(crate) struct Fields {
     left: Map<String, Value>,
-    /// The fields that were looked for, which an error lists.
+    /// The fields requested so far, for error messages.
     known: Vec<Names>,
 }
 
 impl Fields {
-    /// The object itself; `null` is one without fields.
+    /// Wraps an object; `null` counts as an empty one.
     pub(crate) fn of(value: Value, names: Names) -> Result<Self, DecodeError> {
         match value {
             Value::Object(map) => Ok(Fields::from_map(map)),
@@ -180,7 +177,7 @@ impl Fields {
         }
     }
 
-    /// The value under any of these names; of several the last one in the body.
+    /// Removes the value under any of these names. The last one in the body wins.
     pub(crate) fn take(&mut self, names: Names) -> Option<Value> {
         self.known.push(names);
         let named = |key: &&String| names.iter().any(|name| name.eq_ignore_ascii_case(key));
@@ -192,12 +189,12 @@ impl Fields {
         found
     }
 
-    /// Whether a field is there, be it `null`.
+    /// Whether a field is present, even as `null`.
     pub(crate) fn has(&self, names: Names) -> bool {
         self.left.keys().any(|key| names.iter().any(|name| name.eq_ignore_ascii_case(key)))
     }
 
-    /// Takes a field under another of its names, too, which no error offers. The first name counts if it has a value.
+    /// Accepts an alias of a field, which errors do not list. `to` wins if it has a value.
     pub(crate) fn rename(&mut self, from: &str, to: &str) {
         let is_there =
             |(key, value): (&String, &Value)| key.eq_ignore_ascii_case(to) && !value.is_null() && value != "";
@@ -208,7 +205,7 @@ impl Fields {
         }
     }
 
-    /// A text; empty if absent.
+    /// A string; empty if absent.
     pub(crate) fn text(&mut self, names: Names) -> Result<String, DecodeError> {
         match self.take(names) {
             None => Ok(String::new()),
@@ -217,7 +214,7 @@ impl Fields {
         }
     }
 
-    /// A list of texts; empty if absent.
+    /// A list of strings; empty if absent.
     pub(crate) fn texts(&mut self, names: Names) -> Result<Vec<String>, DecodeError> {
         match self.take(names) {
             None => Ok(Vec::new()),
@@ -225,26 +222,28 @@ impl Fields {
         }
     }
 
-    /// A whole number; `None` if absent.
+    /// An integer; `None` if absent.
     pub(crate) fn number(&mut self, names: Names) -> Result<Option<i64>, DecodeError> {
         match self.take(names) {
             None => Ok(None),
             Some(Value::Number(number)) => match text::integer(&number) {
                 Some(number) => Ok(Some(number)),
-                None => {
-                    Err(DecodeError::Type { names, found: format!("number {number}"), wanted: go::NUMBER })
-                }
+                None => Err(DecodeError::Type {
+                    names,
+                    found: format!("number {number}"),
+                    expected_type: go::NUMBER,
+                }),
             },
             Some(other) => Err(wrong(&other, names, go::NUMBER)),
         }
     }
 
-    /// Yes or no; no if absent.
+    /// A boolean; `false` if absent.
     pub(crate) fn boolean(&mut self, names: Names) -> Result<bool, DecodeError> {
         match self.take(names) {
             None => Ok(false),
-            Some(Value::Bool(truth)) => Ok(truth),
-            Some(other) => Err(wrong(&other, names, go::TRUTH)),
+            Some(Value::Bool(flag)) => Ok(flag),
+            Some(other) => Err(wrong(&other, names, go::BOOL)),
         }
     }
 
@@ -257,12 +256,11 @@ impl Fields {
         }
     }
 
-    /// An object, or `None`.
     pub(crate) fn object(&mut self, names: Names) -> Result<Option<Fields>, DecodeError> {
         self.take(names).map(|value| Fields::of(alone(value), names)).transpose()
     }
 
-    /// Whether every field is as good as absent: null, or what its type is without a value.
+    /// Whether every field is null or its type's zero value.
     pub(crate) fn is_blank(&self) -> bool {
         let blank = |value: &Value| match value {
             Value::Null | Value::Bool(false) => true,
@@ -285,7 +283,7 @@ impl Fields {
         }
     }
 
-    /// Texts by name, in the order of the names; empty if absent.
+    /// A map of strings, sorted by key; empty if absent.
     pub(crate) fn pairs(&mut self, names: Names) -> Result<Vec<(String, String)>, DecodeError> {
         self.entries(names, go::MAP, |value, names| match value {
             Value::String(text) => Ok(text),
@@ -294,12 +292,12 @@ impl Fields {
         })
     }
 
-    /// Lists of texts by name, in the order of the names; empty if absent.
+    /// A map of string lists, sorted by key; empty if absent.
     pub(crate) fn lists(&mut self, names: Names) -> Result<Vec<(String, Vec<String>)>, DecodeError> {
         self.entries(names, go::MAP, texts)
     }
 
-    /// Values by name, in the order of the names; empty if absent.
+    /// A map, sorted by key; empty if absent.
     pub(crate) fn entries<T>(
         &mut self,
         names: Names,
@@ -320,7 +318,7 @@ impl Fields {
         }
     }
 
-    /// What is left of it, as it is.
+    /// The remaining fields.
     pub(crate) fn into_map(self) -> Map<String, Value> {
         self.left
     }
@@ -329,7 +327,7 @@ impl Fields {
         Fields { left: map, known: Vec::new() }
     }
 
-    /// Nothing may be left but what newer versions of the API have and this one does without.
+    /// Fails if a field remains, other than the `ignored` ones of newer API versions.
     pub(crate) fn done(self, ignored: &[&str]) -> Result<(), DecodeError> {
         let known = |key: &String| ignored.iter().any(|name| name.eq_ignore_ascii_case(key));
         match self.left.keys().find(|key| !known(key)) {
@@ -339,7 +337,7 @@ impl Fields {
     }
 }
 
-/// The object that is alone in a list. What was HCL before it was JSON has its blocks in lists.
+/// Unwraps a list of one object: JSON converted from HCL has its blocks in lists.
 fn alone(value: Value) -> Value {
     match value {
         Value::Array(mut list) if matches!(list[..], [Value::Object(_)]) => list.remove(0),
@@ -358,7 +356,7 @@ fn texts(value: Value, names: Names) -> Result<Vec<String>, DecodeError> {
         .collect()
 }
 
-fn wrong(value: &Value, names: Names, wanted: &'static str) -> DecodeError {
+fn wrong(value: &Value, names: Names, expected_type: &'static str) -> DecodeError {
     let found = match value {
         Value::Null => "null",
         Value::Bool(_) => "bool",
@@ -367,7 +365,7 @@ fn wrong(value: &Value, names: Names, wanted: &'static str) -> DecodeError {
         Value::Array(_) => "array",
         Value::Object(_) => "object",
     };
-    DecodeError::Type { names, found: found.to_owned(), wanted }
+    DecodeError::Type { names, found: found.to_owned(), expected_type }
 }
 
 /// A duration that may not be negative.
@@ -478,16 +476,16 @@ mod tests {
     }
 
     #[test]
-    fn bodies_that_are_none_say_how() {
+    fn malformed_bodies_report_the_cause() {
         assert_eq!(body(b" \n"), Err(DecodeError::Json("EOF".into())));
         assert_eq!(body(b"{\"Name\":"), Err(DecodeError::Json("unexpected EOF".into())));
         assert!(body(b"nope").is_err());
-        // As deep as a hostile client likes.
+        // Nesting as deep as a hostile client may send.
         assert!(body("[".repeat(100_000).as_bytes()).is_err());
     }
 
     #[test]
-    fn a_whole_number_may_have_a_point() {
+    fn an_integer_may_have_a_decimal_point() {
         let mut fields = Fields::of(body(br#"{"Port": 8080.0}"#).unwrap(), &[]).unwrap();
         assert_eq!(fields.number(&["Port"]), Ok(Some(8080)));
     }

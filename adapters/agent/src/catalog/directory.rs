@@ -17,11 +17,11 @@ use tokio::time::Instant;
 pub enum Watch {
     /// The list of nodes.
     Nodes,
-    /// Which instances there are.
+    /// The set of instances.
     Services,
-    /// How all checks fare.
+    /// The status of all checks.
     Checks,
-    /// What a look-up of one service shows, its name in small letters.
+    /// The look-up result for one service, by its lower-case name.
     Service(Text),
     /// Everything on one node, its name in any letter case.
     Node(Text),
@@ -43,25 +43,25 @@ pub use self::LiveCatalog as Directory;
 struct Inner {
     node: Handle,
     catalog: RwLock<Catalog>,
-    /// Requests that wait, by the part they wait for. The value is the catalog's index at its last change.
+    /// Blocking queries, by the part that they watch. The value is the catalog's index at its last change.
     waiting: Mutex<HashMap<Watch, watch::Sender<u64>>>,
-    /// Whether the catalog may be told.
+    /// Whether look-ups may be served.
     settled: watch::Sender<bool>,
     started: Instant,
     touched: Arc<Touched>,
     touched_services: Arc<Touched>,
 }
 
-/// The names of the nodes, or of the services, that have changed since they were asked for last.
+/// The names of the nodes, or services, that have changed since the last read.
 #[derive(Default)]
 pub(crate) struct Touched {
-    /// `None`: nobody asks.
+    /// `None` without a subscriber.
     names: Mutex<Option<BTreeSet<Text>>>,
     more: Notify,
 }
 
 impl Touched {
-    /// Waits until there are any. For one reader.
+    /// Waits for changed names. Supports one reader.
     pub(crate) async fn next(&self) -> BTreeSet<Text> {
         loop {
             let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).replace(BTreeSet::new());
@@ -86,14 +86,14 @@ impl Touched {
     }
 }
 
-/// How long after its start an agent that cannot join tells nothing of the catalog, and any agent does not know what
-/// exists nowhere.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// How often it looks whether it knows what others know.
-const LOOK: Duration = Duration::from_millis(10);
+/// Time after start-up for which an agent that cannot join delays look-ups, and no agent treats its catalog as
+/// complete.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between checks for the first sync.
+const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl LiveCatalog {
-    /// Over a running node. It is up to date only after [`refresh`](Self::refresh), and follows the
+    /// Creates the catalog of a running node. It is up to date only after [`refresh`](Self::refresh), and follows the
     /// node while [`follow`](Self::follow) runs.
     #[must_use]
     pub fn new(node: Handle) -> Self {
@@ -113,8 +113,8 @@ impl LiveCatalog {
         directory
     }
 
-    /// The node is about to join others. Look-ups wait until it has compared its records with theirs: an
-    /// agent that has just started knows of no service, and its clients would take all of them for gone.
+    /// Delays look-ups until the first anti-entropy sync with another member. An agent that has just started has an
+    /// empty catalog, and its clients would treat every service as removed.
     pub(crate) fn delay_until_synced(&self) {
         self.0.settled.send_replace(false);
         let directory = self.clone();
@@ -122,34 +122,34 @@ impl LiveCatalog {
             let compared = || directory.node().inspect(|node| node.has_compared_registry());
             let all = async {
                 while let Ok(false) = compared().await {
-                    tokio::time::sleep(LOOK).await;
+                    tokio::time::sleep(SYNC_POLL_INTERVAL).await;
                 }
             };
-            let _ = tokio::time::timeout(PATIENCE, all).await;
+            let _ = tokio::time::timeout(SYNC_TIMEOUT, all).await;
             directory.refresh();
             directory.0.settled.send_replace(true);
         });
     }
 
-    /// Whether the catalog may be told.
+    /// Whether look-ups may be served.
     pub(crate) fn is_synced(&self) -> bool {
         *self.0.settled.borrow()
     }
 
-    /// Waits until the catalog may be told.
+    /// Waits until look-ups may be served.
     pub(crate) async fn settled(&self) {
         let _ = self.0.settled.subscribe().wait_for(|settled| *settled).await;
     }
 
-    /// Whether what the catalog lacks exists nowhere, as far as this agent can know. Just after the start it cannot, even if
-    /// it has compared its records: the other member may have started in the same moment.
+    /// Whether an entry that the catalog lacks can be assumed not to exist. False just after start-up, even after a
+    /// sync: the other member may have started at the same moment.
     pub(crate) fn is_complete(&self) -> bool {
         let view = self.0.node.view();
         let is_alone = view.iter().filter(|member| member.status() == Status::Alive).nth(1).is_none();
-        self.0.started.elapsed() >= if is_alone { PATIENCE } else { 2 * PATIENCE }
+        self.0.started.elapsed() >= if is_alone { SYNC_TIMEOUT } else { 2 * SYNC_TIMEOUT }
     }
 
-    /// The node it is about.
+    /// The node that the catalog follows.
     pub fn node(&self) -> &Handle {
         &self.0.node
     }
@@ -160,15 +160,15 @@ impl LiveCatalog {
         self.node().registry().records().iter().filter(|record| *record.key().owner == *name).count()
     }
 
-    /// The catalog as it is now. It is not brought up to date while the guard is held: be brief.
+    /// The current catalog. Release the guard quickly: it blocks updates.
     pub fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
         self.0.catalog.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Brings the catalog up to date, and wakes the requests that wait for what changed. It holds all that
-    /// the node has confirmed before the call.
+    /// Updates the catalog, and wakes the affected blocking queries. The result includes every change that the node
+    /// confirmed before the call.
     ///
-    /// While the node leaves, all stays as it was before: services of others would vanish for those who still ask.
+    /// The catalog is frozen while the node leaves, or its remaining clients would see other members' services vanish.
     pub fn refresh(&self) {
         if self.is_leaving() {
             return;
@@ -196,7 +196,7 @@ impl LiveCatalog {
         }
     }
 
-    /// Tells when this part changes from now on.
+    /// Subscribes to changes of this part.
     pub(crate) fn watch(&self, what: Watch) -> watch::Receiver<u64> {
         let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         if waiting.len() == waiting.capacity() {
@@ -210,17 +210,17 @@ impl LiveCatalog {
         waiting.entry(what).or_insert_with(|| watch::channel(0).0).subscribe()
     }
 
-    /// The nodes on which something changes from now on. For one reader.
+    /// Subscribes to the names of changed nodes. Supports one reader.
     pub(crate) fn touched(&self) -> Arc<Touched> {
         self.0.touched.subscribe()
     }
 
-    /// The services whose look-ups change from now on, in small letters. For one reader.
+    /// Subscribes to the lower-case names of changed services. Supports one reader.
     pub(crate) fn touched_services(&self) -> Arc<Touched> {
         self.0.touched_services.subscribe()
     }
 
-    /// Has a node looked at as if something had changed on it.
+    /// Marks a node as changed.
     pub(crate) fn touch(&self, node: &str) {
         self.0.touched.add([node.into()]);
     }
@@ -244,7 +244,7 @@ impl LiveCatalog {
                 sender.send_replace(index);
             }
         }
-        // Requests that have ended leave nothing behind.
+        // Drop the entries of finished requests.
         waiting.retain(|_, sender| sender.receiver_count() > 0);
     }
 }

@@ -1,18 +1,18 @@
-//! What of an instance DNS cannot serve. It is registered all the same, for those who look it up over HTTP.
+//! Warnings about instances that DNS cannot serve. They are still registered, for HTTP clients.
 
 use std::net::IpAddr;
 
 use tidings_core::registry::service::Service;
 
-/// Bytes of a label in a DNS name.
+/// Maximum bytes of a DNS label.
 const LABEL_MAX: usize = 63;
 
-/// What whoever registers a node with this address should know.
+/// The warning for a node with this address, if any.
 pub(crate) fn warning_of(address: &str) -> Option<String> {
     Some(format!("DNS has no answer for address {address:?}: {}", wrong(address)?))
 }
 
-/// What whoever registers an instance should know, a sentence each.
+/// The warnings for an instance, one sentence each.
 pub(crate) fn warnings(service: &Service) -> Vec<String> {
     let name = &*service.name;
     let unasked = if name.contains('.') {
@@ -30,7 +30,7 @@ pub(crate) fn warnings(service: &Service) -> Vec<String> {
     unasked.into_iter().chain(addresses.into_iter().filter_map(warning_of)).collect()
 }
 
-/// Why a text is neither an IP address nor the name of a host; `None`: it is, or there is none.
+/// Why an address is neither an IP address nor a host name; `None` if it is valid or empty.
 fn wrong(address: &str) -> Option<&'static str> {
     let is_label = |label: &str| {
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';

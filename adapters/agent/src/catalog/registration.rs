@@ -1,5 +1,4 @@
-//! Registrations as clients write them: what is checked before the registry is asked, and the words
-//! for what is wrong (`adapters/agent/docs/http.md#services`).
+//! Parses and validates registrations before they reach the registry (`adapters/agent/docs/http.md#services`).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,14 +11,14 @@ use tidings_core::registry::service::{Address, Meta, Service, Text, Weights};
 use super::decode::{DecodeError, Fields, Names, positive};
 use crate::quote::Quoted;
 
-/// Fields that newer versions of the API have and this one does without.
+/// Fields of newer API versions, which are ignored.
 const NEWER_SERVICE: &[&str] = &[
     "Namespace",
     "Partition",
     "Locality",
     "Datacenter",
     "PeerName",
-    // What clients send back that were shown an instance.
+    // Response fields that clients send back.
     "ContentHash",
     "CreateIndex",
     "ModifyIndex",
@@ -52,32 +51,32 @@ const NEWER_CHECK: &[&str] = &[
 pub(crate) enum RegistrationError {
     /// 400 `Request decode failed: ...`.
     Body(DecodeError),
-    /// 400 with these words.
-    Words(String),
-    /// 500 with these words.
+    /// 400 with this message.
+    Invalid(String),
+    /// 500 with this message.
     Refused(String),
     /// 500: checks may not run programs.
     ScriptsOff,
-    /// The same for a part of what was to be registered, which is named as in a file.
+    /// An error in a part of the registration, named as in a configuration file.
     In(String, Box<RegistrationError>),
 }
 
 impl RegistrationError {
-    fn within(self, place: &str) -> RegistrationError {
-        RegistrationError::In(place.to_owned(), Box::new(self))
+    fn within(self, location: &str) -> RegistrationError {
+        RegistrationError::In(location.to_owned(), Box::new(self))
     }
 
-    /// The problem in the words of configuration files, behind its place in them.
+    /// The message for configuration files, prefixed with the location.
     pub(crate) fn in_a_file(&self) -> String {
         match self {
             RegistrationError::Body(error) => error.in_a_file(),
-            RegistrationError::Words(words) | RegistrationError::Refused(words) => words.clone(),
+            RegistrationError::Invalid(message) | RegistrationError::Refused(message) => message.clone(),
             RegistrationError::ScriptsOff => {
                 "Scripts are disabled on this agent; to enable, set 'enable_local_script_checks' or \
                                 'enable_script_checks' to true"
                     .to_owned()
             }
-            RegistrationError::In(place, bad) => format!("{place}: {}", bad.in_a_file()),
+            RegistrationError::In(location, bad) => format!("{location}: {}", bad.in_a_file()),
         }
     }
 }
@@ -88,11 +87,10 @@ impl From<DecodeError> for RegistrationError {
     }
 }
 
-fn words(text: impl Into<String>) -> RegistrationError {
-    RegistrationError::Words(text.into())
+fn message(text: impl Into<String>) -> RegistrationError {
+    RegistrationError::Invalid(text.into())
 }
 
-/// A service to register.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Registration {
     pub(crate) id: Text,
@@ -105,7 +103,7 @@ pub(crate) struct Registration {
 pub struct Allowed {
     /// Checks that run programs.
     pub scripts: bool,
-    /// Bytes that are kept of what a check prints, [`OUTPUT_LIMIT`](Self::OUTPUT_LIMIT) at most.
+    /// Bytes of check output that are stored, [`OUTPUT_LIMIT`](Self::OUTPUT_LIMIT) at most.
     pub output_max: usize,
 }
 
@@ -116,9 +114,9 @@ impl Default for Allowed {
 }
 
 impl Allowed {
-    /// More is kept of nothing that a check prints: it must fit into a record.
+    /// Hard limit on check output in bytes: it must fit into a record.
     pub const OUTPUT_LIMIT: usize = 64 << 10;
-    /// All that any agent lets be registered.
+    /// The most permissive setting.
     pub const ALL: Allowed = Allowed { scripts: true, output_max: Self::OUTPUT_LIMIT };
 }
 
@@ -134,14 +132,14 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
     let meta = fields.pairs(&["Meta"])?;
     let weights = weights(&mut fields)?;
     let enable_tag_override = fields.boolean(&["EnableTagOverride", "enable_tag_override"])?;
-    // Clients that fill in whole structures send one without anything in it.
+    // Clients that serialise complete structs send an empty check.
     let mut one = fields.objects(&["Check"])?;
     one.retain(|check| !check.is_blank());
     let alone = one.len() == 1;
-    let named = |key: &str, place| if alone { key.to_owned() } else { format!("{key}[{place}]") };
-    let one = one.into_iter().enumerate().map(|(place, fields)| (named("check", place), fields));
+    let named = |key: &str, location| if alone { key.to_owned() } else { format!("{key}[{location}]") };
+    let one = one.into_iter().enumerate().map(|(location, fields)| (named("check", location), fields));
     let several = fields.objects(&["Checks"])?.into_iter().enumerate();
-    let several = several.map(|(place, fields)| (format!("checks[{place}]"), fields));
+    let several = several.map(|(location, fields)| (format!("checks[{location}]"), fields));
     let checks: Vec<(String, Fields)> = one.chain(several).collect();
     let kind = fields.text(&["Kind"])?;
     for mesh in [&["Proxy"], &["Connect"], &["Token"]] {
@@ -149,30 +147,30 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
     }
     fields.done(NEWER_SERVICE)?;
     if name.is_empty() {
-        return Err(words("Missing service name"));
+        return Err(message("Missing service name"));
     }
     for (what, text) in [("name", &name), ("ID", &id)] {
         if text.chars().any(char::is_control) {
-            return Err(words(format!(
+            return Err(message(format!(
                 "Service {what} {} has control characters, which no path can name",
                 Quoted(text)
             )));
         }
     }
     if matches!(&*address, "0.0.0.0" | "::" | "[::]") {
-        return Err(words("Invalid service address"));
+        return Err(message("Invalid service address"));
     }
     if kind == "connect-proxy" {
-        return Err(words("a connect-proxy needs a service mesh, which is not part of this agent"));
+        return Err(message("a connect-proxy needs a service mesh, which is not part of this agent"));
     }
-    check_meta(&meta).map_err(|what| words(format!("Invalid Service Meta: {what}")))?;
+    check_meta(&meta).map_err(|what| message(format!("Invalid Service Meta: {what}")))?;
     let several = checks.len() > 1;
     let checks = checks
         .into_iter()
         .enumerate()
-        .map(|(place, (key, fields))| {
+        .map(|(location, (key, fields))| {
             let default =
-                if several { format!("service:{id}:{}", place + 1) } else { format!("service:{id}") };
+                if several { format!("service:{id}:{}", location + 1) } else { format!("service:{id}") };
             let spec = check(fields, &["CheckID", "check_id", "ID"], false, allowed)
                 .map_err(|bad| bad.within(&key))?;
             let or = |text: Text, default: String| if text.is_empty() { default.into() } else { text };
@@ -211,7 +209,7 @@ fn port(fields: &mut Fields) -> Result<i64, RegistrationError> {
     match (ports.len(), port) {
         (0, _) => Ok(port),
         (1, 0) => number_of_port(&mut ports.remove(0)),
-        _ => Err(words(
+        _ => Err(message(
             "Ports is not supported by this agent, where an instance has one Port: register a service for each",
         )),
     }
@@ -223,7 +221,7 @@ fn number_of_port(fields: &mut Fields) -> Result<i64, RegistrationError> {
 
 /// A port that DNS can show as it was given; 0: none.
 fn valid_port(port: i64) -> Result<i64, RegistrationError> {
-    let wrong = || words(format!("Invalid Port {port}: a port is a number from 1 to 65535"));
+    let wrong = || message(format!("Invalid Port {port}: a port is a number from 1 to 65535"));
     (0..=65535).contains(&port).then_some(port).ok_or_else(wrong)
 }
 
@@ -241,7 +239,7 @@ fn tagged_addresses(fields: &mut Fields) -> Result<Vec<(String, Address)>, Regis
     Ok(found)
 }
 
-/// An address that is an IP is also known by its family's names.
+/// Adds an IP address to the tagged addresses of its family.
 fn with_own_address(mut tagged: Vec<(String, Address)>, address: &str, port: i64) -> Box<[(Text, Address)]> {
     let names: &[&str] = match address.parse() {
         Ok(IpAddr::V4(_)) => &["lan_ipv4", "wan_ipv4"],
@@ -263,19 +261,19 @@ fn weights(fields: &mut Fields) -> Result<Weights, RegistrationError> {
     let warning = fields.number(&["Warning"])?.unwrap_or(0);
     fields.done(&[])?;
     if passing < 1 {
-        return Err(words("Invalid Weights: Passing must be greater than 0"));
+        return Err(message("Invalid Weights: Passing must be greater than 0"));
     }
     if warning < 0 {
-        return Err(words("Invalid Weights: Warning must be greater or equal than 0"));
+        return Err(message("Invalid Weights: Warning must be greater or equal than 0"));
     }
     let fit = |weight: i64| u16::try_from(weight);
     match (fit(passing), fit(warning)) {
         (Ok(passing), Ok(warning)) => Ok(Weights { passing, warning }),
-        _ => Err(words("Invalid Weights: Weights must be lower or equal than 65535")),
+        _ => Err(message("Invalid Weights: Weights must be lower or equal than 65535")),
     }
 }
 
-/// Whether meta data may be registered; what is wrong with it, if something is.
+/// Validates meta data.
 pub(crate) fn check_meta(meta: &[(String, String)]) -> Result<(), String> {
     if meta.len() > 64 {
         return Err("Node metadata cannot contain more than 64 key/value pairs".into());
@@ -305,17 +303,19 @@ pub(crate) fn pairs(pairs: &[(String, String)]) -> Meta {
     pairs.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect()
 }
 
-/// Reads a check that stands alone. Its ID defaults to its name.
+/// Parses a standalone check. Its ID defaults to its name.
 pub(crate) fn lone_check(fields: Fields, allowed: Allowed) -> Result<CheckSpec, RegistrationError> {
     let spec = check(fields, &["ID", "CheckID", "check_id"], true, allowed).map_err(|bad| match bad {
-        RegistrationError::Words(text) if text.starts_with("Status for checks") => words("Bad check status"),
+        RegistrationError::Invalid(text) if text.starts_with("Status for checks") => {
+            message("Bad check status")
+        }
         other => other,
     })?;
     let id = if spec.id.is_empty() { spec.name.clone() } else { spec.id.clone() };
     Ok(CheckSpec { id, ..spec })
 }
 
-/// What a check asks for, before it is known which of it counts.
+/// The probe fields of a check, before its kind is chosen.
 struct ProbeFields {
     ttl: i64,
     interval: i64,
@@ -328,7 +328,7 @@ struct ProbeFields {
     alias: Option<Action>,
 }
 
-/// Reads a check. One that stands alone is to be `named`.
+/// Parses a check. A standalone check must be `named`.
 fn check(
     mut fields: Fields,
     id: Names,
@@ -340,7 +340,7 @@ fn check(
     let notes = fields.text(&["Notes"])?;
     let service_id = fields.text(&["ServiceID", "service_id"])?;
     let status = fields.text(&["Status"])?;
-    let asked = asked(&mut fields)?;
+    let probe_fields = probe_fields(&mut fields)?;
     let deregister_after =
         fields.nanos(&["DeregisterCriticalServiceAfter", "deregister_critical_service_after"])?;
     let output = fields.number(&["OutputMaxSize", "output_max_size"])?;
@@ -353,24 +353,24 @@ fn check(
     }
     fields.done(NEWER_CHECK)?;
     if named && name.is_empty() {
-        return Err(words("Missing check name"));
+        return Err(message("Missing check name"));
     }
     let status = match &*status {
         "" => None,
         word => Some(
             Health::from_word(word)
-                .ok_or_else(|| words("Status for checks must 'passing', 'warning', 'critical'"))?,
+                .ok_or_else(|| message("Status for checks must 'passing', 'warning', 'critical'"))?,
         ),
     };
     let output_max = match output {
         None | Some(0) => allowed.output_max,
         Some(bytes) => usize::try_from(bytes)
-            .map_err(|_| words("Invalid check: MaxOutputMaxSize must be positive"))?
+            .map_err(|_| message("Invalid check: MaxOutputMaxSize must be positive"))?
             .min(allowed.output_max),
     };
     // Without a lower number, a failing check is critical without having been a warning.
     if before_warning > 0 && before_warning < failures.unwrap_or(0) {
-        return Err(words(
+        return Err(message(
             "Invalid check: FailuresBeforeWarning is not supported by this agent: a check that fails is critical \
              after FailuresBeforeCritical times, and passing until then",
         ));
@@ -382,7 +382,7 @@ fn check(
         notes: notes.as_str().into(),
         service_id: service_id.as_str().into(),
         status,
-        probe: probe(asked, allowed)?,
+        probe: probe(probe_fields, allowed)?,
         success_before_passing: threshold(success),
         failures_before_critical: threshold(failures),
         deregister_after: positive(deregister_after),
@@ -390,7 +390,7 @@ fn check(
     })
 }
 
-fn asked(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
+fn probe_fields(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
     let skip = fields.boolean(&["TLSSkipVerify", "tls_skip_verify"])?;
     let url = fields.text(&["HTTP"])?;
     let (method, header, body) =
@@ -425,26 +425,28 @@ fn asked(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
     })
 }
 
-/// How long an alias looks away, at least.
+/// Minimum interval of an alias check.
 const ALIAS_INTERVAL: Duration = Duration::from_secs(1);
 
-fn probe(asked: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationError> {
-    let invalid = |what: &str| words(format!("Invalid check: {what}"));
-    let scripted = !asked.script.is_empty();
+fn probe(probe_fields: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationError> {
+    let invalid = |what: &str| message(format!("Invalid check: {what}"));
+    let scripted = !probe_fields.script.is_empty();
     let limit = if scripted { Duration::from_secs(30) } else { Duration::from_secs(10) };
-    let timeout = if asked.timeout.is_zero() { limit } else { asked.timeout };
-    if let Some(action) = asked.alias {
-        let interval = positive(asked.interval).max(ALIAS_INTERVAL);
+    let timeout = if probe_fields.timeout.is_zero() { limit } else { probe_fields.timeout };
+    if let Some(action) = probe_fields.alias {
+        let interval = positive(probe_fields.interval).max(ALIAS_INTERVAL);
         return Ok(Probe::Run { interval, timeout, action: Arc::new(action) });
     }
-    if asked.interval != 0 && asked.ttl != 0 {
+    if probe_fields.interval != 0 && probe_fields.ttl != 0 {
         return Err(invalid("Interval and TTL cannot both be specified"));
     }
-    let tcp = (!asked.tcp.is_empty()).then_some(Action::Tcp { address: asked.tcp });
-    let script = scripted.then_some(Action::Script { args: asked.script });
-    // The original's order, should there be several.
-    let action = match (script, asked.http, tcp, asked.grpc) {
-        (Some(_), ..) if asked.docker => return Err(invalid("checks inside containers are not supported")),
+    let tcp = (!probe_fields.tcp.is_empty()).then_some(Action::Tcp { address: probe_fields.tcp });
+    let script = scripted.then_some(Action::Script { args: probe_fields.script });
+    // Consul's precedence, if several kinds are given.
+    let action = match (script, probe_fields.http, tcp, probe_fields.grpc) {
+        (Some(_), ..) if probe_fields.docker => {
+            return Err(invalid("checks inside containers are not supported"));
+        }
         (Some(script), ..) if !allowed.scripts => {
             drop(script);
             return Err(RegistrationError::ScriptsOff);
@@ -452,30 +454,30 @@ fn probe(asked: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationErro
         (script, http, tcp, grpc) => http.or(tcp).or(grpc).or(script),
     };
     match action {
-        Some(_) if asked.interval <= 0 => {
+        Some(_) if probe_fields.interval <= 0 => {
             Err(invalid("Interval must be > 0 for Script, HTTP, or TCP checks"))
         }
         Some(action) => Ok(Probe::Run {
-            interval: positive(asked.interval).max(Duration::from_secs(1)),
+            interval: positive(probe_fields.interval).max(Duration::from_secs(1)),
             timeout,
             action: Arc::new(action),
         }),
-        None if asked.ttl <= 0 => Err(invalid("TTL must be > 0 for TTL checks")),
-        None => Ok(Probe::Ttl(positive(asked.ttl))),
+        None if probe_fields.ttl <= 0 => Err(invalid("TTL must be > 0 for TTL checks")),
+        None => Ok(Probe::Ttl(positive(probe_fields.ttl))),
     }
 }
 
-/// The answer to a client that registers a check which runs a program, where that is not allowed.
+/// The error for a script check while scripts are disabled.
 pub(crate) const SCRIPTS_OFF: &str = "Scripts are disabled on this agent from remote calls; to enable, configure \
                            'enable_script_checks' to true";
 
-/// Reads a service that is this agent's own, with its checks, each of another ID.
+/// Parses a local service with its checks, whose IDs must be distinct.
 pub(crate) fn own_service(fields: Fields, allowed: Allowed) -> Result<Registration, RegistrationError> {
     let registration = service(fields, allowed)?;
     let mut seen = BTreeSet::new();
     match registration.checks.iter().find(|spec| !seen.insert(&spec.id)) {
         Some(spec) => {
-            Err(RegistrationError::Words(format!("Invalid check: CheckID \"{}\" is used twice", spec.id)))
+            Err(RegistrationError::Invalid(format!("Invalid check: CheckID \"{}\" is used twice", spec.id)))
         }
         None => Ok(registration),
     }

@@ -27,8 +27,8 @@ use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
 
-/// Asks the registry; what a client has been told is done can be read.
-pub(super) async fn ask(api: &ConsulApi, command: RegistryCommand) -> Answer {
+/// Runs a registry command. Once it is acknowledged, reads see its effect.
+pub(super) async fn run_command(api: &ConsulApi, command: RegistryCommand) -> Answer {
     match api.directory.node().register(command).await {
         Ok(()) => {
             api.directory.refresh();
@@ -41,7 +41,7 @@ pub(super) async fn ask(api: &ConsulApi, command: RegistryCommand) -> Answer {
 
 pub(super) fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
     match error {
-        // By this answer clients learn that they have to register again.
+        // This status makes clients register again.
         RegistryError::UnknownCheck(_) => {
             Answer::error(api.config.rules.unknown_check_status(), error.to_string())
         }
@@ -67,13 +67,14 @@ pub(super) async fn register_service(api: &ConsulApi, request: &Request) -> Answ
             let replace_checks = params.get("replace-existing-checks").is_some_and(is_on);
             let registration::Registration { id, service, checks } = registration;
             let warnings = warnings(&service);
-            let answer = ask(api, RegistryCommand::Register { id, service, checks, replace_checks }).await;
+            let answer =
+                run_command(api, RegistryCommand::Register { id, service, checks, replace_checks }).await;
             warned(api, answer, warnings)
         }
     }
 }
 
-/// The answer with what is odd about that which was registered; the log has it, too.
+/// Adds warnings about a registration to the response, and logs them.
 pub(super) fn warned(api: &ConsulApi, answer: Answer, warnings: Vec<String>) -> Answer {
     if answer.status != StatusCode::OK {
         return answer;
@@ -84,7 +85,7 @@ pub(super) fn warned(api: &ConsulApi, answer: Answer, warnings: Vec<String>) -> 
     })
 }
 
-/// Whether a parameter that may stand alone is on.
+/// Whether a flag parameter, which needs no value, is true.
 fn is_on(text: &str) -> bool {
     text.is_empty() || go::parse_bool(text) == Some(true)
 }
@@ -96,7 +97,7 @@ pub(super) async fn register_check(api: &ConsulApi, request: &Request) -> Answer
     };
     match read(body) {
         Err(bad) => bad.into(),
-        Ok(spec) => ask(api, RegistryCommand::RegisterCheck(spec)).await,
+        Ok(spec) => run_command(api, RegistryCommand::RegisterCheck(spec)).await,
     }
 }
 
@@ -105,7 +106,7 @@ pub(super) async fn deregister_service(api: &ConsulApi, request: &Request) -> An
     if id.is_empty() {
         return Answer::refused("ServiceID missing");
     }
-    ask(api, RegistryCommand::Deregister(id.as_str().into())).await
+    run_command(api, RegistryCommand::Deregister(id.as_str().into())).await
 }
 
 pub(super) async fn deregister_check(api: &ConsulApi, request: &Request) -> Answer {
@@ -113,7 +114,7 @@ pub(super) async fn deregister_check(api: &ConsulApi, request: &Request) -> Answ
     if id.is_empty() {
         return Answer::refused("CheckID missing");
     }
-    ask(api, RegistryCommand::DeregisterCheck(id.as_str().into())).await
+    run_command(api, RegistryCommand::DeregisterCheck(id.as_str().into())).await
 }
 
 pub(super) async fn pass_check(api: &ConsulApi, request: &Request) -> Answer {
@@ -130,15 +131,15 @@ pub(super) async fn fail_check(api: &ConsulApi, request: &Request) -> Answer {
 
 async fn report(api: &ConsulApi, request: &Request, status: Health) -> Answer {
     let output = request.params.get("note").unwrap_or_default().to_owned();
-    tell(api, &request.argument, status, output).await
+    update_status(api, &request.argument, status, output).await
 }
 
-/// Reports how a check fares.
-async fn tell(api: &ConsulApi, id: &str, status: Health, output: String) -> Answer {
-    ask(api, RegistryCommand::Report { check: id.into(), status, output }).await
+/// Updates the status of a TTL check.
+async fn update_status(api: &ConsulApi, id: &str, status: Health, output: String) -> Answer {
+    run_command(api, RegistryCommand::Report { check: id.into(), status, output }).await
 }
 
-/// How a check fares, in a word, and what came of it.
+/// Parses the status and output of a check update.
 pub(super) fn read_report(body: &[u8]) -> Result<(String, String), DecodeError> {
     let mut fields = read_fields(body)?;
     Ok((fields.text(&["Status"])?, fields.text(&["Output"])?))
@@ -152,7 +153,7 @@ pub(super) async fn update_check(api: &ConsulApi, request: &Request) -> Answer {
     };
     match Health::from_word(&word) {
         None => Answer::bad(format!("Invalid check status: '{word}'")),
-        Some(status) => tell(api, id, status, output).await,
+        Some(status) => update_status(api, id, status, output).await,
     }
 }
 
@@ -177,23 +178,23 @@ async fn maintain(api: &ConsulApi, params: &Params, service: Option<&str>) -> An
         },
     };
     let reason = enable.then(|| params.get("reason").unwrap_or_default().to_owned());
-    ask(api, RegistryCommand::Maintain { service: service.map(Into::into), reason }).await
+    run_command(api, RegistryCommand::Maintain { service: service.map(Into::into), reason }).await
 }
 
-/// Whatever this agent knows of itself, under the catalog's lock.
-fn own<T>(api: &ConsulApi, look: impl FnOnce(&Node) -> T) -> Option<T> {
-    api.directory.catalog().node(api.name()).map(look)
+/// Reads the agent's own node under the catalog's lock.
+fn own<T>(api: &ConsulApi, reader: impl FnOnce(&Node) -> T) -> Option<T> {
+    api.directory.catalog().node(api.name()).map(reader)
 }
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = ListFilter::of(params, selectors::SERVICE)?;
+    let filter = ListFilter::of(params, selectors::SERVICE)?;
     let all = own(api, |node| {
         let services = node.services().filter_map(|shown| {
             let id = &**shown.id();
             let value = json::own_service(id, shown.record().service()?);
-            // That this agent has the store is no registration of a client, who would take it for a stranger's.
-            (id != SERVICE && wanted.passes(&value)).then_some((id, value))
+            // Hide the store's own service: a client would take it for a foreign registration.
+            (id != SERVICE && filter.passes(&value)).then_some((id, value))
         });
         answer::written(&services.collect::<BTreeMap<_, _>>())
     });
@@ -204,7 +205,7 @@ fn one(api: &ConsulApi, id: &str) -> Option<Value> {
     own(api, |node| Some(json::value(&json::own_service(id, node.service(id)?.record().service()?))))?
 }
 
-/// An instance with a hash of what it is; waits for another one if asked to.
+/// An instance with its content hash. With `hash`, blocks until the hash differs.
 pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let Request { params, argument: id, .. } = request;
     let waiting = params.waiting().map_err(Answer::bad)?.and_then(|waiting| match waiting.since {
@@ -230,14 +231,14 @@ pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
     }
 }
 
-/// A hash of an instance as it is shown. It lasts as long as the process.
+/// A hash of an instance's JSON, stable within this process.
 fn content_hash(value: &Value) -> String {
     let mut hasher = DefaultHasher::new();
     value.to_string().hash(&mut hasher);
     format!("{:016x}", hasher.finish())
 }
 
-/// All checks registered here, as this agent knows them now.
+/// The current state of all local checks.
 async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
     let checks = api.directory.node().inspect(|node| {
         let owned = node.checks().map(|it| (it.spec.clone(), it.status, it.output.clone()));
@@ -245,8 +246,9 @@ async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
     });
     let checks = checks.await.unwrap_or_default();
     let known: HashMap<String, Check> = own(api, |node| {
-        let said = node.checks().filter_map(|it| Some((it.id().to_string(), it.record().check()?.clone())));
-        said.collect()
+        let records =
+            node.checks().filter_map(|it| Some((it.id().to_string(), it.record().check()?.clone())));
+        records.collect()
     })
     .unwrap_or_default();
     let shown = checks.into_iter().filter_map(|(spec, status, output)| {
@@ -258,12 +260,12 @@ async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
 
 pub(super) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = ListFilter::of(params, selectors::CHECK)?;
-    let all = own_checks(api).await.into_iter().filter(|(_, check)| wanted.passes(check));
+    let filter = ListFilter::of(params, selectors::CHECK)?;
+    let all = own_checks(api).await.into_iter().filter(|(_, check)| filter.passes(check));
     Ok(Answer::json(all.collect::<Map<String, Value>>().into()))
 }
 
-/// How an instance fares, as a word for load balancers without JSON.
+/// The aggregated health of an instance, also as one word for load balancers without JSON.
 struct Aggregate {
     word: &'static str,
     entry: Value,
@@ -301,8 +303,8 @@ fn status_of(word: &str) -> StatusCode {
     }
 }
 
-/// The answer with its reason in the header; `as_text`: the word alone.
-fn faring(status: StatusCode, word: &str, reason: &str, body: Value, as_text: bool) -> Answer {
+/// A health response with the reason in a header; with `as_text`, the body is only the status word.
+fn health_response(status: StatusCode, word: &str, reason: &str, body: Value, as_text: bool) -> Answer {
     let text = || Answer::new(status, Body::Other("text/plain", word.to_owned().into()));
     let answer = if as_text { text() } else { Answer { status, ..Answer::json(body) } };
     answer.with("x-consul-reason", reason)
@@ -316,10 +318,10 @@ pub(super) async fn health_by_id(api: &ConsulApi, request: &Request) -> Answer {
     let Some(service) = one(api, id) else {
         let body = json!({ "AggregatedStatus": "critical", "Service": null, "Checks": null });
         let reason = format!("ServiceId {id} not found");
-        return faring(StatusCode::NOT_FOUND, "critical", &reason, body, as_text);
+        return health_response(StatusCode::NOT_FOUND, "critical", &reason, body, as_text);
     };
     let Aggregate { word, entry } = aggregate(id, service, &by_instance(&own_checks(api).await));
-    faring(status_of(word), word, word, entry, as_text)
+    health_response(status_of(word), word, word, entry, as_text)
 }
 
 pub(super) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer {
@@ -341,11 +343,11 @@ pub(super) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer
         named.into_iter().flatten().map(|(id, service)| aggregate(&id, service, &checks)).collect();
     if all.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
-        return faring(StatusCode::NOT_FOUND, "critical", &reason, json!([]), as_text);
+        return health_response(StatusCode::NOT_FOUND, "critical", &reason, json!([]), as_text);
     }
     let order = ["passing", "warning", "critical", "maintenance"];
     let rank = |it: &Aggregate| order.iter().position(|word| *word == it.word);
     let word = all.iter().max_by_key(|it| rank(it)).map_or("critical", |it| it.word);
     let body = all.into_iter().map(|it| it.entry).collect();
-    faring(status_of(word), word, word, body, as_text)
+    health_response(status_of(word), word, word, body, as_text)
 }

@@ -1,8 +1,7 @@
-//! Answers kept as they were written out, for as long as nothing of what they show changes.
+//! A cache of encoded responses, each valid until its part of the catalog changes.
 //!
-//! Many clients ask for the same: building an answer costs many times what finding it does. Each answer
-//! is kept with the count at which the part of the catalog that it shows changed last, so that changes
-//! elsewhere do not touch it.
+//! Many clients send the same request, and building a response costs many times a look-up. Each entry carries the index
+//! of its part of the catalog, so that unrelated changes do not invalidate it.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,16 +12,14 @@ use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body};
 
 const ENTRIES_MAX: usize = 4096;
-/// Bytes of all of them as they are written first. Indented and compressed forms, which are kept with them, take up to
-/// some four times as much.
+/// Total bytes of compact responses. Their indented and compressed forms add up to about four times as much.
 const BYTES_MAX: usize = 16 << 20;
-/// Bytes of an answer that is kept.
+/// Maximum bytes of a cached response.
 const ANSWER_MAX: usize = 1 << 20;
 
-/// Bytes of the question to an answer that is kept.
-const ASKED_MAX: usize = 1 << 10;
+/// Maximum bytes of a cache key.
+const KEY_MAX: usize = 1 << 10;
 
-/// The last answers.
 #[derive(Default)]
 pub(super) struct Cache(Mutex<CachedAnswers>);
 
@@ -34,39 +31,39 @@ struct CachedAnswers {
 
 #[derive(Clone)]
 struct Entry {
-    /// What the part of the catalog that it shows had come to, at the latest, when it was built.
+    /// The index of its part of the catalog, read before the response was built.
     stamp: u64,
     headers: Vec<(HeaderName, HeaderValue)>,
     body: Arc<EncodedJson>,
 }
 
 impl Cache {
-    /// What was answered to this, if that is what would be answered now.
-    pub(super) fn get(&self, stamp: u64, asked: &str) -> Option<Answer> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Entry { headers, body, .. } = kept.answers.get(asked).filter(|it| it.stamp == stamp)?.clone();
+    /// The cached response, if it is still current.
+    pub(super) fn get(&self, stamp: u64, key: &str) -> Option<Answer> {
+        let cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Entry { headers, body, .. } = cached.answers.get(key).filter(|it| it.stamp == stamp)?.clone();
         Some(Answer { headers, ..Answer::new(StatusCode::OK, Body::Written(body)) })
     }
 
-    /// Keeps an answer that was built no earlier than at this count, if it is one to keep.
-    pub(super) fn put(&self, stamp: u64, asked: String, answer: &Answer) {
+    /// Stores a response that was built at this index or later, if it is cacheable.
+    pub(super) fn put(&self, stamp: u64, key: String, answer: &Answer) {
         let Body::Written(body) = &answer.body else { return };
         let len = body.plain().len();
-        if answer.status != StatusCode::OK || len > ANSWER_MAX || asked.len() > ASKED_MAX {
+        if answer.status != StatusCode::OK || len > ANSWER_MAX || key.len() > KEY_MAX {
             return;
         }
         let entry = Entry { stamp, headers: answer.headers.clone(), body: body.clone() };
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if kept.answers.get(&asked).is_some_and(|it| it.stamp > stamp) {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if cached.answers.get(&key).is_some_and(|it| it.stamp > stamp) {
             return;
         }
-        if kept.answers.len() >= ENTRIES_MAX || kept.bytes + len > BYTES_MAX {
-            // Those that are asked for come back at once.
-            *kept = CachedAnswers::default();
+        if cached.answers.len() >= ENTRIES_MAX || cached.bytes + len > BYTES_MAX {
+            // Entries in demand are soon cached again.
+            *cached = CachedAnswers::default();
         }
-        kept.bytes += len;
-        if let Some(before) = kept.answers.insert(asked, entry) {
-            kept.bytes -= before.body.plain().len();
+        cached.bytes += len;
+        if let Some(before) = cached.answers.insert(key, entry) {
+            cached.bytes -= before.body.plain().len();
         }
     }
 }
@@ -87,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_kept_until_what_it_shows_changes() {
+    fn a_response_is_cached_until_its_content_changes() {
         let cache = Cache::default();
         cache.put(1, "a".into(), &answer("[1]"));
         cache.put(1, "b".into(), &Answer::bad("no"));
@@ -108,15 +105,15 @@ mod tests {
         }
         let large = "x".repeat(ANSWER_MAX);
         for n in 0..40 {
-            // Each twice: what stood in its place goes.
+            // Each key twice: the second entry replaces the first.
             cache.put(2, format!("large {}", n / 2), &answer(&large));
-            let kept = cache.0.lock().unwrap();
-            assert!(kept.bytes <= BYTES_MAX);
-            assert_eq!(kept.bytes, kept.answers.values().map(|it| it.body.plain().len()).sum::<usize>());
+            let cached = cache.0.lock().unwrap();
+            assert!(cached.bytes <= BYTES_MAX);
+            assert_eq!(cached.bytes, cached.answers.values().map(|it| it.body.plain().len()).sum::<usize>());
         }
         cache.put(2, "too large".into(), &answer(&format!("{large}x")));
         assert!(cache.get(2, "too large").is_none());
-        let long = "x".repeat(ASKED_MAX + 1);
+        let long = "x".repeat(KEY_MAX + 1);
         cache.put(2, long.clone(), &answer("1"));
         assert!(cache.get(2, &long).is_none());
     }

@@ -29,29 +29,29 @@ pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
 
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = ListFilter::of(params, selectors::NODE)?;
+    let filter = ListFilter::of(params, selectors::NODE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
-        let mut nodes: Vec<_> = catalog.nodes().filter(|node| wanted.node(node)).collect();
+        let mut nodes: Vec<_> = catalog.nodes().filter(|node| filter.node(node)).collect();
         near.sort(&mut nodes, |node| node.name());
-        let list = wanted.list(nodes.into_iter().map(|node| json::node(node, &api.registry.datacenter)));
+        let list = filter.list(nodes.into_iter().map(|node| json::node(node, &api.registry.datacenter)));
         (catalog.nodes_index(), list)
     })
 }
 
-/// Whether a service belongs into lists and templates. What agents announce for each other is found by its name alone.
+/// Whether a service appears in lists and templates. The agents' internal services are found only by name.
 pub(super) fn is_shown(service: &str) -> bool {
     service != SERVICE
 }
 
-/// A node in the spelling asked for or, as for services, in any other.
+/// Finds a node by its exact name, or else case-insensitively, like a service.
 pub(super) fn node_named<'a>(catalog: &'a Catalog, name: &str) -> Option<&'a Node> {
     catalog.node(name).or_else(|| catalog.node_in_any_spelling(&name.to_lowercase()))
 }
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
-    let wanted = ListFilter::of(&params.clone().without(&["filter"]), selectors::NODE)?;
+    let filter = ListFilter::of(&params.clone().without(&["filter"]), selectors::NODE)?;
     read(api, params, |catalog| {
         let index = catalog.services_index();
         if !params.has("node-meta") {
@@ -61,17 +61,17 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
                 all.map(|(name, tags)| (&***name, words(tags.iter().copied()))).collect();
             return (index, answer::written(&all));
         }
-        // Only those on nodes that have what is asked for.
+        // Only services on nodes with the requested meta data.
         let mut found = BTreeMap::new();
         for name in catalog.services().into_keys().filter(|name| is_shown(name)) {
             let mut tags: Vec<&Text> = catalog
                 .service(name)
-                .filter(|it| wanted.node(it.node))
+                .filter(|it| filter.node(it.node))
                 .flat_map(|it| &it.service.tags)
                 .collect();
             tags.sort();
             tags.dedup();
-            if catalog.service(name).any(|it| wanted.node(it.node)) {
+            if catalog.service(name).any(|it| filter.node(it.node)) {
                 found.insert(&**name, words(tags.into_iter()));
             }
         }
@@ -84,12 +84,12 @@ pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
     if name.is_empty() {
         return Err(Answer::bad("Missing service name"));
     }
-    let wanted = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
+    let filter = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
-        let mut found: Vec<_> = catalog.service(name).filter(|it| wanted.instance(it)).collect();
+        let mut found: Vec<_> = catalog.service(name).filter(|it| filter.instance(it)).collect();
         near.sort(&mut found, |it| it.node.name());
-        let list = wanted.list(found.iter().map(|it| json::catalog_service(it, &api.registry.datacenter)));
+        let list = filter.list(found.iter().map(|it| json::catalog_service(it, &api.registry.datacenter)));
         (catalog.service_index(name), list)
     })
 }
@@ -124,7 +124,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
     if name.is_empty() {
         return Err(Answer::bad("Missing node name"));
     }
-    let wanted = ListFilter::of(params, selectors::SERVICE)?;
+    let filter = ListFilter::of(params, selectors::SERVICE)?;
     read(api, params, |catalog| {
         let Some(node) = node_named(catalog, name) else {
             return (catalog.node_index(name), answer::written(&()));
@@ -132,7 +132,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
         let index = catalog.node_index(node.name());
         let services = node.services().filter(|shown| is_shown(shown.id())).filter_map(|shown| {
             let entry = json::service(shown, shown.record().service()?);
-            wanted.passes(&entry).then_some((&**shown.id(), entry))
+            filter.passes(&entry).then_some((&**shown.id(), entry))
         });
         let services = if as_list {
             let list: Vec<_> = services.map(|(_, entry)| entry).collect();
@@ -173,8 +173,8 @@ pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<A
     }
     health_checks(api, params, |catalog| {
         let checks = match (state.as_str(), Health::from_word(state)) {
-            ("any", _) => json::checks_faring(catalog, None),
-            (_, Some(health)) => json::checks_faring(catalog, Some(health)),
+            ("any", _) => json::checks_with_status(catalog, None),
+            (_, Some(health)) => json::checks_with_status(catalog, Some(health)),
             _ => Vec::new(),
         };
         (catalog.checks_index(), checks)
@@ -186,12 +186,12 @@ fn health_checks(
     params: &Params,
     checks: impl for<'a> Fn(&'a Catalog) -> (u64, Vec<CheckEntry<'a>>),
 ) -> Result<Answer, Answer> {
-    let wanted = ListFilter::of(params, selectors::CHECK)?;
+    let filter = ListFilter::of(params, selectors::CHECK)?;
     read(api, params, |catalog| {
         let (index, checks) = checks(catalog);
-        let on_wanted_node =
-            |check: &CheckEntry<'_>| catalog.node(check.node).is_some_and(|node| wanted.node(node));
-        (index, wanted.list(checks.into_iter().filter(on_wanted_node)))
+        let on_matching_node =
+            |check: &CheckEntry<'_>| catalog.node(check.node).is_some_and(|node| filter.node(node));
+        (index, filter.list(checks.into_iter().filter(on_matching_node)))
     })
 }
 
@@ -206,17 +206,17 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
         Some("") => true,
         Some(text) => go::parse_bool(text).ok_or_else(|| Answer::bad("Invalid value for ?passing"))?,
     };
-    let wanted = ListFilter::of(params, selectors::HEALTH_SERVICE)?;
+    let filter = ListFilter::of(params, selectors::HEALTH_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
         let mut found: Vec<_> = catalog
             .service(name)
-            .filter(|it| wanted.instance(it) && (!passing || it.health() == Health::Passing))
+            .filter(|it| filter.instance(it) && (!passing || it.health() == Health::Passing))
             .collect();
         near.sort(&mut found, |it| it.node.name());
         let datacenter = &*api.registry.datacenter;
-        if wanted.has_filter() {
-            found.retain(|it| wanted.passes(&json::health(it, datacenter)));
+        if filter.has_filter() {
+            found.retain(|it| filter.passes(&json::health(it, datacenter)));
         }
         let list = api.parts.health(&found, datacenter, params.has("registered-at"));
         (catalog.service_index(name), list)

@@ -1,5 +1,4 @@
-//! Reading the catalog: what all such endpoints have in common. Filters, nearness, waiting for a
-//! change, and the header lines that say which state was read
+//! Shared by all catalog reads: filters, sorting by distance, blocking queries and index headers
 //! (`adapters/agent/docs/http.md#blocking-queries`).
 
 use std::time::Duration;
@@ -18,32 +17,31 @@ use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body, WRITABLE};
 use crate::web::params::Params;
 
-/// The header line with the count at which what was read changed last.
+/// The header with the index of the last change to the result.
 const INDEX: &str = "x-consul-index";
 
-/// Before a client is answered that comes from another agent. One whose requests go to several agents in turn, as behind a
-/// load balancer, would send them without end.
+/// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What an endpoint reads at one moment: the count at which it changed last, and the answer as JSON.
+/// The index of the last change, and the JSON body.
 pub(super) type Read = (u64, Bytes);
 
-/// Reads.
+/// Reads the catalog once.
 ///
 /// # Errors
-/// The answer to parameters that contradict one another.
+/// The parameters contradict each other.
 pub(super) fn read(
     api: &ConsulApi,
     params: &Params,
-    look: impl FnOnce(&Catalog) -> Read,
+    reader: impl FnOnce(&Catalog) -> Read,
 ) -> Result<Answer, Answer> {
     let consistency = params.consistency().map_err(Answer::bad)?;
-    Ok(with_headers(look(&api.directory.catalog()), consistency))
+    Ok(with_headers(reader(&api.directory.catalog()), consistency))
 }
 
-/// Reads, and reads again after each change of a part of the catalog, until there is something newer than the client knows
-/// or its time is over. An index that the catalog has not reached is another agent's, or an earlier run's: such a client is
-/// answered at once, as nobody knows what it has seen.
+/// Runs a blocking query: reads again after each change of a part of the catalog, until the index passes the client's
+/// or the wait ends. An index that the catalog has not reached comes from another agent or an earlier run; such a query
+/// returns at once, since the client's state is unknown.
 pub(super) async fn wait<F: Future<Output = Answer>>(
     api: &ConsulApi,
     watch: Watch,
@@ -51,7 +49,7 @@ pub(super) async fn wait<F: Future<Output = Answer>>(
     end: Instant,
     now: impl Fn() -> F,
 ) -> Answer {
-    // Before the first look, so that no change is missed between looking and waiting.
+    // Subscribe before the first read, so that no change is missed.
     let mut changed = api.directory.watch(watch);
     let mut since = since;
     if since > api.directory.catalog().index() {
@@ -74,13 +72,13 @@ fn index_of(answer: &Answer) -> Option<u64> {
     value.to_str().ok()?.parse().ok()
 }
 
-/// What was read, with the header lines that say so.
+/// A response with the index and consistency headers.
 pub(super) fn with_headers((index, json): Read, consistency: &str) -> Answer {
     state(index.max(1), Body::Written(EncodedJson::new(json)))
         .with("x-consul-effective-consistency", consistency)
 }
 
-/// An answer that says which state of the catalog it shows.
+/// A response that carries the catalog's index.
 pub(super) fn state(index: u64, body: Body) -> Answer {
     Answer::new(StatusCode::OK, body)
         .with(INDEX, index)
@@ -88,7 +86,7 @@ pub(super) fn state(index: u64, body: Body) -> Answer {
         .with("x-consul-lastcontact", "0")
 }
 
-/// What a client wants to see of a list.
+/// The client's criteria for list entries.
 pub(super) struct ListFilter {
     filter: Filter,
     node_meta: Vec<(String, String)>,
@@ -96,10 +94,10 @@ pub(super) struct ListFilter {
 }
 
 impl ListFilter {
-    /// Reads it from the parameters.
+    /// Parses the filter parameters.
     ///
     /// # Errors
-    /// The answer to a filter that is none.
+    /// The filter is invalid.
     pub(super) fn of(params: &Params, fields: schema::Fields) -> Result<Self, Answer> {
         let text = params.get("filter").unwrap_or_default();
         let filter = Filter::new(text, fields).map_err(|error| Answer::refused(error.to_string()))?;
@@ -114,19 +112,19 @@ impl ListFilter {
         })
     }
 
-    /// Whether a node has the meta data asked for.
+    /// Whether a node has the requested meta data.
     pub(super) fn node(&self, node: &Node) -> bool {
         let has = |key: &str, value: &str| json::meta(node).any(|entry| entry == (key, value));
         self.node_meta.iter().all(|(key, value)| has(key, value))
     }
 
-    /// Whether an instance has the tags asked for, on a node with the meta data asked for.
+    /// Whether an instance has the requested tags, and its node the requested meta data.
     pub(super) fn instance(&self, instance: &Instance<'_>) -> bool {
-        let has = |wanted: &String| instance.service.tags.iter().any(|tag| tag.to_lowercase() == *wanted);
+        let has = |required: &String| instance.service.tags.iter().any(|tag| tag.to_lowercase() == *required);
         self.node(instance.node) && self.tags.iter().all(has)
     }
 
-    /// Those of a list that pass the filter, written out.
+    /// Encodes the entries that pass the filter.
     pub(super) fn list<T: Serialize>(&self, entries: impl IntoIterator<Item = T>) -> Bytes {
         let mut out = Vec::with_capacity(1024);
         for entry in entries.into_iter().filter(|entry| self.passes(entry)) {

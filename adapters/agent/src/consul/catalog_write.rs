@@ -1,6 +1,5 @@
-//! `/v1/catalog/register` and `/v1/catalog/deregister` (`adapters/agent/docs/http.md#catalog`).
-//! This agent becomes the owner of nodes that are no agents; what is written about an agent goes to
-//! that one, which decides.
+//! `/v1/catalog/register` and `/v1/catalog/deregister` (`adapters/agent/docs/http.md#catalog`). This agent becomes the
+//! owner of external nodes; a write about another agent is forwarded to it.
 
 use serde_json::json;
 use tidings_core::Status;
@@ -10,15 +9,15 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::{Service, Text};
 
 use super::ConsulApi;
-use super::agent_service::{ask, warned};
+use super::agent_service::{run_command, warned};
 use crate::catalog::decode::{self, DecodeError, Fields, positive};
 use crate::catalog::registration::{self, Allowed, RegistrationError};
 use crate::catalog::{warning_of, warnings};
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
-fn refused(words: &str) -> RegistrationError {
-    RegistrationError::Refused(words.into())
+fn refused(message: &str) -> RegistrationError {
+    RegistrationError::Refused(message.into())
 }
 
 pub(super) async fn register(api: &ConsulApi, request: &Request) -> Answer {
@@ -33,7 +32,7 @@ pub(super) async fn register(api: &ConsulApi, request: &Request) -> Answer {
     let write = Write { node: as_spelt(api, write.node), ..write };
     let service = write.service.iter().flat_map(|(_, service)| warnings(service));
     let warnings = write.info.iter().filter_map(|info| warning_of(&info.address)).chain(service).collect();
-    warned(api, truth(ask(api, RegistryCommand::Write(write)).await), warnings)
+    warned(api, true_on_success(run_command(api, RegistryCommand::Write(write)).await), warnings)
 }
 
 pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Answer {
@@ -47,7 +46,7 @@ pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Answer {
     }
     let erase = Erase { node: as_spelt(api, erase.node), ..erase };
     if erase.what != Erased::Node || !has_failed(api, &erase.node) {
-        return truth(ask(api, RegistryCommand::Erase(erase)).await);
+        return true_on_success(run_command(api, RegistryCommand::Erase(erase)).await);
     }
     // It cannot leave by itself any more.
     match api.control.force_leave(erase.node.to_string(), false).await {
@@ -56,7 +55,7 @@ pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Answer {
     }
 }
 
-/// The name of a node as it is known: names are the same in small and in large letters.
+/// A node's name in the catalog's letter case. Names are case-insensitive.
 pub(super) fn as_spelt(api: &ConsulApi, name: Text) -> Text {
     let catalog = api.directory.catalog();
     if catalog.node(&name).is_some() {
@@ -69,15 +68,15 @@ fn has_failed(api: &ConsulApi, node: &str) -> bool {
     api.control.node().view().get(node).is_some_and(|member| member.status() == Status::Failed)
 }
 
-/// Success is said in words here.
-fn truth(answer: Answer) -> Answer {
+/// These endpoints report success with the body `true`.
+fn true_on_success(answer: Answer) -> Answer {
     match answer.body {
         Body::Empty => Answer::json(json!(true)),
         _ => answer,
     }
 }
 
-/// The data centre asked for, and what is to be written there.
+/// Parses the data centre and the write.
 pub(super) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationError> {
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     let (id, node, address) = (fields.text(&["ID"])?, fields.text(&["Node"])?, fields.text(&["Address"])?);
@@ -123,15 +122,15 @@ fn check_id(id: &str) -> Result<(), RegistrationError> {
     if id.len() != 36 {
         return wrong("uuid string is wrong length");
     }
-    let fits = |(place, byte): (usize, u8)| match place {
+    let fits = |(index, byte): (usize, u8)| match index {
         8 | 13 | 18 | 23 => byte == b'-',
         _ => byte.is_ascii_hexdigit(),
     };
     if id.bytes().enumerate().all(fits) { Ok(()) } else { wrong("uuid is improperly formatted") }
 }
 
-/// As at an agent, but the name has another key, and weights of zero, which clients send that were given
-/// none, are the usual ones.
+/// Parses a service as for an agent, except that the name has another key, and zero weights (which clients send for
+/// none) mean the defaults.
 fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationError> {
     let name = fields.text(&["Service", "Name"])?;
     let weights = fields.object(&["Weights"])?.filter(|weights| !weights.is_blank());
@@ -147,26 +146,26 @@ fn external_service(mut fields: Fields) -> Result<(Text, Service), RegistrationE
     let read = registration::service(Fields::from_map(map), Allowed::default());
     let read = read.map_err(|bad| match bad {
         // Consul answers 500 to what it refuses here; ports it does not check.
-        RegistrationError::Words(words) if !words.starts_with("Invalid Port") => {
-            RegistrationError::Refused(words)
+        RegistrationError::Invalid(message) if !message.starts_with("Invalid Port") => {
+            RegistrationError::Refused(message)
         }
         other => other,
     })?;
     let tagged = read.service.tagged_addresses;
-    // The names of the family are an agent's doing.
+    // Only agents add the per-family tagged addresses.
     let given = |name: &Text| !matches!(&**name, "lan_ipv4" | "wan_ipv4" | "lan_ipv6" | "wan_ipv6");
     let tagged_addresses = tagged.into_iter().filter(|(name, _)| given(name)).collect();
     Ok((read.id, Service { tagged_addresses, ..read.service }))
 }
 
-/// Of the instance it is about, name and tags are known where it is registered.
+/// Parses a check. The owner fills in the name and tags of its instance.
 fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError> {
     let (id, name) = (fields.text(&["CheckID", "ID", "check_id"])?, fields.text(&["Name"])?);
     let id = if id.is_empty() { name.clone() } else { id };
     let status = match &*fields.text(&["Status"])? {
         "" => Health::Critical,
         word => Health::from_word(word)
-            .ok_or_else(|| RegistrationError::Words(format!("Invalid check status: '{word}'")))?,
+            .ok_or_else(|| RegistrationError::Invalid(format!("Invalid check status: '{word}'")))?,
     };
     let service_id = fields.text(&["ServiceID", "service_id"])?;
     let (notes, output) = (fields.text(&["Notes"])?, fields.text(&["Output"])?);
@@ -193,7 +192,7 @@ fn external_check(mut fields: Fields) -> Result<(Text, Check), RegistrationError
     Ok((id.as_str().into(), check))
 }
 
-/// What kind of check a definition makes, as its author did not say.
+/// Infers a check's type from its definition.
 fn kind_of(definition: &Definition) -> &'static str {
     match definition {
         it if it.interval.is_zero() => "",
@@ -225,7 +224,7 @@ fn definition(mut fields: Fields) -> Result<Box<Definition>, DecodeError> {
     }))
 }
 
-/// The data centre asked for, and what is to be removed there.
+/// Parses the data centre and the removal.
 pub(super) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationError> {
     let read = |body| -> Result<_, DecodeError> {
         let mut fields = Fields::of(decode::body(body)?, &[])?;

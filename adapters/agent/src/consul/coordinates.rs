@@ -10,7 +10,7 @@ use tidings_core::Coordinate;
 use tokio::time::Instant;
 
 use super::catalog_write::as_spelt;
-use super::external_coordinates::TOLD_MAX;
+use super::external_coordinates::EXTERNAL_MAX;
 use super::{ConsulApi, catalog_read, json};
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
@@ -19,11 +19,10 @@ use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
 
-/// Time between two looks at all coordinates, which requests that wait share: coordinates move with every
-/// probe, without a notice.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// Interval at which blocking queries, together, poll the coordinates. These change with every probe, without notice.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Takes the coordinate of a node that is no member; members measure their own.
+/// Sets the coordinate of an external node; members measure their own.
 pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let body = &request.body;
     let (node, coordinate) = read(body).map_err(Answer::from)?;
@@ -31,12 +30,12 @@ pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
         let view = api.control.node().view();
         api.directory.catalog().node(name).is_some() && view.get(name).is_none()
     };
-    // That of an unknown node is dropped.
+    // The coordinate of an unknown node is dropped.
     if external(&node) {
         api.positions.retain(external);
         if !api.positions.put(node, coordinate) {
             return Err(Answer::refused(format!(
-                "this agent keeps the coordinates of {TOLD_MAX} nodes and no more"
+                "this agent stores the coordinates of {EXTERNAL_MAX} nodes at most"
             )));
         }
     }
@@ -46,26 +45,26 @@ pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
 pub(super) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationError> {
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     let node = fields.text(&["Node"])?;
-    let mut told = fields.object(&["Coord"])?.unwrap_or_default();
+    let mut reported = fields.object(&["Coord"])?.unwrap_or_default();
     let number = |value: Option<Value>| value.as_ref().map_or(Some(0.0), Value::as_f64);
-    let vec = told.take(&["Vec"]).unwrap_or_default();
+    let vec = reported.take(&["Vec"]).unwrap_or_default();
     let vec: Option<Vec<f64>> = vec.as_array().and_then(|list| list.iter().map(Value::as_f64).collect());
     let incompatible = || RegistrationError::Refused("incompatible coordinate".to_owned());
     let coordinate = Coordinate {
         vec: vec.and_then(|vec| vec.try_into().ok()).ok_or_else(incompatible)?,
-        error: number(told.take(&["Error"])).ok_or_else(incompatible)?,
-        adjustment: number(told.take(&["Adjustment"])).ok_or_else(incompatible)?,
-        height: number(told.take(&["Height"])).ok_or_else(incompatible)?,
+        error: number(reported.take(&["Error"])).ok_or_else(incompatible)?,
+        adjustment: number(reported.take(&["Adjustment"])).ok_or_else(incompatible)?,
+        height: number(reported.take(&["Height"])).ok_or_else(incompatible)?,
     };
     Ok((node, coordinate))
 }
 
 /// The coordinates of these nodes, of those that have one.
 async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<Value> {
-    let told = api.positions.all();
+    let reported = api.positions.all();
     let found = api.control.node().inspect(move |node| {
         let of = |name: String| {
-            let known = node.coordinate(&name).or_else(|| told.get(&name).copied());
+            let known = node.coordinate(&name).or_else(|| reported.get(&name).copied());
             Some((known?, name))
         };
         names.into_iter().filter_map(of).collect::<Vec<_>>()
@@ -74,12 +73,12 @@ async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<Value> {
     found.map(|(it, name)| json!({ "Node": name, "Segment": "", "Coord": json::coordinate(&it) })).collect()
 }
 
-/// All coordinates, and their index. What was seen within `fresh` will do.
-async fn current(api: &ConsulApi, fresh: Duration) -> (u64, Bytes) {
+/// All coordinates and their index, cached for up to `max_age`.
+async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
     let latest = || api.positions.latest.lock().unwrap_or_else(PoisonError::into_inner);
     {
         let latest = latest();
-        if latest.at.is_some_and(|at| at.elapsed() < fresh) {
+        if latest.at.is_some_and(|at| at.elapsed() < max_age) {
             return (latest.index, latest.all.clone());
         }
     }
@@ -98,21 +97,21 @@ async fn current(api: &ConsulApi, fresh: Duration) -> (u64, Bytes) {
     (latest.index, all)
 }
 
-/// The coordinates now, or once they are others than the client knows.
+/// The coordinates; a blocking query waits until they change.
 async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answer> {
     let waiting = params.waiting().map_err(Answer::bad)?;
-    let mut fresh = Duration::ZERO;
+    let mut max_age = Duration::ZERO;
     let known = waiting.and_then(|waiting| match waiting.since {
         Since::Index(index) => Some((index, waiting.end())),
         Since::Hash(_) => None,
     });
     loop {
-        let (index, all) = current(api, fresh).await;
+        let (index, all) = current(api, max_age).await;
         match known {
-            // A later one is another agent's.
+            // A higher index is another agent's.
             Some((known, end)) if known == index && Instant::now() < end => {
-                tokio::time::sleep_until(end.min(Instant::now() + LOOK_AGAIN)).await;
-                fresh = LOOK_AGAIN / 2;
+                tokio::time::sleep_until(end.min(Instant::now() + POLL_INTERVAL)).await;
+                max_age = POLL_INTERVAL / 2;
             }
             _ => return Ok((index, all)),
         }

@@ -1,7 +1,7 @@
-//! Entries of instances with their nodes and checks, kept as they were written out.
+//! A cache of encoded health entries: an instance with its node and checks.
 //!
-//! When one instance changes, or a question differs a little from the last one, an answer is put together from entries
-//! that are written already: copying one costs a fraction of writing it.
+//! When one instance changes, or a request differs slightly from the last, the response is assembled from cached
+//! entries: copying one costs a fraction of encoding it.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hasher as _};
@@ -40,16 +40,16 @@ struct Part {
 impl EntryCache {
     /// The health of these instances, as a list in JSON. `with_times`: each entry has `RegisteredAt` as well.
     pub(super) fn health(&self, instances: &[Instance<'_>], datacenter: &str, with_times: bool) -> Bytes {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut out = Vec::with_capacity(2048 * instances.len() + 2);
         out.push(b'[');
         for instance in instances {
             if out.len() > 1 {
                 out.push(b',');
             }
-            kept.write(&mut out, instance, datacenter);
+            cached.write(&mut out, instance, datacenter);
             if with_times {
-                // In place of the entry's closing brace, so that both forms share the cached entries.
+                // Replace the entry's closing brace, so that both forms share the cached entries.
                 out.pop();
                 write!(out, r#","RegisteredAt":{}}}"#, instance.shown.record().registered_at())
                     .expect(WRITABLE);
@@ -73,7 +73,7 @@ impl CachedEntries {
         serde_json::to_writer(&mut *out, &json::health(instance, datacenter)).expect(WRITABLE);
         let json = Bytes::copy_from_slice(&out[begin..]);
         if self.bytes + json.len() > BYTES_MAX {
-            // Those that are asked for come back at once.
+            // Entries in demand are soon cached again.
             (self.entries, self.bytes) = (HashMap::default(), 0);
         }
         self.bytes += json.len();
@@ -83,7 +83,7 @@ impl CachedEntries {
         }
     }
 
-    /// Differs after every change of the node, the instance, or a check of either. Each change has a count of its own.
+    /// Differs after every change of the node, the instance, or a check of either. Each change has its own index.
     fn version(&self, instance: &Instance<'_>) -> u64 {
         let Instance { node, shown, .. } = instance;
         let mut hasher = self.hashes.build_hasher();
@@ -92,7 +92,7 @@ impl CachedEntries {
         }
         for checks in ["", &**shown.id()] {
             node.checks_of(checks).for_each(|check| hasher.write_u64(check.modified));
-            // Where the node's end: it is no count.
+            // Ends the node's part: 0 is never an index.
             hasher.write_u64(0);
         }
         hasher.finish()

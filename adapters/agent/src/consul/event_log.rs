@@ -1,5 +1,5 @@
-//! The last user events that were fired through Consul's API, and how they travel: as the original's do, as
-//! user events of Serf whose name begins with `consul:event:` (`adapters/agent/docs/http.md#events`).
+//! Recent events fired through Consul's API, and their wire format: as in Consul, Serf user events whose name begins
+//! with `consul:event:` (`adapters/agent/docs/http.md#events`).
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,14 +16,13 @@ use tokio::sync::watch;
 
 use crate::catalog::LiveCatalog;
 
-/// What stands before a name in gossip.
+/// The prefix of event names in gossip.
 pub(super) const PREFIX: &str = "consul:event:";
-/// Events remembered; the oldest go first.
-const KEPT: usize = 256;
+/// Events retained; the oldest are dropped first.
+const EVENTS_MAX: usize = 256;
 
 const NAMES: [&str; 7] = ["ID", "Name", "Payload", "NodeFilter", "ServiceFilter", "TagFilter", "Version"];
 
-/// An event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fired {
     pub(super) id: String,
@@ -48,7 +47,7 @@ impl Fired {
         out
     }
 
-    /// What another agent fired; `None`: it is nothing of the kind.
+    /// Decodes another agent's event; `None` if it is not a Consul event.
     fn decode(event: &UserEvent) -> Option<Fired> {
         event.name.strip_prefix(PREFIX)?;
         let mut fired = Fired { ltime: event.ltime.0, ..Fired::default() };
@@ -82,7 +81,7 @@ impl Fired {
         })
     }
 
-    /// Whether it is meant for this agent.
+    /// Whether the event's filters select this agent.
     fn is_for(&self, directory: &LiveCatalog) -> bool {
         let me = &directory.node().config().name;
         if !compile(&self.node).is_ok_and(|filter| filter.is_match(me.as_bytes())) {
@@ -91,7 +90,7 @@ impl Fired {
         if self.service.is_empty() {
             return true;
         }
-        // Once, and not for each service: the node waits for this.
+        // Compile once, not per service: the node waits for this.
         let (Ok(service), Ok(tag)) = (compile(&self.service), compile(&self.tag)) else { return false };
         let catalog = directory.catalog();
         catalog.node(me).is_some_and(|node| {
@@ -104,7 +103,7 @@ impl Fired {
     }
 }
 
-/// For the fuzz target: what can be read is written and read the same.
+/// For the fuzz target: a decoded event must round-trip.
 pub(super) fn reread(payload: &[u8]) {
     let event = |payload: &[u8]| UserEvent {
         ltime: LamportTime(7),
@@ -122,52 +121,52 @@ pub(super) fn reread(payload: &[u8]) {
 pub(super) struct EventLog(Arc<Inner>);
 
 struct Inner {
-    kept: Mutex<VecDeque<Fired>>,
-    news: watch::Sender<()>,
+    recent: Mutex<VecDeque<Fired>>,
+    changed: watch::Sender<()>,
 }
 
 impl EventLog {
     pub(super) fn new() -> Self {
-        EventLog(Arc::new(Inner { kept: Mutex::default(), news: watch::Sender::new(()) }))
+        EventLog(Arc::new(Inner { recent: Mutex::default(), changed: watch::Sender::new(()) }))
     }
 
-    fn kept(&self) -> MutexGuard<'_, VecDeque<Fired>> {
-        self.0.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn recent(&self) -> MutexGuard<'_, VecDeque<Fired>> {
+        self.0.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Is told of each event that comes from now on.
+    /// Subscribes to new events.
     pub(super) fn subscribe(&self) -> watch::Receiver<()> {
-        self.0.news.subscribe()
+        self.0.changed.subscribe()
     }
 
-    /// Takes events until the node ends.
+    /// Records events until the node stops.
     pub(super) async fn follow(self, directory: LiveCatalog) {
         let mut events = directory.node().subscribe();
         while let Some(notice) = events.next().await {
             let Notice::Event(event) = notice else { continue };
             let Event::User(event) = &*event else { continue };
             if let Some(fired) = Fired::decode(event).filter(|fired| fired.is_for(&directory)) {
-                let mut kept = self.kept();
-                if kept.len() == KEPT {
-                    kept.pop_front();
+                let mut recent = self.recent();
+                if recent.len() == EVENTS_MAX {
+                    recent.pop_front();
                 }
-                kept.push_back(fired);
-                drop(kept);
-                self.0.news.send_replace(());
+                recent.push_back(fired);
+                drop(recent);
+                self.0.changed.send_replace(());
             }
         }
     }
 
-    /// The events of a name, or all; and the index that stands for the last of them.
+    /// The events with this name, or all, and the index of the last one.
     pub(super) fn read(&self, name: &str) -> (u64, Value) {
-        let kept = self.kept();
-        let wanted: Vec<&Fired> = kept.iter().filter(|it| name.is_empty() || it.name == name).collect();
-        let index = wanted.last().map_or(1, |last| index_of(&last.id));
-        (index, wanted.into_iter().map(Fired::shown).collect())
+        let recent = self.recent();
+        let matching: Vec<&Fired> = recent.iter().filter(|it| name.is_empty() || it.name == name).collect();
+        let index = matching.last().map_or(1, |last| index_of(&last.id));
+        (index, matching.into_iter().map(Fired::shown).collect())
     }
 }
 
-/// A number that stands for an event: of its ID's digits, so that it is the same at every agent.
+/// Derives an event's index from its ID, so that it is the same at every agent.
 fn index_of(id: &str) -> u64 {
     let digits: String = id.chars().filter(char::is_ascii_hexdigit).take(16).collect();
     u64::from_str_radix(&digits, 16).unwrap_or(0).max(2)

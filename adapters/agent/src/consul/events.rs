@@ -43,18 +43,18 @@ pub(super) async fn list(api: &ConsulApi, request: &Request) -> Answer {
     let name = params.get("name").unwrap_or_default();
     let waiting = match params.waiting() {
         Ok(waiting) => waiting,
-        Err(words) => return Answer::bad(words),
+        Err(message) => return Answer::bad(message),
     };
     let known = waiting.and_then(|waiting| match waiting.since {
         Since::Index(index) => Some((index, Instant::now() + waiting.wait)),
         Since::Hash(_) => None,
     });
-    let mut news = api.events.subscribe();
+    let mut changed = api.events.subscribe();
     loop {
         let (index, events) = api.events.read(name);
         let over = match known {
             Some((known, end)) if known == index => {
-                !matches!(tokio::time::timeout_at(end, news.changed()).await, Ok(Ok(())))
+                !matches!(tokio::time::timeout_at(end, changed.changed()).await, Ok(Ok(())))
             }
             _ => true,
         };

@@ -1,4 +1,4 @@
-//! Coordinates of nodes that are no members, and what all coordinates were at the last look.
+//! Coordinates of external nodes, and the last polled state of all coordinates.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -7,41 +7,41 @@ use bytes::Bytes;
 use tidings_core::Coordinate;
 use tokio::time::Instant;
 
-/// Nodes whose coordinates may have been told.
-pub(super) const TOLD_MAX: usize = 16 << 10;
+/// Maximum external nodes with a coordinate.
+pub(super) const EXTERNAL_MAX: usize = 16 << 10;
 
-/// The coordinates of nodes that are no members, as this agent was told them. They go with the process.
+/// The coordinates that clients have set for external nodes. They are not persisted.
 #[derive(Default)]
 pub(super) struct ExternalCoordinates {
-    told: Mutex<BTreeMap<String, Coordinate>>,
+    reported: Mutex<BTreeMap<String, Coordinate>>,
     pub(super) latest: Mutex<Latest>,
 }
 
-/// All coordinates at the last look.
+/// All coordinates at the last poll.
 #[derive(Default)]
 pub(super) struct Latest {
     pub(super) at: Option<Instant>,
-    /// Grows with every change that a look finds, from the time of day in milliseconds.
+    /// Starts at the wall-clock time in milliseconds, and grows when a poll finds a change.
     pub(super) index: u64,
     pub(super) all: Bytes,
 }
 
 impl ExternalCoordinates {
     pub(super) fn all(&self) -> BTreeMap<String, Coordinate> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.reported.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(super) fn put(&self, node: String, coordinate: Coordinate) -> bool {
-        let mut all = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        let fits = all.len() < TOLD_MAX || all.contains_key(&node);
+        let mut all = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let fits = all.len() < EXTERNAL_MAX || all.contains_key(&node);
         if fits {
             all.insert(node, coordinate);
         }
         fits
     }
 
-    /// Forgets those of nodes that are not known.
+    /// Drops the coordinates of unknown nodes.
     pub(super) fn retain(&self, known: impl Fn(&str) -> bool) {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner).retain(|node, _| known(node));
+        self.reported.lock().unwrap_or_else(PoisonError::into_inner).retain(|node, _| known(node));
     }
 }

@@ -1,4 +1,4 @@
-//! Requests about the store that agents without one pass on to this one (`store::elsewhere`).
+//! Serves store requests that agents without a store forward to this one (`store::forward`).
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use crate::log::ConditionLog;
 use crate::store::StoreError;
 use crate::store::forward::{read_request, waiting_max, write_answer};
 
-/// Requests of others that wait for a change. Beside them there is always room for those that are answered at once.
+/// Forwarded blocking queries. Their limit always leaves room for non-blocking requests.
 struct Waiting {
     max: usize,
     permits: Semaphore,
     conditions: ConditionLog,
 }
 
-/// Answers until it is aborted. Clients have shown the agent that they asked what it wants to see.
+/// Serves requests until aborted. The forwarding agent has already authenticated the client.
 pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver<MemberRequest>) {
     let max = waiting_max(api.directory.node().config().requests.open_max);
     let conditions = ConditionLog::new(api.control.log().clone(), "store");
@@ -57,7 +57,7 @@ async fn answer(api: Arc<ConsulApi>, waiting: Arc<Waiting>, request: MemberReque
     }
     tokio::select! {
         answer = router::answer(&api, request) => reply.answer(write_answer(answer)),
-        // The client has hung up, or its agent is gone.
+        // The client has hung up, or its agent is unavailable.
         () = reply.withdrawn() => {}
     }
 }

@@ -1,5 +1,4 @@
-//! What the fuzz targets of HTTP do: bodies of requests, what stands behind the question mark, and events
-//! that other agents send.
+//! The HTTP fuzz targets: request bodies, query strings, and events from other agents.
 
 use std::time::Duration;
 
@@ -12,8 +11,7 @@ use crate::catalog::registration::{Allowed, lone_check, own_service};
 use crate::filter::{Filter, selectors};
 use crate::web::params::{Params, argument};
 
-/// The body of a request. The first byte says of which one, by its lower three bits; the fifth stands for those to the
-/// store.
+/// Fuzzes a request body. The low three bits of the first byte select the endpoint; the fifth bit selects the store's.
 pub(crate) fn body(bytes: &[u8]) {
     let Some((&call, body)) = bytes.split_first() else { return };
     if call & 16 != 0 {
@@ -63,13 +61,13 @@ pub(crate) fn body(bytes: &[u8]) {
     }
 }
 
-/// An event of other agents: what can be read is written and read the same.
+/// Fuzzes an event from another agent: once decoded, it must round-trip.
 pub(crate) fn event(payload: &[u8]) {
     event_log::reread(payload);
 }
 
-/// A path and a query: parameters, what is waited for, and a filter tried on an object that has
-/// nothing of what filters ask for, and on one in JSON behind a zero byte.
+/// Fuzzes a path and query string: parameters, blocking options, and a filter, which is applied to an object without
+/// its fields and to the JSON after a zero byte.
 pub fn query(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let (text, object) = text.split_once('\0').unwrap_or((text, ""));

@@ -1,5 +1,5 @@
-//! `/v1/agent/host`: the machine the agent runs on, as far as Linux tells in files
-//! (`adapters/agent/docs/http.md#agent`). What it does not tell is zero or empty.
+//! `/v1/agent/host`: host information from Linux's files (`adapters/agent/docs/http.md#agent`). Unavailable values are
+//! zero or empty.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,7 +12,7 @@ use crate::hostname::hostname;
 use crate::web::answer::Answer;
 use crate::web::request::Request;
 
-/// The numbers of memory: what they are called here, and in `/proc/meminfo`; the latter in KiB.
+/// Memory figures: the API's name, and that in `/proc/meminfo` (in KiB).
 const MEMORY: [(&str, &str); 32] = [
     ("total", "MemTotal"),
     ("available", "MemAvailable"),
@@ -48,7 +48,7 @@ const MEMORY: [(&str, &str); 32] = [
     ("hugepagesfree", "HugePages_Free"),
 ];
 
-/// Reads what the system tells of itself; a few files of `/proc`, which take no time.
+/// Reads a few files in `/proc`, which does not block.
 pub(super) async fn host(api: &ConsulApi, _: &Request) -> Answer {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Answer::json(json!({
@@ -82,8 +82,8 @@ fn memory(text: &str) -> Value {
     all.into()
 }
 
-fn percent(part: u64, whole: u64) -> f64 {
-    if whole == 0 { 0.0 } else { part as f64 * 100.0 / whole as f64 }
+fn percent(part: u64, sum: u64) -> f64 {
+    if sum == 0 { 0.0 } else { part as f64 * 100.0 / sum as f64 }
 }
 
 /// Each processor is a paragraph of `name : value` lines.
@@ -95,19 +95,19 @@ fn processors(text: &str) -> Value {
         };
         let number =
             |name: &str| of(name).split(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0.0_f64);
-        let whole = |name: &str| number(name) as i64;
+        let sum = |name: &str| number(name) as i64;
         json!({
-            "cpu": whole("processor"),
+            "cpu": sum("processor"),
             "vendorId": of("vendor_id"),
             "family": of("cpu family"),
             "model": of("model"),
-            "stepping": whole("stepping"),
+            "stepping": sum("stepping"),
             "physicalId": of("physical id"),
             "coreId": of("core id"),
             "cores": 1,
             "modelName": of("model name"),
             "mhz": number("cpu MHz"),
-            "cacheSize": whole("cache size"),
+            "cacheSize": sum("cache size"),
             "flags": of("flags").split_whitespace().collect::<Vec<_>>(),
             "microcode": of("microcode"),
         })
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_system_says_is_read_as_it_is_written() {
+    fn system_files_are_parsed() {
         let all = memory(
             "MemTotal:       1000 kB\nMemFree:  10 kB\nMemAvailable:    250 kB\nHugePages_Total:       3\n",
         );

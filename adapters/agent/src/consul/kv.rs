@@ -20,12 +20,12 @@ use crate::web::request::{Head, Request};
 use crate::web::routing::{cleaned, moved, not_allowed};
 use crate::web::{EncodedJson, Limits};
 
-/// Below it are the keys.
+/// The path prefix of all keys.
 pub(super) const KEYS: &str = "/v1/kv/";
-/// What a session that is no UUID is answered with.
+/// The error for a session ID that is not a UUID.
 pub(super) const NO_UUID: &str = "failed session lookup: index error: UUID must be 36 characters";
 
-/// The path without the slash behind which the keys are.
+/// Redirects `/v1/kv` to `/v1/kv/`.
 pub(super) async fn keys(_: &ConsulApi, request: &Request) -> Answer {
     moved(request, KEYS.into())
 }
@@ -59,15 +59,15 @@ fn is_escaped_well(path: &str) -> bool {
     path.split('%').skip(1).all(digits)
 }
 
-/// The refusal of a request whose body is too large for the store, before it is read.
+/// Refuses a body that is too large for the store, before it is read.
 pub(super) fn refuse_body(head: &Head<'_>, limits: Limits) -> Option<Answer> {
     if !head.path.starts_with(KEYS) && head.path != "/v1/txn" {
         return None;
     }
     let length: u64 = head.headers.get(http::header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
     (length > limits.body_max as u64).then(|| {
-        let words = format!("Request body({length} bytes) too large, max size: {} bytes.", limits.body_max);
-        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, words).with("connection", "close")
+        let message = format!("Request body({length} bytes) too large, max size: {} bytes.", limits.body_max);
+        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message).with("connection", "close")
     })
 }
 
@@ -81,7 +81,7 @@ pub(super) struct EntryJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     key_base64: Option<String>,
     flags: u64,
-    /// Nothing in place of an empty one.
+    /// `None` for an empty value.
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<String>,
@@ -129,7 +129,7 @@ impl From<StoreError> for Answer {
     }
 }
 
-/// Reads from the store; who asks for something newer than an index waits for it.
+/// Reads from the store, as a blocking query if the request has an index.
 pub(super) async fn read_store(
     api: &ConsulApi,
     params: &Params,
@@ -143,7 +143,7 @@ pub(super) async fn read_store(
     Ok(api.keeper()?.read(what, since, stale).await?)
 }
 
-/// What was read, as JSON.
+/// A JSON response with the index header.
 pub(super) fn with_index(index: u64, list: &impl Serialize) -> Answer {
     catalog_read::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
 }
@@ -173,7 +173,7 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
     if params.has("raw") && !recurse {
         let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();
         let answer = catalog_read::state(index.max(1), Body::Other("text/plain", value));
-        // A browser must not run what somebody has stored.
+        // A browser must not execute stored content.
         return Ok(answer
             .with("x-content-type-options", "nosniff")
             .with("content-security-policy", "sandbox"));
@@ -197,7 +197,7 @@ async fn page(api: &ConsulApi, params: &Params, prefix: Bytes, cursor: &str) -> 
     Ok(answer.with("x-tidings-next-page", URL_SAFE_NO_PAD.encode(&next.key[..=shared])))
 }
 
-/// The keys, each cut behind the first separator that stands behind so many bytes.
+/// The keys, each cut after the first separator that follows the prefix.
 fn names<'a>(entries: &'a [Entry], prefix: usize, separator: &[u8]) -> Vec<Cow<'a, str>> {
     let cut = |key: &'a Bytes| {
         let behind = &key[prefix..];
@@ -225,7 +225,7 @@ async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
     } else if let Some(text) = params.get("release") {
         match session(text)? {
             Some(session) => Condition::Unlock(session),
-            // No such session holds anything.
+            // An unknown session holds no lock.
             None => return Ok(Answer::json(false.into())),
         }
     } else {
@@ -245,7 +245,7 @@ async fn delete(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, 
     write(api, Operation::Delete { key, index: number(params, "cas")? }).await
 }
 
-/// Writes, and says whether the condition held.
+/// Writes, and reports whether the condition held.
 async fn write(api: &ConsulApi, operation: Operation) -> Result<Answer, Answer> {
     let failed = api.keeper()?.transact(vec![operation]).await?.err().unwrap_or_default();
     match failed.into_iter().next().map(|failed| failed.failure) {
@@ -264,12 +264,12 @@ async fn write(api: &ConsulApi, operation: Operation) -> Result<Answer, Answer> 
     }
 }
 
-/// The session of a parameter; `None`: no session has such a name.
+/// Parses a session parameter; `None` if no session can have this ID.
 fn session(text: &str) -> Result<Option<SessionId>, Answer> {
     if text.is_empty() { Err(Answer::refused("missing session")) } else { Ok(text.parse().ok()) }
 }
 
-/// A parameter that is a whole number.
+/// Parses an integer parameter.
 pub(super) fn number(params: &Params, name: &str) -> Result<Option<u64>, Answer> {
     let Some(text) = params.get(name) else { return Ok(None) };
     let wrong = |why| Answer::refused(format!("strconv.ParseUint: parsing {}: {why}", Quoted(text)));
@@ -279,7 +279,7 @@ pub(super) fn number(params: &Params, name: &str) -> Result<Option<u64>, Answer>
     text.parse().map(Some).map_err(|_| wrong("value out of range"))
 }
 
-/// Of these parameters only one makes sense.
+/// Refuses a request with more than one of these parameters.
 fn refuse_conflicts(params: &Params, names: &[&str]) -> Result<(), Answer> {
     if names.iter().filter(|name| params.has(name)).count() < 2 {
         return Ok(());

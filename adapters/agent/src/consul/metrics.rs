@@ -1,4 +1,4 @@
-//! What the agent has counted, as JSON and for Prometheus (`adapters/agent/docs/http.md#agent`).
+//! The agent's metrics, as JSON and for Prometheus (`adapters/agent/docs/http.md#agent`).
 
 use std::fmt::Write as _;
 
@@ -13,10 +13,10 @@ use crate::web::request::Request;
 const PREFIX: &str = "tidings";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Everything at one moment, by name.
+/// A snapshot of all metrics, by name.
 struct Counted {
     gauges: Vec<(&'static str, u64)>,
-    /// Name, how often it was counted, and the sum.
+    /// Name, count and sum.
     counters: Vec<(&'static str, u64, u64)>,
 }
 

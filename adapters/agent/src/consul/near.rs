@@ -1,4 +1,4 @@
-//! Nearest first: by the round-trip times that network coordinates estimate.
+//! Sorts by the round-trip times that network coordinates estimate, nearest first.
 
 use std::collections::HashMap;
 
@@ -8,17 +8,16 @@ use super::ConsulApi;
 use super::catalog_write::as_spelt;
 use crate::web::params::Params;
 
-/// The order asked for with `near`.
+/// The order requested with `near`.
 pub(super) struct Near(HashMap<String, f64>);
 
 impl Near {
-    /// What is known of the distances to the node asked for; `_agent` is this one. Without the
-    /// parameter, or for a node nothing is known of, no order.
+    /// The distances to the node in `near`; `_agent` is this one. Empty without the parameter, or for an unknown node.
     pub(super) async fn of(api: &ConsulApi, params: &Params) -> Near {
         Near::to(api, params.get("near").unwrap_or_default()).await
     }
 
-    /// The same for a node's name; an empty one: no order.
+    /// The distances to a node; empty for an empty name.
     pub(super) async fn to(api: &ConsulApi, near: &str) -> Near {
         if near.is_empty() {
             return Near(HashMap::new());
@@ -26,9 +25,9 @@ impl Near {
         let origin =
             if near == "_agent" { api.name().to_owned() } else { as_spelt(api, near.into()).to_string() };
         let names: Vec<Text> = api.directory.catalog().nodes().map(|node| node.name().clone()).collect();
-        let told = api.positions.all();
+        let external = api.positions.all();
         let distances = api.directory.node().inspect(move |node| {
-            let of = |name: &str| node.coordinate(name).or_else(|| told.get(name).copied());
+            let of = |name: &str| node.coordinate(name).or_else(|| external.get(name).copied());
             let origin = of(&origin)?;
             let distance = |name: &Text| Some((name.to_string(), origin.distance(&of(name)?).as_secs_f64()));
             Some(names.iter().filter_map(distance).collect())
@@ -36,7 +35,7 @@ impl Near {
         Near(distances.await.ok().flatten().unwrap_or_default())
     }
 
-    /// Puts a list in order; those of whom nothing is known come last, as they were.
+    /// Sorts a list. Nodes without a coordinate come last, in their previous order.
     pub(super) fn sort<T>(&self, list: &mut [T], node: impl Fn(&T) -> &Text) {
         if !self.0.is_empty() {
             let distance = |it: &T| self.0.get(&**node(it)).copied().unwrap_or(f64::INFINITY);

@@ -1,5 +1,5 @@
-//! How all services fare, and what all sessions hold, at a glance: for the page, and for whoever would otherwise ask
-//! about each of them (`adapters/agent/docs/http.md#catalog`).
+//! Summaries of all services' health and all sessions' locks, which save the web UI and other clients a request for
+//! each (`adapters/agent/docs/http.md#catalog`).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use crate::store::ReadTarget;
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
 
-/// A service, and how many of its instances fare how. The checks of a node count for all that is on it.
+/// A service's instance counts by status. A node's checks apply to all its instances.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Summary<'a> {
@@ -23,7 +23,7 @@ struct Summary<'a> {
     passing: usize,
     warning: usize,
     critical: usize,
-    /// On nodes that have failed, whatever their checks said last.
+    /// Instances on failed nodes, whatever their last check results.
     failed: usize,
 }
 

@@ -1,8 +1,7 @@
-//! `/v1/query...`: prepared queries (`adapters/agent/docs/http.md#prepared-queries`), kept by the
-//! agent that was given them.
+//! `/v1/query...`: prepared queries (`adapters/agent/docs/http.md#prepared-queries`).
 //!
-//! There is no store that all agents share, so a query is known where it was created, and with a data
-//! directory it outlives the process. Failover has nowhere to go: there is one data centre.
+//! A query exists only at the agent that created it, and is persisted if there is a data directory. Failover is not
+//! supported: there is one data centre.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use super::ConsulApi;
 use super::catalog_read;
 use super::json;
 use super::near::Near;
-use super::query_store::KEPT_MAX;
+use super::query_store::QUERIES_MAX;
 use super::template;
 use crate::catalog::decode::{self, Fields};
 use crate::catalog::registration::RegistrationError;
@@ -22,7 +21,7 @@ use crate::web::params::{Params, Since};
 use crate::web::request::Request;
 use crate::web::routing::not_allowed;
 
-/// `/v1/query`: all of them, or a new one.
+/// `/v1/query`: lists queries, or creates one.
 pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     match request.method {
         Method::POST => create(api, &request.body).await,
@@ -34,7 +33,7 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer
     }
 }
 
-/// `/v1/query/ID`, and what can be done with it.
+/// `/v1/query/ID` and its sub-resources.
 pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     api.directory.settled().await;
     let argument = request.argument.as_str();
@@ -72,7 +71,7 @@ fn unknown() -> Answer {
     Answer::error(StatusCode::NOT_FOUND, "Query not found")
 }
 
-/// The query with this ID or name, or else the template for it, made into a query.
+/// The query with this ID or name, or else the matching template, rendered.
 fn resolved(api: &ConsulApi, name: &str) -> Result<Value, Answer> {
     let query = api.queries.find(name).ok_or_else(unknown)?;
     if template::is_template(&query) {
@@ -90,18 +89,18 @@ fn with_index(value: Value, index: u64) -> Answer {
     catalog_read::with_headers((index, answer::written(&value)), "leader")
 }
 
-/// What there is now, or once something has changed.
-async fn blocking(api: &ConsulApi, params: &Params, look: impl Fn() -> Value) -> Result<Answer, Answer> {
+/// Reads the current value; a blocking query first waits for a change.
+async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) -> Result<Answer, Answer> {
     let mut changed = api.queries.changed.subscribe();
     if let Some(waiting) = params.waiting().map_err(Answer::bad)?
         && let Since::Index(index) = waiting.since
     {
         let end = waiting.end();
-        // After that time the answer is what there is. A later index is another agent's.
+        // On time-out, return the current value. A higher index is another agent's.
         let _ = tokio::time::timeout_at(end, changed.wait_for(|now| *now != index)).await;
     }
     let index = *changed.borrow();
-    Ok(with_index(look(), index))
+    Ok(with_index(reader(), index))
 }
 
 async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
@@ -109,8 +108,8 @@ async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
     let id = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
     let answer = Answer::json(json!({ "ID": id }));
     let done = api.queries.change(move |all, index| {
-        if all.len() >= KEPT_MAX {
-            return Err(format!("this agent keeps {KEPT_MAX} prepared queries and may not keep more"));
+        if all.len() >= QUERIES_MAX {
+            return Err(format!("this agent has reached its limit of {QUERIES_MAX} prepared queries"));
         }
         put(all, id, query, index, index)
     });
@@ -136,7 +135,7 @@ fn put(
     let name = query["Name"].as_str().unwrap_or_default();
     let is_named = |other: &Value| {
         let same = other["Name"].as_str().is_some_and(|it| it.eq_ignore_ascii_case(name));
-        // Many may have no name, but only one can be the template for all.
+        // Many queries may be unnamed, but only one can be the catch-all template.
         same && (!name.is_empty() || template::is_template(&query) && template::is_template(other))
     };
     if all.values().any(|other| is_named(other) && other["ID"] != *id) {
@@ -149,9 +148,9 @@ fn put(
     Ok(())
 }
 
-/// A query as it is shown, with everything that was left out.
+/// Parses a query, and fills in the defaults.
 pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
-    let invalid = |words: &str| RegistrationError::Refused(format!("Invalid prepared query: {words}"));
+    let invalid = |message: &str| RegistrationError::Refused(format!("Invalid prepared query: {message}"));
     let mut fields = Fields::of(decode::body(body)?, &[])?;
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
     if !fields.text(&["Session"])?.is_empty() {
@@ -222,22 +221,22 @@ async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer,
         },
     };
     let query = resolved(api, name)?;
-    let wanted = &query["Service"];
-    let near = params.get("near").filter(|near| !near.is_empty()).or_else(|| wanted["Near"].as_str());
+    let criteria = &query["Service"];
+    let near = params.get("near").filter(|near| !near.is_empty()).or_else(|| criteria["Near"].as_str());
     let near = Near::to(api, near.unwrap_or_default()).await;
-    let service = wanted["Service"].as_str().unwrap_or_default();
-    let only_passing = params.has("passing-only") || wanted["OnlyPassing"] == true;
+    let service = criteria["Service"].as_str().unwrap_or_default();
+    let only_passing = params.has("passing-only") || criteria["OnlyPassing"] == true;
     let mut nodes: Vec<Value> = {
         let catalog = api.directory.catalog();
         let mut found: Vec<_> = catalog.service(service).collect();
-        // So that clients who take the first one spread.
-        if let Some(dice) = &api.queries.dice {
-            dice.shuffle(&mut found);
+        // Spreads the load of clients that use the first instance.
+        if let Some(rng) = &api.queries.rng {
+            rng.shuffle(&mut found);
         }
         near.sort(&mut found, |it| it.node.name());
         found.iter().map(|it| json::value(&json::health(it, &api.registry.datacenter))).collect()
     };
-    nodes.retain(|entry| is_healthy(entry, wanted, only_passing) && is_wanted(entry, wanted));
+    nodes.retain(|entry| is_healthy(entry, criteria, only_passing) && is_selected(entry, criteria));
     nodes.truncate(limit);
     Ok(with_index(
         json!({
@@ -255,28 +254,28 @@ async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer,
     ))
 }
 
-/// Whether nothing is known against an instance, but by checks that do not count.
-fn is_healthy(entry: &Value, wanted: &Value, only_passing: bool) -> bool {
-    let ignored = wanted["IgnoreCheckIDs"].as_array();
+/// Whether an instance is healthy, apart from ignored checks.
+fn is_healthy(entry: &Value, criteria: &Value, only_passing: bool) -> bool {
+    let ignored = criteria["IgnoreCheckIDs"].as_array();
     let counts = |check: &&Value| ignored.is_none_or(|ids| !ids.contains(&check["CheckID"]));
     let well =
         |check: &Value| check["Status"] == "passing" || (!only_passing && check["Status"] != "critical");
     entry["Checks"].as_array().into_iter().flatten().filter(counts).all(well)
 }
 
-/// Whether an instance has the tags, and not those behind a `!`, and the meta data asked for.
-fn is_wanted(entry: &Value, wanted: &Value) -> bool {
+/// Whether an instance has the required tags and meta data, and no tag excluded with `!`.
+fn is_selected(entry: &Value, criteria: &Value) -> bool {
     let tags: Vec<String> = texts(&entry["Service"]["Tags"]).map(str::to_lowercase).collect();
-    let tagged = texts(&wanted["Tags"]).all(|tag| match tag.strip_prefix('!') {
+    let tagged = texts(&criteria["Tags"]).all(|tag| match tag.strip_prefix('!') {
         Some(tag) => !tags.contains(&tag.to_lowercase()),
         None => tags.contains(&tag.to_lowercase()),
     });
-    let has = |found: &Value, wanted: &Value| {
-        wanted.as_object().into_iter().flatten().all(|(key, value)| found[key] == *value)
+    let has = |found: &Value, criteria: &Value| {
+        criteria.as_object().into_iter().flatten().all(|(key, value)| found[key] == *value)
     };
     tagged
-        && has(&entry["Node"]["Meta"], &wanted["NodeMeta"])
-        && has(&entry["Service"]["Meta"], &wanted["ServiceMeta"])
+        && has(&entry["Node"]["Meta"], &criteria["NodeMeta"])
+        && has(&entry["Service"]["Meta"], &criteria["ServiceMeta"])
 }
 
 fn texts(list: &Value) -> impl Iterator<Item = &str> {

@@ -1,4 +1,4 @@
-//! The prepared queries that this agent was given, in memory and in their file.
+//! This agent's prepared queries, in memory and on disk.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,19 +12,17 @@ use super::template::is_template;
 use crate::files;
 use crate::rng::SharedRng;
 
-/// Queries kept at most.
-pub(super) const KEPT_MAX: usize = 4096;
+pub(super) const QUERIES_MAX: usize = 4096;
 
-/// The queries this agent was given.
 pub(super) struct Queries {
-    kept: Mutex<BTreeMap<String, Value>>,
-    /// Counts changes, above what an earlier run counted.
+    stored: Mutex<BTreeMap<String, Value>>,
+    /// The change index. It starts above that of any earlier run.
     pub(super) changed: watch::Sender<u64>,
     path: Option<PathBuf>,
     /// One change at a time, so that memory and disk agree.
-    turn: tokio::sync::Mutex<()>,
-    /// Without chance, instances stay in their order.
-    pub(super) dice: Option<SharedRng>,
+    write_lock: tokio::sync::Mutex<()>,
+    /// Without an RNG, instances are not shuffled.
+    pub(super) rng: Option<SharedRng>,
 }
 
 fn own_name(query: &Value) -> &str {
@@ -32,54 +30,54 @@ fn own_name(query: &Value) -> &str {
 }
 
 impl Queries {
-    /// With those that stand in this file, if there is one.
+    /// Loads the queries from this file, if there is one.
     pub(super) fn new(path: Option<PathBuf>) -> Self {
         let text = path.as_ref().and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
         let list: Vec<Value> = serde_json::from_str(&text).unwrap_or_default();
         let by_id = list.into_iter().filter_map(|query| Some((query["ID"].as_str()?.to_owned(), query)));
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         Queries {
-            kept: Mutex::new(by_id.collect()),
+            stored: Mutex::new(by_id.collect()),
             changed: watch::Sender::new(u64::try_from(now).unwrap_or(u64::MAX / 2)),
             path,
-            turn: tokio::sync::Mutex::default(),
-            dice: SharedRng::seeded().ok(),
+            write_lock: tokio::sync::Mutex::default(),
+            rng: SharedRng::seeded().ok(),
         }
     }
 
     pub(super) fn all(&self) -> BTreeMap<String, Value> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The query with this ID, or else with this name, or else the template whose own name is the longest that this
-    /// one begins with. Names are the same in small and in large letters.
+    /// Finds a query by ID, then by name, then the template with the longest matching prefix. Names are
+    /// case-insensitive.
     pub(super) fn find(&self, name: &str) -> Option<Value> {
         if name.is_empty() {
             return None;
         }
-        let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
         let named = |query: &&Value| own_name(query).eq_ignore_ascii_case(name);
         let covers = |query: &&Value| {
             let begins = |head: &str| head.eq_ignore_ascii_case(own_name(query));
             is_template(query) && name.get(..own_name(query).len()).is_some_and(begins)
         };
-        let template = || kept.values().filter(covers).max_by_key(|query| own_name(query).len());
-        kept.get(name).or_else(|| kept.values().find(named)).or_else(template).cloned()
+        let template = || stored.values().filter(covers).max_by_key(|query| own_name(query).len());
+        stored.get(name).or_else(|| stored.values().find(named)).or_else(template).cloned()
     }
 
-    /// Makes a change; it is on disk before it is in force.
+    /// Applies a change once it is on disk.
     pub(super) async fn change(
         &self,
         change: impl FnOnce(&mut BTreeMap<String, Value>, u64) -> Result<(), String>,
     ) -> Result<(), String> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let (mut all, index) = (self.all(), *self.changed.borrow() + 1);
         change(&mut all, index)?;
         if let Some(path) = self.path.clone() {
             let list: Vec<&Value> = all.values().collect();
             files::replace(path, json!(list).to_string()).await.map_err(|error| error.to_string())?;
         }
-        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = all;
+        *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = all;
         self.changed.send_replace(index);
         Ok(())
     }

@@ -1,5 +1,4 @@
-//! From a request to the endpoint that answers it, and back with its answer: at once, from the cache, or when
-//! the catalog has changed.
+//! Routes a request to its endpoint, and handles forwarding, caching and blocking queries.
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::registry::catalog::Catalog;
@@ -30,7 +29,8 @@ const ANY_NAME: [&str; 7] = [
     "/v1/query/",
 ];
 
-const FOREIGN: &str = "Permission denied: a page of another site asks for this, and the agent wants no token";
+const CROSS_SITE: &str =
+    "Permission denied: cross-site request refused: Origin does not match Host, and no token is set";
 
 impl Api for ConsulApi {
     fn log(&self) -> &Log {
@@ -41,17 +41,17 @@ impl Api for ConsulApi {
         if let Some(refusal) = self.config.rules.refusal(head.from.addr, head.method, head.path) {
             return Some(refusal);
         }
-        // Clients ask for these to see whether an agent is there, and what it allows.
+        // Clients use these to detect an agent and the methods that it allows.
         if head.path.starts_with("/v1/status/") || head.method == Method::OPTIONS {
             return None;
         }
-        // It is the same everywhere, and asks its reader for the token.
+        // The web UI is static, and prompts for the token.
         if self.config.ui && ui::has(head.path) {
             return None;
         }
         let commands = head.method != Method::GET && control::has(head.path);
         if self.config.token.is_none() && commands && is_cross_origin(head.headers) {
-            return Some(Answer::error(StatusCode::FORBIDDEN, FOREIGN));
+            return Some(Answer::error(StatusCode::FORBIDDEN, CROSS_SITE));
         }
         let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
         access.refusal(head).or_else(|| kv::refuse_body(head, self.registry.limits))
@@ -96,7 +96,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
         return Answer::bad("the name in the path is not valid UTF-8");
     }
     let request = Request { argument: params::argument(argument), ..request };
-    // What is kept in memory is for this agent alone, and etcd is reached by each of them.
+    // An in-memory store serves only this agent, and each agent reaches etcd directly.
     if endpoint.stored && (api.keeper.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
             ForwardResult::Here => {}
@@ -110,7 +110,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     api.directory.settled().await;
     let waiting = match request.params.waiting() {
         Ok(waiting) => waiting,
-        Err(words) => return Answer::bad(words),
+        Err(message) => return Answer::bad(message),
     };
     let watch = watched(&request.argument);
     let request = Request { params: request.params.without(&["index", "wait", "hash"]), ..request };
@@ -123,20 +123,20 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     }
 }
 
-/// The answer to a look-up of this part of the catalog as it is now. One that depends on nothing else is
-/// cached; an order by distance differs from moment to moment.
+/// Serves a look-up in this part of the catalog. The response is cached unless it is sorted by distance, which changes
+/// constantly.
 async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &Request) -> Answer {
     if request.params.has("near") {
         return (endpoint.handler)(api, request).await;
     }
-    let asked = request.params.name(&request.path, &["pretty", "token"]);
-    // Before the catalog is looked at, so that nothing old is ever kept for something new.
+    let key = request.params.name(&request.path, &["pretty", "token"]);
+    // Read the index first, so that stale data is never cached under a newer one.
     let stamp = stamp(&api.directory.catalog(), part);
-    if let Some(answer) = api.cache.get(stamp, &asked) {
+    if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }
     let answer = (endpoint.handler)(api, request).await;
-    api.cache.put(stamp, asked, &answer);
+    api.cache.put(stamp, key, &answer);
     answer
 }
 

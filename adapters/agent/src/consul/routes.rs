@@ -15,9 +15,8 @@ use crate::web::request::Request;
 
 type Handler = for<'a> fn(&'a ConsulApi, &'a Request) -> Pin<Box<dyn Future<Output = Answer> + Send + 'a>>;
 
-/// A row of the table.
 pub(super) struct Endpoint {
-    /// `None`: the handler looks at the method itself.
+    /// `None`: the handler checks the method itself.
     pub(super) method: Option<Method>,
     /// Ends in `*` if what follows is the handler's argument, which may be empty.
     path: &'static str,
@@ -25,7 +24,7 @@ pub(super) struct Endpoint {
     /// The part of the catalog that the answer for this argument depends on. Clients can wait for a change of
     /// it, and the answer is cached until then.
     pub(super) watched: Option<fn(&str) -> Watch>,
-    /// It is answered by the agent that has the store.
+    /// The agent with the store serves this endpoint.
     pub(super) stored: bool,
 }
 
@@ -48,7 +47,7 @@ macro_rules! route {
     };
 }
 
-/// The first row that fits counts: longer paths stand before shorter ones that they begin with.
+/// The first match wins, so a path must come before its prefixes.
 const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/agent/self", agent::itself),
     route!(GET "/v1/agent/version", agent::version),
@@ -133,7 +132,7 @@ impl Endpoint {
         self
     }
 
-    /// The rest of a path that is this endpoint's, still with its percent signs.
+    /// The rest of a matching path, still percent-encoded.
     fn argument_in<'a>(&self, path: &'a str) -> Option<&'a str> {
         match self.path.strip_suffix('*') {
             Some(prefix) => path.strip_prefix(prefix),
@@ -142,7 +141,7 @@ impl Endpoint {
     }
 }
 
-/// Whose a path is, and the rest of the path.
+/// The endpoint for a path, and the rest of the path.
 pub(super) fn find(path: &str) -> Option<(&'static Endpoint, &str)> {
     ROUTES.iter().find_map(|endpoint| Some((endpoint, endpoint.argument_in(path)?)))
 }

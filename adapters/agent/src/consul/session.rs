@@ -1,4 +1,4 @@
-//! `/v1/session/...`: what holds locks (`adapters/agent/docs/http.md#store`).
+//! `/v1/session/...`: sessions, which hold locks (`adapters/agent/docs/http.md#store`).
 
 use std::time::Duration;
 
@@ -25,9 +25,9 @@ use crate::web::routing::not_allowed;
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 const LEASE_MIN: Duration = Duration::from_secs(1);
-/// How long it may take until an agent knows what was registered at another one.
+/// Time allowed for a registration at another agent to arrive here.
 const PROPAGATION_DELAY: Duration = Duration::from_millis(300);
-/// Of sessions that do not say.
+/// The default lock delay.
 const LOCK_DELAY: Duration = Duration::from_secs(15);
 /// Numbers below this are seconds, others nanoseconds.
 const SECONDS_BELOW: i64 = 1000;
@@ -73,10 +73,11 @@ async fn list(
     api: &ConsulApi,
     request: &Request,
     what: ReadTarget,
-    wanted: impl Fn(&Session) -> bool,
+    is_selected: impl Fn(&Session) -> bool,
 ) -> Result<Answer, Answer> {
     let found = read_store(api, &request.params, what).await?;
-    let sessions: Vec<_> = found.sessions.iter().filter(|it| wanted(it)).map(SessionJson::from).collect();
+    let sessions: Vec<_> =
+        found.sessions.iter().filter(|it| is_selected(it)).map(SessionJson::from).collect();
     Ok(with_index(found.index, &sessions))
 }
 
@@ -131,23 +132,23 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
         session.node = request.passed_on_by.clone().unwrap_or_else(|| api.name().to_owned());
     }
     api.directory.settled().await;
-    // What a client has just registered at the agent that it asked is known here a moment later.
-    let heard =
+    // A registration that the client has just made at the forwarding agent arrives here a moment later.
+    let deadline =
         Instant::now() + if request.passed_on_by.is_some() { PROPAGATION_DELAY } else { Duration::ZERO };
     while let Err(refusal) = check(api, &mut session) {
-        if Instant::now() >= heard {
+        if Instant::now() >= deadline {
             return Err(refusal);
         }
         tokio::time::sleep(PROPAGATION_DELAY / 10).await;
     }
     let (id, node) = (session.id.to_string(), session.node.clone());
     api.keeper()?.begin(session).await?;
-    // A check may have failed since it was looked at.
+    // A check may have failed since it was validated.
     api.directory.touch(&node);
     Ok(Answer::json(json!({ "ID": id })))
 }
 
-/// Looks its node and its checks up: all must be there, and none critical.
+/// Validates a session's node and checks: all must exist, and none may be critical.
 fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Answer> {
     let catalog = api.directory.catalog();
     let node = catalog.node(&session.node);
@@ -169,18 +170,18 @@ fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Answer> {
 /// A session to be created.
 pub(super) struct New {
     pub(super) session: Session,
-    /// Only time ends it: see [`lease`].
+    /// The session ends only by expiry: see [`lease`].
     pub(super) is_lease: bool,
 }
 
 /// Makes a session a lease, as those of etcd and ZooKeeper are: its keys are free this long after its last renewal, not
-/// earlier, because it belongs to no node and has no checks, and not later, because there is no lock-delay. What else the
-/// client asks for is meant for Consul, which knows no leases.
+/// earlier, because it belongs to no node and has no checks, and not later, because there is no lock-delay. The
+/// request's other fields are meant for Consul, which has no leases.
 ///
 /// # Errors
-/// It is shorter than a second or longer than a day, or something else is to end it.
+/// The lease is shorter than a second or longer than a day, or the session has a node or checks.
 fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
-    let wrong = |words: String| Err(RegistrationError::Words(words));
+    let wrong = |message: String| Err(RegistrationError::Invalid(message));
     let time = match duration::parse(&text) {
         Ok(time) if (LEASE_MIN..=TTL_MAX).contains(&time) => time,
         Ok(_) => return wrong(format!("Lease '{text}' must be between 1s and 24h")),
@@ -189,16 +190,16 @@ fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
     if !session.node.is_empty() || session.all_checks().any(|check| check != SERF_HEALTH) {
         return wrong("a session with a Lease has neither a Node nor checks: only time ends it".to_owned());
     }
-    // The store ends each session after twice its time.
+    // The store expires a session after twice its TTL.
     let (ttl, ttl_text, lock_delay) = (time / 2, text, Duration::ZERO);
     let (node_checks, service_checks, checks) = Checks::default();
     Ok(Session { ttl, ttl_text, lock_delay, node_checks, service_checks, checks, ..session })
 }
 
-/// A new session as it was asked for.
+/// Parses a request to create a session.
 ///
 /// # Errors
-/// What is wrong with it, as clients know it.
+/// The request is invalid. Messages are those that Consul clients expect.
 pub(super) fn read(body: &[u8]) -> Result<New, RegistrationError> {
     let mut fields = match body {
         [] => Fields::default(),
@@ -254,10 +255,10 @@ fn lock_delay(fields: &mut Fields) -> Result<Duration, RegistrationError> {
     let nanos = u64::try_from(nanos);
     nanos
         .map(Duration::from_nanos)
-        .map_err(|_| RegistrationError::Words("LockDelay must not be negative".into()))
+        .map_err(|_| RegistrationError::Invalid("LockDelay must not be negative".into()))
 }
 
-/// When a session ends by itself; zero: never.
+/// Parses a TTL; zero means no expiry.
 fn ttl(text: &str) -> Result<Duration, RegistrationError> {
     if text.is_empty() {
         return Ok(Duration::ZERO);
@@ -273,8 +274,8 @@ fn ttl(text: &str) -> Result<Duration, RegistrationError> {
 /// IDs of checks of the node, of services, and of both as older clients name them.
 type Checks = (Vec<String>, Vec<String>, Vec<String>);
 
-/// A list that is empty or `null` is one without `serfHealth`, which a session has that does not say. Of the lists
-/// for the node and for both, an empty one empties the other.
+/// The default is `serfHealth`; an empty or `null` list disables it. If either the node list or the legacy list is
+/// empty, so is the other.
 fn checks(fields: &mut Fields) -> Result<Checks, DecodeError> {
     let by_default = || vec![SERF_HEALTH.to_owned()];
     let mut list = |names: decode::Names| {

@@ -18,8 +18,8 @@ fn alive(api: &ConsulApi) -> Vec<SocketAddr> {
     all
 }
 
-/// There is no leader. Clients ask for one to see whether the cluster works, and want an address: that
-/// of the first member, which is the same wherever the same members are known.
+/// There is no leader, but clients request its address to see whether the cluster works. Returns the first member's,
+/// which is the same at all agents that know the same members.
 pub(super) async fn leader(api: &ConsulApi, _: &Request) -> Answer {
     Answer::json(json!(alive(api).first().map(SocketAddr::to_string).unwrap_or_default()))
 }

@@ -1,21 +1,21 @@
-//! Templates of prepared queries: one query for all names that begin alike, with texts made from the name that was asked
-//! for (`adapters/agent/docs/http.md#prepared-queries`).
+//! Prepared query templates: one query for all names with a prefix, with strings interpolated from the requested name
+//! (`adapters/agent/docs/http.md#prepared-queries`).
 
 use regex::Regex;
 use serde_json::Value;
 
-/// The only kind there is.
+/// The only template type.
 const KIND: &str = "name_prefix_match";
 
-/// Whether a query is for all names that begin with its own.
+/// Whether a query matches names by prefix.
 pub(super) fn is_template(query: &Value) -> bool {
     query["Template"]["Type"].as_str().is_some_and(|kind| !kind.is_empty())
 }
 
-/// Whether a query can be carried out for names that begin with its own.
+/// Validates a query's template.
 ///
 /// # Errors
-/// What is wrong with its template.
+/// The template is invalid.
 pub(super) fn check(query: &Value) -> Result<(), String> {
     let kind = query["Template"]["Type"].as_str().unwrap_or_default();
     if kind != KIND {
@@ -25,25 +25,25 @@ pub(super) fn check(query: &Value) -> Result<(), String> {
     rendered(query, name).map(|_| ())
 }
 
-/// The query for one name.
+/// Renders a template for one name.
 ///
 /// # Errors
-/// What is wrong with its template.
+/// The template is invalid.
 pub(super) fn rendered(query: &Value, name: &str) -> Result<Value, String> {
     let regexp = query["Template"]["Regexp"].as_str().filter(|text| !text.is_empty());
     let regexp = regexp.map(Regex::new).transpose().map_err(|error| format!("Bad Regexp: {error}"))?;
     let found = regexp.and_then(|regexp| regexp.captures(name));
     let groups = found.iter().flat_map(|found| found.iter());
     let prefix = query["Name"].as_str().unwrap_or_default();
-    let asked = Asked {
+    let variables = Variables {
         name,
         prefix,
-        // Names are the same in small and in large letters.
+        // Names are case-insensitive.
         suffix: name.get(prefix.len()..).unwrap_or_default(),
         matches: groups.map(|group| group.map_or("", |it| it.as_str())).collect(),
     };
     let mut query = query.clone();
-    fill(&mut query["Service"], &asked)?;
+    fill(&mut query["Service"], &variables)?;
     if query["Template"]["RemoveEmptyTags"] == true
         && let Some(tags) = query["Service"]["Tags"].as_array_mut()
     {
@@ -52,30 +52,30 @@ pub(super) fn rendered(query: &Value, name: &str) -> Result<Value, String> {
     Ok(query)
 }
 
-/// What the texts of a template can name.
-struct Asked<'a> {
+/// The variables of a template.
+struct Variables<'a> {
     name: &'a str,
     prefix: &'a str,
     suffix: &'a str,
-    /// The whole match of the regular expression, and its groups.
+    /// The complete match of the regular expression, and its groups.
     matches: Vec<&'a str>,
 }
 
-fn fill(value: &mut Value, asked: &Asked<'_>) -> Result<(), String> {
+fn fill(value: &mut Value, variables: &Variables<'_>) -> Result<(), String> {
     match value {
         Value::String(text) => {
-            *text =
-                interpolated(text, asked).map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
+            *text = interpolated(text, variables)
+                .map_err(|why| format!("Bad format '{text}' in Service: {why}"))?;
             Ok(())
         }
-        Value::Array(list) => list.iter_mut().try_for_each(|value| fill(value, asked)),
-        Value::Object(map) => map.values_mut().try_for_each(|value| fill(value, asked)),
+        Value::Array(list) => list.iter_mut().try_for_each(|value| fill(value, variables)),
+        Value::Object(map) => map.values_mut().try_for_each(|value| fill(value, variables)),
         _ => Ok(()),
     }
 }
 
-/// A text with what stands in each `${...}`; `$${` is a `${` itself.
-fn interpolated(text: &str, asked: &Asked<'_>) -> Result<String, String> {
+/// Expands each `${...}`; `$${` is a literal `${`.
+fn interpolated(text: &str, variables: &Variables<'_>) -> Result<String, String> {
     let mut out = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("${") {
@@ -87,13 +87,13 @@ fn interpolated(text: &str, asked: &Asked<'_>) -> Result<String, String> {
         }
         let (expression, after) = after.split_once('}').ok_or("'${' without a '}'")?;
         out += before;
-        out += asked.value(expression.trim())?;
+        out += variables.value(expression.trim())?;
         rest = after;
     }
     Ok(out + rest)
 }
 
-impl Asked<'_> {
+impl Variables<'_> {
     fn value(&self, expression: &str) -> Result<&str, String> {
         let group = || {
             let number = expression.strip_prefix("match")?.trim().strip_prefix('(')?.strip_suffix(')')?;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_made_of_the_name_that_is_asked_for() {
+    fn strings_are_interpolated_from_the_requested_name() {
         for (regexp, service, expected) in [
             ("^geo-(.*)$", "${match(1)}", "db-master"),
             ("", "${name.full}", "geo-db-master"),

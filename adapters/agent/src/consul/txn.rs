@@ -20,14 +20,14 @@ use crate::web::routing::not_allowed;
 
 const OPERATIONS_MAX: usize = 64;
 
-/// What a transaction asks for.
+/// A parsed transaction.
 #[derive(Default)]
 pub(super) struct TransactionRequest {
     keys: Vec<Operation>,
-    /// Where each of them stands in the request.
-    places: Vec<usize>,
+    /// The position of each operation in the request.
+    key_positions: Vec<usize>,
     registry: Vec<(usize, Step)>,
-    /// Some verb may change something.
+    /// At least one operation writes.
     writes: bool,
 }
 
@@ -36,12 +36,12 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
         return Err(not_allowed(request, "OPTIONS,PUT"));
     }
     request.params.consistency().map_err(Answer::bad)?;
-    let asked = read(&request.body)?;
-    let TransactionRequest { keys, places, mut registry, writes } = asked;
+    let parsed = read(&request.body)?;
+    let TransactionRequest { keys, key_positions, mut registry, writes } = parsed;
     if !registry.is_empty() {
         api.directory.settled().await;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
-        // Before anything is changed.
+        // Validate before any change.
         let faults = txn_registry::faults(&api.directory.catalog(), &registry);
         if !faults.is_empty() {
             return Ok(failure(faults.into_iter(), writes));
@@ -57,14 +57,14 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     };
     let mut results = Vec::new();
     if !keys.is_empty() && api.keeper.is_none() {
-        results = forward_keys(api, request, &places).await?;
+        results = forward_keys(api, request, &key_positions).await?;
     } else if !keys.is_empty() || registry.is_empty() {
         match api.keeper()?.transact(keys).await? {
             Ok(entries) => {
                 results.extend(entries.iter().map(|entry| json!({ "KV": EntryJson::from(entry) })))
             }
             Err(failed) => {
-                let failed = failed.into_iter().map(|it| (places[it.at], it.failure.to_string()));
+                let failed = failed.into_iter().map(|it| (key_positions[it.at], it.failure.to_string()));
                 return Ok(failure(failed, writes));
             }
         }
@@ -80,10 +80,10 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
 /// Whether a request is a transaction on nodes, services or checks. It is not forwarded as a whole: each agent has its own
 /// indexes of the catalog, and the client has read those of this one.
 pub(super) fn uses_catalog(request: &Request) -> bool {
-    request.path == "/v1/txn" && read(&request.body).is_ok_and(|asked| !asked.registry.is_empty())
+    request.path == "/v1/txn" && read(&request.body).is_ok_and(|parsed| !parsed.registry.is_empty())
 }
 
-/// Has the agent with the store carry out the operations on keys, which are at these positions. Returns their results.
+/// Forwards the key operations, which are at these positions, to the agent with the store. Returns their results.
 async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -> Result<Vec<Value>, Answer> {
     let mut body = decode::body(&request.body).map_err(|error| Answer::bad(error.to_string()))?;
     for (at, operation) in body.as_array_mut().into_iter().flatten().enumerate() {
@@ -104,19 +104,19 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
     }
 }
 
-/// The answer to a transaction that was carried out.
+/// The response to a committed transaction.
 pub(super) fn done(results: Vec<Value>, writes: bool) -> Answer {
     Answer::json(with_read_metadata(json!({ "Results": results, "Errors": null }), writes))
 }
 
-/// The answer to one that was not, with the place and the reason of each operation that failed.
+/// The response to a failed transaction, with the position and reason of each failed operation.
 pub(super) fn failure(failed: impl Iterator<Item = (usize, String)>, writes: bool) -> Answer {
     let errors: Vec<Value> = failed.map(|(at, what)| json!({ "OpIndex": at, "What": what })).collect();
     let answer = with_read_metadata(json!({ "Results": null, "Errors": errors }), writes);
     Answer { status: StatusCode::CONFLICT, ..Answer::json(answer) }
 }
 
-/// Who only reads is told of which state, as by other look-ups.
+/// Adds the meta data of other look-ups to a read-only transaction's response.
 fn with_read_metadata(mut answer: Value, writes: bool) -> Value {
     if !writes {
         answer["Index"] = json!(0);
@@ -130,7 +130,7 @@ fn with_read_metadata(mut answer: Value, writes: bool) -> Value {
 /// Reads a body.
 ///
 /// # Errors
-/// The answer to one that makes no sense as a whole.
+/// The body is malformed.
 pub(super) fn read(body: &[u8]) -> Result<TransactionRequest, Answer> {
     let wrong = |error: DecodeError| Answer::bad(format!("Failed to parse body: {error}"));
     let list = match decode::body(body).map_err(wrong)? {
@@ -138,36 +138,36 @@ pub(super) fn read(body: &[u8]) -> Result<TransactionRequest, Answer> {
         Value::Null => Vec::new(),
         other => {
             let kind = if other.is_object() { "object" } else { "value" };
-            let words = format!("json: cannot unmarshal {kind} into Go value of type api.TxnOps");
-            return Err(wrong(DecodeError::Json(words)));
+            let message = format!("json: cannot unmarshal {kind} into Go value of type api.TxnOps");
+            return Err(wrong(DecodeError::Json(message)));
         }
     };
-    let mut asked = TransactionRequest::default();
+    let mut parsed = TransactionRequest::default();
     let count = list.len();
     for (at, value) in list.into_iter().enumerate() {
-        step(at, value, &mut asked).map_err(wrong)?;
+        step(at, value, &mut parsed).map_err(wrong)?;
     }
     if count > OPERATIONS_MAX {
-        let words = format!("Transaction contains too many operations ({count} > {OPERATIONS_MAX})");
-        return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, words));
+        let message = format!("Transaction contains too many operations ({count} > {OPERATIONS_MAX})");
+        return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message));
     }
-    Ok(asked)
+    Ok(parsed)
 }
 
 /// Of several kinds in one step, the first counts.
-fn step(at: usize, value: Value, asked: &mut TransactionRequest) -> Result<(), DecodeError> {
+fn step(at: usize, value: Value, parsed: &mut TransactionRequest) -> Result<(), DecodeError> {
     let mut fields = Fields::of(value, &[])?;
     let key = fields.object(&["KV"])?;
     let others = txn_registry::read(&mut fields)?;
     fields.done(&[])?;
     if let Some(fields) = key {
         let (operation, writes) = operation(fields)?;
-        asked.keys.push(operation);
-        asked.places.push(at);
-        asked.writes |= writes;
+        parsed.keys.push(operation);
+        parsed.key_positions.push(at);
+        parsed.writes |= writes;
     } else if let Some(step) = others {
-        asked.writes |= step.writes();
-        asked.registry.push((at, step));
+        parsed.writes |= step.writes();
+        parsed.registry.push((at, step));
     }
     Ok(())
 }
@@ -216,27 +216,27 @@ fn value(text: &str) -> Result<Bytes, DecodeError> {
     let read = STANDARD.decode(text);
     read.map(Bytes::from).map_err(|error| {
         use base64::DecodeError::{InvalidByte, InvalidLastSymbol};
-        let place = match error {
-            InvalidByte(place, _) | InvalidLastSymbol { offset: place, .. } => place,
+        let position = match error {
+            InvalidByte(position, _) | InvalidLastSymbol { offset: position, .. } => position,
             _ => text.len(),
         };
-        DecodeError::Json(format!("illegal base64 data at input byte {place}"))
+        DecodeError::Json(format!("illegal base64 data at input byte {position}"))
     })
 }
 
-/// A whole number of 64 bits without a sign; 0 if absent.
+/// An unsigned 64-bit integer; 0 if absent.
 fn unsigned(fields: &mut Fields, names: Names) -> Result<u64, DecodeError> {
     match fields.take(names) {
         None => Ok(0),
         Some(value) => value.as_u64().ok_or_else(|| DecodeError::Type {
             names,
             found: if value.is_number() { format!("number {value}") } else { "value".into() },
-            wanted: "uint64",
+            expected_type: "uint64",
         }),
     }
 }
 
 /// The fields of an object, each under its own name.
-pub(super) fn whole(fields: Option<Fields>) -> Map<String, Value> {
+pub(super) fn field_map(fields: Option<Fields>) -> Map<String, Value> {
     fields.map(Fields::into_map).unwrap_or_default()
 }

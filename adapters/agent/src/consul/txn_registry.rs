@@ -1,6 +1,5 @@
-//! Operations of `/v1/txn` on nodes, services and checks. These are not kept in the store: the agent that owns a record
-//! decides about it. So all operations are checked first, and then carried out one after the other; what one agent
-//! refuses then does not take back what others have done.
+//! Operations of `/v1/txn` on nodes, services and checks. Each record is written by its owner, not by the store. So all
+//! operations are validated first, then applied in order; if an owner refuses one, earlier ones are not rolled back.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +8,10 @@ use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::command::{RegistryCommand, RegistryError};
 
 use super::ConsulApi;
-use super::agent_service::{ask, refusal};
+use super::agent_service::{refusal, run_command};
 use super::catalog_write::{as_spelt, read_erase, read_write};
 use super::json as shown;
-use super::txn::whole;
+use super::txn::field_map;
 use crate::catalog::RegistrationError;
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::quote::Quoted;
@@ -25,20 +24,19 @@ enum Kind {
     Check,
 }
 
-/// One operation.
 pub(super) struct Step {
     kind: Kind,
     verb: String,
     node: String,
-    /// Of the service or check.
+    /// The ID of the service or check.
     id: String,
-    /// What is to be written.
+    /// The record to write.
     object: Map<String, Value>,
-    /// For `cas` and `delete-cas`: of the last change; 0: there is no such record.
+    /// For `cas` and `delete-cas`: the expected modify index; 0: the record must not exist.
     index: u64,
 }
 
-/// Takes an operation of one of these kinds out of a step.
+/// Parses a step's node, service or check operation.
 pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
     let (node, service) = (fields.object(&["Node"])?, fields.object(&["Service"])?);
     let (kind, mut outer) = match (node, service, fields.object(&["Check"])?) {
@@ -49,7 +47,7 @@ pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
     };
     let verb = outer.text(&["Verb"])?;
     let of_service = if kind == Kind::Service { outer.text(&["Node"])? } else { String::new() };
-    let object = whole(outer.object(match kind {
+    let object = field_map(outer.object(match kind {
         Kind::Node => &["Node"],
         Kind::Service => &["Service"],
         Kind::Check => &["Check"],
@@ -66,17 +64,16 @@ pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
 }
 
 impl Step {
-    /// Takes over the letter case in which its node is known.
+    /// Adopts the catalog's letter case of the node's name.
     pub(super) fn resolve_node(&mut self, api: &ConsulApi) {
         self.node = as_spelt(api, self.node.as_str().into()).to_string();
     }
 
-    /// Whether it may change something.
     pub(super) fn writes(&self) -> bool {
         self.verb != "get"
     }
 
-    /// The record by its names, as errors show them.
+    /// The record's name for error messages.
     fn shown(&self) -> String {
         let (node, id) = (Quoted(&self.node), Quoted(&self.id));
         match self.kind {
@@ -86,7 +83,7 @@ impl Step {
         }
     }
 
-    /// Why it cannot be carried out, as far as that can be said before.
+    /// Why the operation would fail, as far as is known in advance.
     fn fault(&self, catalog: &Catalog) -> Option<String> {
         let there = entry(catalog, self, "").map(|entry| modified(&entry));
         let stale = there.unwrap_or(0) != self.index;
@@ -111,28 +108,28 @@ fn modified(entry: &Value) -> u64 {
     record.and_then(|record| record["ModifyIndex"].as_u64()).unwrap_or(0)
 }
 
-/// What is wrong with each operation, by its place.
+/// The error of each invalid operation, by position.
 pub(super) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, String)> {
     steps.iter().filter_map(|(at, step)| Some((*at, step.fault(catalog)?))).collect()
 }
 
-/// Carries out operations that have no faults, and gives the records that they read or wrote.
+/// Applies validated operations, and returns the records that they read or wrote.
 ///
 /// # Errors
-/// What an agent refuses. Those before it are done.
+/// An owner refuses an operation. Earlier ones stay applied.
 pub(super) async fn carry_out(api: &ConsulApi, steps: Vec<(usize, Step)>) -> Result<Vec<Value>, Answer> {
     let mut results = Vec::new();
     for now in batches(&steps) {
         if let Some(command) = command(now)? {
-            let answer = ask(api, command).await;
+            let answer = run_command(api, command).await;
             if !matches!(answer.body, Body::Empty) {
                 return Err(answer);
             }
         }
         let catalog = api.directory.catalog();
-        let kept = now.iter().filter(|(_, step)| !step.verb.starts_with("delete"));
-        // What another agent has just taken is known here in a moment, and is what was sent until then.
-        results.extend(kept.map(|(_, step)| {
+        let remaining = now.iter().filter(|(_, step)| !step.verb.starts_with("delete"));
+        // A write at another agent may not have been replicated here yet; then return what was sent.
+        results.extend(remaining.map(|(_, step)| {
             let name = ["Node", "Service", "Check"][step.kind as usize];
             entry(&catalog, step, &api.registry.datacenter).unwrap_or_else(|| json!({ name: step.object }))
         }));
@@ -164,7 +161,7 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
 /// Checks the content of the operations, and that the nodes and instances exist which they refer to.
 ///
 /// # Errors
-/// The answer that the first invalid one would get when it is carried out.
+/// The response that the first invalid operation would get.
 pub(super) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Answer> {
     let catalog = api.directory.catalog();
     let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
@@ -192,8 +189,7 @@ pub(super) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), A
     Ok(())
 }
 
-/// How many writes one agent can take together, so that these are done as a whole or not at all: of one node, with one
-/// service at most.
+/// How many writes one owner can apply atomically: those of one node, with at most one service.
 fn together(steps: &[(usize, Step)]) -> usize {
     let mut count = [0; 3];
     let fits = |(_, step): &&(usize, Step)| {

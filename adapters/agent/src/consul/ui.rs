@@ -1,5 +1,5 @@
-//! `/ui/`: services, nodes, keys and sessions as a page for people. It holds nothing of the cluster: it asks
-//! the API as any client does, with the token that its reader enters.
+//! `/ui/`: the web UI for services, nodes, keys and sessions. It is static, and calls the API like any client, with the
+//! token that the user enters.
 
 use http::StatusCode;
 
@@ -7,7 +7,7 @@ use crate::web::answer::{Answer, Body};
 use crate::web::routing::redirect;
 
 const HOME: &str = "/ui/";
-/// Its files, by the path behind [`HOME`]: what they are, and what is in them.
+/// Path below [`HOME`], content type and content of each file.
 const FILES: [(&str, &str, &str); 5] = [
     ("", "text/html; charset=utf-8", include_str!("ui/page.html")),
     ("page.css", "text/css; charset=utf-8", include_str!("ui/page.css")),
@@ -15,16 +15,16 @@ const FILES: [(&str, &str, &str); 5] = [
     ("api.js", "text/javascript; charset=utf-8", include_str!("ui/api.js")),
     ("store.js", "text/javascript; charset=utf-8", include_str!("ui/store.js")),
 ];
-/// It loads nothing from elsewhere, runs nothing but its file, and is shown in no other page.
+/// Forbids external resources, inline scripts and framing.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
                       form-action 'none'; frame-ancestors 'none'; base-uri 'none'";
 
-/// Whether a path is the page's.
+/// Whether a path belongs to the web UI.
 pub(super) fn has(path: &str) -> bool {
     path == "/" || path == "/ui" || path.starts_with(HOME)
 }
 
-/// What is at one of its paths. Links into the original's pages lead to the same thing here.
+/// Serves a file. Links into Consul's UI are redirected to the equivalent view.
 pub(super) fn answer(path: &str) -> Answer {
     let inside = path.strip_prefix(HOME);
     let file = inside.and_then(|inside| FILES.iter().find(|(name, ..)| *name == inside));

@@ -9,16 +9,16 @@ use crate::web::request::Request;
 
 /// Keys, sessions, locks and transactions where there is no store. A client would take 404 for an absent key.
 pub(super) fn store() -> Answer {
-    let words = "key/value entries, sessions, locks and transactions need a consistent store, which this agent \
+    let message = "key/value entries, sessions, locks and transactions need a consistent store, which this agent \
                  does not have: start one agent of the cluster with -store";
-    Answer::error(StatusCode::NOT_IMPLEMENTED, words)
+    Answer::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
-/// The state of Consul's servers in their own form.
+/// Snapshots of Consul's servers.
 pub(super) async fn snapshot(_: &ConsulApi, _: &Request) -> Answer {
-    let words = "snapshots hold the state of Consul's servers, which this agent does not have: `tidings kv export` \
+    let message = "snapshots hold the state of Consul's servers, which this agent does not have: `tidings kv export` \
                  writes all keys to a file, and `tidings kv import` reads them back";
-    Answer::error(StatusCode::NOT_IMPLEMENTED, words)
+    Answer::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
 /// The instances of a service mesh: there are none.
@@ -26,7 +26,7 @@ pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Answer {
     Answer::json(json!([]))
 }
 
-/// Access rules.
+/// Access control lists.
 pub(super) async fn acl(_: &ConsulApi, _: &Request) -> Answer {
     Answer::error(StatusCode::UNAUTHORIZED, "ACL support disabled")
 }

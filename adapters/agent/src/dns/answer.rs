@@ -1,5 +1,4 @@
-//! What is answered to a question: a function of the catalog
-//! (`adapters/agent/docs/dns.md#records`).
+//! Computes the answer to a DNS question from the catalog (`adapters/agent/docs/dns.md#records`).
 
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -9,7 +8,7 @@ use tidings_core::registry::check::Health;
 
 use super::Set;
 use super::name::Name;
-use super::question::{QueryTarget, subject};
+use super::question::{QueryTarget, query_target};
 use super::reach::{FOLLOWED_MAX, Reached, Target};
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::truncate::{RECORD_MIN, least};
@@ -17,29 +16,29 @@ use super::zone::{Domain, Zone};
 use crate::config::DnsConfig;
 use crate::rng::SharedRng;
 
-/// Agents that are named as servers of the zone, besides the one that answers.
+/// Other agents listed in the zone's NS records.
 const OTHER_SERVERS: usize = 2;
-/// What every agent says of itself.
+/// The meta data entry that every agent has.
 const SEGMENT: &str = "consul-network-segment=";
-/// What nodes say with such names is told without the name.
+/// Meta data with this key prefix is served without its key.
 const PLAIN: &str = "rfc1035-";
 
-/// What is to be done about a question.
+/// The result of a look-up.
 #[derive(Debug)]
 pub(super) enum Outcome {
     Reply(Reply),
-    /// It is not ours to answer, but perhaps others can; without others this is the answer.
+    /// The question is for the recursors; without any, this is the reply.
     NotAuthoritative(Reply),
 }
 
-/// An instance that may be used, and how it fares.
+/// An instance that may be served, and its health.
 pub(super) struct Usable<'a> {
     pub(super) instance: Instance<'a>,
     health: Health,
 }
 
-/// Whether a question of this type asks for what may stand for an address.
-pub(super) const fn asks_for_address(kind: u16) -> bool {
+/// Whether this query type can be answered with an address.
+pub(super) const fn is_address_query(kind: u16) -> bool {
     matches!(kind, kind::A | kind::AAAA | kind::ANY)
 }
 
@@ -50,7 +49,7 @@ pub(super) fn soa(domain: &Domain, config: &DnsConfig) -> Record {
     let data = Data::Soa {
         server: domain.server.clone(),
         mail: domain.mail.clone(),
-        // Counted in a circle.
+        // The serial wraps around.
         serial: now as u32,
         refresh: soa.refresh,
         retry: soa.retry,
@@ -64,7 +63,7 @@ pub(super) fn soa(domain: &Domain, config: &DnsConfig) -> Record {
 pub(super) struct Lookup<'a> {
     pub(super) catalog: &'a Catalog,
     pub(super) zone: &'a Zone,
-    /// Where the names lie that are told: the domain of the question.
+    /// The domain of the question, which names in the answer use too.
     pub(super) domain: &'a Domain,
     pub(super) config: &'a DnsConfig,
     pub(super) dice: &'a SharedRng,
@@ -73,9 +72,9 @@ pub(super) struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    /// The answer to a question, everything that belongs to it.
+    /// The complete answer to a question, before truncation.
     pub(super) fn answer(&self, name: &Name, kind: u16) -> Outcome {
-        Outcome::Reply(match subject(self.zone, name) {
+        Outcome::Reply(match query_target(self.zone, name) {
             QueryTarget::Foreign => return Outcome::NotAuthoritative(Reply::failed(Rcode::Refused)),
             _ if matches!(kind, kind::AXFR | kind::IXFR) => Reply::failed(Rcode::NotImp),
             QueryTarget::Reverse(addr) => return self.reverse(name, addr, kind),
@@ -88,10 +87,10 @@ impl Lookup<'_> {
                 None => self.nothing(),
             },
             QueryTarget::Service { name: service, tag } => self.service(name, &service, tag.as_deref(), kind),
-            subject @ (QueryTarget::Address(_) | QueryTarget::Server) => {
+            query_target @ (QueryTarget::Address(_) | QueryTarget::Server) => {
                 let mut reached = Reached::new(kind, self.records_max);
-                if asks_for_address(kind) {
-                    self.follow(&subject, 0, &mut reached);
+                if is_address_query(kind) {
+                    self.follow(&query_target, 0, &mut reached);
                 }
                 self.found(reached.records(name))
             }
@@ -99,13 +98,13 @@ impl Lookup<'_> {
         })
     }
 
-    /// There is no such name, and none below it.
+    /// NXDOMAIN: neither the name nor any below it exists.
     fn nothing(&self) -> Reply {
         Reply::negative(Rcode::NxDomain, soa(self.domain, self.config))
     }
 
-    /// The name is there, but has no such records. Resolvers take nothing else for that: neither records of another
-    /// type nor an answer that does not say whose it is.
+    /// NODATA: the name exists, but has no records of this type. Resolvers accept neither records of another type nor
+    /// an empty answer without the SOA.
     fn nothing_of_this_type(&self) -> Reply {
         Reply::negative(Rcode::NoError, soa(self.domain, self.config))
     }
@@ -114,7 +113,7 @@ impl Lookup<'_> {
         if answers.is_empty() { self.nothing_of_this_type() } else { Reply::of(answers) }
     }
 
-    /// What the zone says of itself.
+    /// The records of the zone apex.
     fn apex(&self, kind: u16) -> Reply {
         match kind {
             kind::SOA => {
@@ -130,7 +129,7 @@ impl Lookup<'_> {
         }
     }
 
-    /// The zone's name servers with their addresses: this agent, and others that answer from outside.
+    /// The zone's name servers with their addresses: this agent, and others that serve DNS to other hosts.
     fn servers(&self) -> (Vec<Record>, Vec<Record>) {
         let agent = &self.zone.agent;
         let others = self.catalog.name_servers_from(agent).filter(|node| **node.name() != **agent);
@@ -144,9 +143,9 @@ impl Lookup<'_> {
         (servers.iter().map(record).collect(), servers.iter().flat_map(|name| self.addresses(name)).collect())
     }
 
-    /// The name of what is at an address. Only a whole address can have one; `None` has names below it, perhaps.
+    /// A reverse look-up. `None` is a partial address, which has no record but may have names below it.
     fn reverse(&self, owner: &Name, addr: Option<IpAddr>, kind: u16) -> Outcome {
-        // Where the zone begins that this would be in is not known here, so that no SOA record can say it.
+        // The apex of the reverse zone is unknown, so there is no SOA record.
         let empty = Reply::of(Vec::new());
         let Some(addr) = addr else { return Outcome::NotAuthoritative(empty) };
         let node = || self.domain.node(self.catalog.nodes_at(addr).next()?.name());
@@ -163,7 +162,7 @@ impl Lookup<'_> {
 
     fn node(&self, owner: &Name, node: &Node, kind: u16) -> Reply {
         let mut answers = Vec::new();
-        if asks_for_address(kind) {
+        if is_address_query(kind) {
             let mut reached = Reached::new(kind, self.records_max);
             self.follow_node(node, 0, &mut reached);
             answers = reached.records(owner);
@@ -179,7 +178,7 @@ impl Lookup<'_> {
         reply
     }
 
-    /// What a node says of itself.
+    /// A node's meta data as TXT records.
     fn texts<'b>(&self, owner: &'b Name, node: &'b Node, ttl: u32) -> impl Iterator<Item = Record> + use<'b> {
         let own = node.member().is_some().then(|| SEGMENT.to_owned());
         let meta = node.info().map_or(&[][..], |info| &info.meta).iter().map(|(key, value)| {
@@ -206,7 +205,7 @@ impl Lookup<'_> {
         if kind == kind::SRV {
             return self.locations(owner, &found, self.config.service_ttl.of(service));
         }
-        if !asks_for_address(kind) {
+        if !is_address_query(kind) {
             return self.nothing_of_this_type();
         }
         let mut reached = Reached::new(kind, self.records_max);
@@ -237,15 +236,14 @@ impl Lookup<'_> {
         found
     }
 
-    /// An SRV record of each instance; with them the addresses of what they name, and what their
-    /// nodes say of themselves. Everything once.
+    /// An SRV record per instance, with the targets' addresses and the nodes' TXT records, without duplicates.
     fn locations(&self, owner: &Name, found: &[Usable<'_>], ttl: u32) -> Reply {
         let mut reply = Reply { counted: true, ..Reply::of(Vec::new()) };
         let (mut known, mut targets, mut nodes) = (Set::default(), Set::default(), Set::default());
         let (mut followed, mut room) = (0, self.records_max * RECORD_MIN);
         for usable in found {
             let Usable { instance, health } = usable;
-            let Some((target, place)) = self.target(instance) else { continue };
+            let Some((target, target_addr)) = self.target(instance) else { continue };
             let weights = instance.service.weights;
             let weight = if *health == Health::Passing { weights.passing } else { weights.warning };
             // Any number can be registered as a port.
@@ -257,14 +255,14 @@ impl Lookup<'_> {
             let record = Record { owner: owner.clone(), ttl, data };
             let least = least(&record);
             if least > room {
-                // Whatever else there is, there is no place for it.
+                // Further records cannot fit.
                 reply.shortened = true;
                 break;
             }
             room -= least;
             reply.answers.push(record);
             if targets.insert(target.clone()) {
-                match place {
+                match target_addr {
                     Some(addr) => {
                         reply.additionals.push(Record { owner: target, ttl, data: Data::of(addr) });
                     }
@@ -289,13 +287,13 @@ impl Lookup<'_> {
         reply
     }
 
-    /// What an SRV record of an instance names, and its address if that is known.
+    /// An instance's SRV target, and its address if known.
     fn target(&self, instance: &Instance<'_>) -> Option<(Name, Option<IpAddr>)> {
         let own = !instance.service.address.is_empty();
         match Target::of(instance) {
             Target::At(addr) if own => Some((self.domain.address(addr)?, Some(addr))),
             Target::At(addr) => {
-                // A node whose name is none in the DNS still has an address.
+                // A node whose name is invalid in DNS still has an address.
                 let name = self.domain.node(instance.node.name()).or_else(|| self.domain.address(addr))?;
                 Some((name, Some(addr)))
             }

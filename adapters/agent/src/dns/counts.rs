@@ -1,8 +1,8 @@
-//! How many questions came, for the metrics.
+//! DNS query counters, for the metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counts questions.
+/// Counts DNS queries by kind.
 #[derive(Debug, Default)]
 pub struct Counts {
     domain: AtomicU64,
@@ -15,11 +15,11 @@ pub struct Counts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueryKind {
     Name,
-    /// It was about an address's name.
+    /// A reverse look-up.
     Address,
-    /// Another name server was asked.
+    /// Forwarded to a recursor.
     Others,
-    /// It was no question, or not ours, and no other server is asked.
+    /// Malformed, or outside the zone with no recursor.
     Refused,
 }
 
@@ -34,7 +34,7 @@ impl Counts {
         count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The counts by name; the first two are the original's.
+    /// The counts by name; the first two are Consul's.
     pub(crate) fn named(&self) -> [(&'static str, u64); 4] {
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
         [

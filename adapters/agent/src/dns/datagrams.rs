@@ -1,5 +1,5 @@
-//! The socket for datagrams. An answer leaves from the address that was asked: on a socket that listens
-//! on all addresses the system would choose one, and a client drops what comes from another.
+//! The UDP socket. An answer is sent from the address that received the query: on a wildcard socket the system might
+//! choose another, and the client would drop the answer.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,10 +14,9 @@ use self::addressed as system;
 #[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple")))]
 use self::plain as system;
 
-/// A socket that questions arrive on.
 pub(super) struct Datagrams(UdpSocket);
 
-/// The client's address, and the own address that it asked.
+/// The client's address, and the local address that it queried.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClientAddrs {
     from: SocketAddr,
@@ -25,17 +24,17 @@ pub(super) struct ClientAddrs {
 }
 
 impl ClientAddrs {
-    /// How an answer reaches it.
+    /// The transport to this client.
     pub(super) fn transport(&self) -> Transport {
         if self.from.ip().to_canonical().is_loopback() { Transport::Local } else { Transport::Udp }
     }
 }
 
 impl Datagrams {
-    /// Over an open socket.
+    /// Wraps a bound socket.
     ///
     /// # Errors
-    /// The system does not tell to which address a datagram was sent.
+    /// The system does not report to which address a datagram was sent.
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         system::prepare(&socket)?;
         Ok(Datagrams(socket))
@@ -55,23 +54,23 @@ impl Datagrams {
     }
 
     /// Sends an answer. One that cannot be sent is lost, as any datagram may be.
-    pub(super) async fn answer(&self, mut asker: ClientAddrs, answer: &[u8]) {
+    pub(super) async fn answer(&self, mut client: ClientAddrs, answer: &[u8]) {
         loop {
-            match self.0.try_io(Interest::WRITABLE, || system::send(&self.0, asker, answer)) {
+            match self.0.try_io(Interest::WRITABLE, || system::send(&self.0, client, answer)) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     if self.0.writable().await.is_err() {
                         return;
                     }
                 }
-                // Nothing can be sent from there, as from a group's address: the system chooses.
-                Err(_) if asker.at.take().is_some() => {}
+                // That address cannot be a source (multicast, for example): let the system choose.
+                Err(_) if client.at.take().is_some() => {}
                 _ => return,
             }
         }
     }
 }
 
-/// Where the system tells to which address a datagram was sent.
+/// Where the system reports to which address a datagram was sent.
 #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
 mod addressed {
     use std::io::{self, IoSlice, IoSliceMut};
@@ -106,8 +105,8 @@ mod addressed {
         let mut slices = [IoSliceMut::new(buffer)];
         let flags = MsgFlags::empty();
         let message = recvmsg::<SockaddrStorage>(socket.as_raw_fd(), &mut slices, Some(&mut space), flags)?;
-        let at = message.cmsgs()?.find_map(|told| match told {
-            // The interface is for the system to choose: the way back may be another.
+        let at = message.cmsgs()?.find_map(|control| match control {
+            // The system chooses the interface: the return route may differ.
             ControlMessageOwned::Ipv4PacketInfo(at) => {
                 // Apple's systems fill in only the one, and read only the other.
                 // So does Linux for a query that arrived while the agent started, before `prepare`.
@@ -133,25 +132,25 @@ mod addressed {
         Some(SocketAddrV6::new(addr.ip(), addr.port(), addr.flowinfo(), addr.scope_id()).into())
     }
 
-    pub(super) fn send(socket: &UdpSocket, asker: ClientAddrs, answer: &[u8]) -> io::Result<usize> {
-        let at = asker.at.as_ref().map(|at| match at {
+    pub(super) fn send(socket: &UdpSocket, client: ClientAddrs, answer: &[u8]) -> io::Result<usize> {
+        let at = client.at.as_ref().map(|at| match at {
             LocalAddr::V4(at) => ControlMessage::Ipv4PacketInfo(at),
             LocalAddr::V6(at) => ControlMessage::Ipv6PacketInfo(at),
         });
-        let to = SockaddrStorage::from(asker.from);
+        let to = SockaddrStorage::from(client.from);
         let slices = [IoSlice::new(answer)];
         Ok(sendmsg(socket.as_raw_fd(), &slices, at.as_slice(), MsgFlags::empty(), Some(&to))?)
     }
 }
 
-/// Elsewhere the system chooses.
+/// On other platforms the system chooses the source address.
 #[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple")))]
 mod plain {
     use std::io;
 
     use tokio::net::UdpSocket;
 
-    use super::Asker;
+    use super::ClientAddrs;
 
     #[derive(Clone, Copy, Debug)]
     pub(super) enum LocalAddr {}
@@ -160,12 +159,12 @@ mod plain {
         Ok(())
     }
 
-    pub(super) fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, Asker)> {
+    pub(super) fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize, ClientAddrs)> {
         let (len, from) = socket.try_recv_from(buffer)?;
-        Ok((len, Asker { from, at: None }))
+        Ok((len, ClientAddrs { from, at: None }))
     }
 
-    pub(super) fn send(socket: &UdpSocket, asker: Asker, answer: &[u8]) -> io::Result<usize> {
-        socket.try_send_to(answer, asker.from)
+    pub(super) fn send(socket: &UdpSocket, client: ClientAddrs, answer: &[u8]) -> io::Result<usize> {
+        socket.try_send_to(answer, client.from)
     }
 }

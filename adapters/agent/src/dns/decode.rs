@@ -1,51 +1,51 @@
-//! Reads what others wrote: the questions and records of a message (RFC 1035, section 4).
+//! Decodes the questions and records of a DNS message (RFC 1035, section 4).
 
 use std::net::IpAddr;
 
 use super::name::Name;
 use super::record::{Data, Edns, SUBNET, kind};
 
-/// Bytes of a message's head.
+/// Bytes of a message's header.
 pub(super) const HEAD: usize = 12;
 /// Labels and pointers that one name may consist of: more labels do not fit into 255 bytes.
 const NAME_PARTS_MAX: usize = 128;
-/// Bytes of a datagram that everybody takes; who announces less means this (RFC 6891, section 6.2.3).
+/// The minimum UDP payload size; smaller advertised values count as this (RFC 6891, section 6.2.3).
 const PAYLOAD_MIN: u16 = 512;
 
-/// Reads a message from its beginning to its end. All methods answer `None` where it is malformed.
+/// Reads a message sequentially. All methods return `None` on malformed input.
 #[derive(Clone, Copy)]
 pub(super) struct Decoder<'a> {
     message: &'a [u8],
-    /// Where the next item begins, in bytes from the message's first one.
+    /// The byte offset of the next item.
     at: usize,
 }
 
-/// A record as others wrote it.
+/// A decoded record.
 pub(super) struct Received {
     pub(super) owner: Name,
-    /// Seconds that it may be kept.
+    /// In seconds.
     pub(super) ttl: u32,
     pub(super) content: Content,
 }
 
-/// What is used of a record's data.
+/// The record data that the agent uses.
 pub(super) enum Content {
     /// An address or another name.
     Data(Data),
     Opt(Edns),
-    /// The name that another one points to.
+    /// The target of a PTR record.
     Pointer(Name),
-    /// Where a service is reached.
+    /// An SRV record.
     Server {
         port: u16,
         target: Name,
     },
-    /// Of any other type, or unreadable where nobody but multicast DNS looks; its data are not used.
+    /// Ignored: another type, or malformed data of a type that only mDNS uses.
     Other,
 }
 
 impl<'a> Decoder<'a> {
-    /// Begins behind the head.
+    /// Starts after the header.
     pub(super) const fn new(message: &'a [u8]) -> Decoder<'a> {
         Decoder { message, at: HEAD }
     }
@@ -89,14 +89,14 @@ impl<'a> Decoder<'a> {
         read().unwrap_or(Content::Other)
     }
 
-    /// What an OPT record says, whose class and TTL have a meaning of their own.
+    /// Decodes an OPT record, which repurposes the class and TTL fields.
     fn edns(&mut self, class: u16, ttl: u32) -> Option<Edns> {
         let mut subnet = None;
         while !self.is_at_end() {
             let (code, len) = (self.word()?, self.word()?);
             let option = self.take(len)?;
             if code == SUBNET && subnet.is_none() {
-                // One that says nothing, or cannot be read, changes no answer.
+                // An empty or malformed subnet is ignored.
                 subnet = client_subnet(option);
             }
         }
@@ -104,10 +104,9 @@ impl<'a> Decoder<'a> {
         Some(Edns { payload: class.max(PAYLOAD_MIN), version, dnssec: flags & 0x80 != 0, subnet })
     }
 
-    /// A name, whose end may stand earlier in the message.
+    /// Decodes a name, following compression pointers.
     ///
-    /// A pointer has to lead to before the labels that it ends, and these are not read again: so every
-    /// name has an end.
+    /// A pointer must lead to before the labels that it ends, which are not read again, so decoding always terminates.
     fn name(&mut self) -> Option<Name> {
         let mut labels = Vec::with_capacity(8);
         let (mut at, mut begin, mut limit) = (self.at, self.at, self.message.len());
@@ -131,7 +130,7 @@ impl<'a> Decoder<'a> {
                     }
                     (at, begin, limit) = (target, target, begin);
                 }
-                // Kinds of label that never came to be.
+                // Reserved label types.
                 64..0xc0 => return None,
             }
         }
@@ -159,7 +158,7 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// Address of a client's network, and how many of its bits count.
+/// The client subnet's address and prefix length.
 fn client_subnet(option: &[u8]) -> Option<(IpAddr, u8)> {
     let (&[family_high, family, prefix, _scope], address) = option.split_first_chunk()?;
     let address = address.get(..usize::from(prefix).div_ceil(8))?;
@@ -181,8 +180,8 @@ mod tests {
 
     use super::*;
 
-    /// A head, a question for `web.consul`, and five records: two addresses, a name that ends like the
-    /// question's, a text, and an OPT record with a client's subnet and a cookie.
+    /// A header, a question for `web.consul`, and five records: two addresses, a name that ends like the question's, a
+    /// text, and an OPT record with a client's subnet and a cookie.
     const MESSAGE: &[u8] = b"\x12\x34\x81\x80\0\x01\0\x04\0\0\0\x01\
         \x03web\x06consul\0\0\x01\0\x01\
         \xc0\x0c\0\x05\0\x01\0\0\0\x09\0\x07\x04node\xc0\x10\
@@ -222,7 +221,7 @@ mod tests {
             return true;
         };
         let question = &theirs.queries[0];
-        let asked = question.name.iter().eq(name.labels())
+        let same_name = question.name.iter().eq(name.labels())
             && (kind, class) == (question.query_type.into(), question.query_class.into());
         let (opts, others): (Vec<_>, Vec<_>) =
             records.iter().partition(|record| matches!(record.content, Content::Opt(_)));
@@ -239,7 +238,7 @@ mod tests {
             _ => false,
         };
         let all = theirs.answers.iter().chain(&theirs.authorities).chain(&theirs.additionals);
-        asked
+        same_name
             && edns
             && others.len() == all.clone().count()
             && others.iter().zip(all).all(|(a, b)| same(a, b))
@@ -262,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subnet_that_says_nothing_is_passed_over() {
+    fn an_empty_subnet_is_ignored() {
         // Of no family, as `dig +subnet=0` sends it; of an unknown one; without the bytes it announces.
         for option in [&b"\0\0\0\0"[..], b"\0\x09\x08\0\x0a", b"\0\x01\x20\0\x0a", b"\0"] {
             let len = option.len() as u8;
@@ -284,7 +283,7 @@ mod tests {
         fn a_damaged_message_is_read_as_others_read_it(damage: Vec<(u8, u8)>) -> bool {
             let mut message = MESSAGE.to_vec();
             for (at, byte) in damage.into_iter().take(3) {
-                // Behind the head, which says how many records there are.
+                // After the header, which has the record counts.
                 let behind = message.len() - HEAD;
                 message[HEAD + usize::from(at) % behind] = byte;
             }

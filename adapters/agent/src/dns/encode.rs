@@ -1,7 +1,7 @@
-//! Answers, written out.
+//! Encodes DNS messages.
 //!
-//! Names are abbreviated however many there are: an answer about forty instances has more than a hundred,
-//! and has to fit where the answer that it stands in for does.
+//! Name compression has no limit on the number of names: an answer with forty instances has over a hundred, and must
+//! fit wherever Consul's does.
 
 use std::net::IpAddr;
 
@@ -11,25 +11,25 @@ use super::name::Name;
 use super::record::{Data, Edns, IN, Rcode, Record, Reply, SUBNET, kind};
 use super::request::{Request, bit};
 
-/// Bytes of a text within a TXT record.
+/// Maximum bytes of a string in a TXT record.
 const TEXT_MAX: usize = 255;
-/// The last place in a message that a name can point to.
+/// The highest offset of a compression pointer.
 const POINTER_MAX: usize = 0x3fff;
-/// Where the bits stand in a head.
+/// The offset of the flags in the header.
 const BITS: usize = 2;
 
-/// How answers are written.
+/// Encoding options.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Style {
-    /// Names point to where they occurred before.
+    /// Use name compression.
     pub(super) compress: bool,
-    /// The bit `RA`: other servers are asked for names outside the zone.
+    /// The `RA` flag: the agent has recursors.
     pub(super) recursion: bool,
-    /// The question is repeated, as everywhere but in multicast answers.
+    /// Echo the question; false only for multicast answers.
     pub(super) question: bool,
 }
 
-/// What of a reply is written out.
+/// The records of a reply that are encoded.
 pub(super) struct Part<'a> {
     pub(super) reply: &'a Reply,
     pub(super) answers: &'a [Record],
@@ -73,12 +73,12 @@ pub(super) fn encode(request: &Request, part: &Part<'_>, style: Style) -> Vec<u8
     writer.out
 }
 
-/// Says in an answer that some of it was left out.
+/// Sets the `TC` flag.
 pub(super) fn mark_truncated(answer: &mut [u8]) {
     answer[BITS] |= (bit::TRUNCATED >> 8) as u8;
 }
 
-/// A query for a name, as it is sent to others: with `edns` if the client had something to say.
+/// Encodes an outgoing query, with `edns` if the client used it.
 pub(super) fn query(id: u16, bits: u16, question: (&Name, u16, u16), edns: Option<&Edns>) -> Vec<u8> {
     let (name, kind, class) = question;
     let mut writer = Writer { out: Vec::with_capacity(64), names: Map::default(), compress: false };
@@ -89,7 +89,7 @@ pub(super) fn query(id: u16, bits: u16, question: (&Name, u16, u16), edns: Optio
     writer.word(kind);
     writer.word(class);
     if let Some(edns) = edns {
-        // Whom the client asks for is between it and us.
+        // The client's subnet is not disclosed upstream.
         writer.opt(&Edns { subnet: None, ..edns.clone() }, Rcode::NoError);
         if edns.dnssec {
             let flags = writer.out.len() - 4;
@@ -105,7 +105,7 @@ fn counted(records: usize) -> u16 {
 
 struct Writer<'a> {
     out: Vec<u8>,
-    /// Where names, and their ends, stand already.
+    /// The offsets of names and suffixes already written.
     names: Map<&'a [u8], u16>,
     compress: bool,
 }
@@ -119,13 +119,13 @@ impl<'a> Writer<'a> {
         self.out.extend_from_slice(&long.to_be_bytes());
     }
 
-    /// A name; `point`: it may end where another one stands.
+    /// Writes a name; with `point`, it may be compressed.
     fn name(&mut self, name: &'a Name, point: bool) {
         let mut rest = name.wire();
         while let Some(len) = rest.first().filter(|len| **len > 0) {
             if self.compress {
                 match self.names.get(rest) {
-                    Some(place) if point => return self.word(0xc000 | *place),
+                    Some(offset) if point => return self.word(0xc000 | *offset),
                     Some(_) => {}
                     None if self.out.len() <= POINTER_MAX => {
                         self.names.insert(rest, self.out.len() as u16);
@@ -145,16 +145,16 @@ impl<'a> Writer<'a> {
         self.word(record.data.kind());
         self.word(IN);
         self.long(record.ttl);
-        let place = self.out.len();
+        let offset = self.out.len();
         self.word(0);
         self.data(&record.data);
-        self.measure(place);
+        self.measure(offset);
     }
 
-    /// Notes at a place how much was written behind it.
-    fn measure(&mut self, place: usize) {
-        let len = counted(self.out.len() - place - 2);
-        self.out[place..place + 2].copy_from_slice(&len.to_be_bytes());
+    /// Fills in the length field at this offset.
+    fn measure(&mut self, offset: usize) {
+        let len = counted(self.out.len() - offset - 2);
+        self.out[offset..offset + 2].copy_from_slice(&len.to_be_bytes());
     }
 
     fn data(&mut self, data: &'a Data) {
@@ -173,7 +173,7 @@ impl<'a> Writer<'a> {
                 for word in [1, *weight, *port] {
                     self.word(word);
                 }
-                // RFC 2782: in full.
+                // RFC 2782: not compressed.
                 self.name(target, false);
             }
             Data::Soa { server, mail, serial, refresh, retry, expire, min_ttl } => {
@@ -192,7 +192,7 @@ impl<'a> Writer<'a> {
         self.word(edns.payload);
         // The upper bits of the code, version 0, no flags.
         self.long(u32::from(rcode as u16 >> 4) << 24);
-        let place = self.out.len();
+        let offset = self.out.len();
         self.word(0);
         if let Some((addr, prefix)) = edns.subnet {
             let (family, octets) = match addr {
@@ -206,7 +206,7 @@ impl<'a> Writer<'a> {
             self.out.extend_from_slice(&[prefix, prefix]);
             self.out.extend_from_slice(octets);
         }
-        self.measure(place);
+        self.measure(offset);
     }
 }
 
@@ -258,9 +258,9 @@ mod tests {
     #[test]
     fn what_is_written_is_read_by_others() {
         type Bits = Vec<(u32, u8, u32)>;
-        fn check(asked: u32, answers: Bits, additionals: Bits, compress: bool) -> bool {
+        fn check(queried: u32, answers: Bits, additionals: Bits, compress: bool) -> bool {
             let edns = Some(Edns { payload: 4096, version: 0, dnssec: false, subnet: None });
-            let request = Request { id: 7, bits: 0, name: name(asked), kind: kind::ANY, class: IN, edns };
+            let request = Request { id: 7, bits: 0, name: name(queried), kind: kind::ANY, class: IN, edns };
             let mut reply = Reply::of(answers.into_iter().map(record).collect());
             reply.additionals = additionals.into_iter().map(record).collect();
             let additionals = reply.additionals.iter().collect();

@@ -1,4 +1,4 @@
-//! What the fuzz target of DNS does: questions as they come, answered from a small catalog.
+//! The DNS fuzz target: arbitrary queries against a small catalog.
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
@@ -22,8 +22,8 @@ use crate::config::Truncation;
 use crate::config::{DnsConfig, ServiceTtl, Soa};
 use crate::rng::SharedRng;
 
-/// The instances: service, ID, tag, address. The names of many are one, so that answers
-/// do not fit; an address may be a name, ours or another's, and even lead back to itself.
+/// Service, ID, tag and address of each instance. Many share a service, so that answers overflow; an address may be a
+/// name inside or outside the zone, or form a loop.
 const INSTANCES: [(&str, &str, &str, &str); 5] = [
     ("web", "web-1", "v1", "10.1.0.1"),
     ("web", "web-2", "v2", "2001:db8::1"),
@@ -34,18 +34,17 @@ const INSTANCES: [(&str, &str, &str, &str); 5] = [
 /// Instances of the service `many`.
 const MANY: usize = 60;
 
-/// A question; the first byte says over what it came and how answers are written. Or, by that byte, what
-/// another name server answered.
+/// Fuzzes a query or a recursor's answer. The first byte selects which, and the transport and encoding options.
 ///
 /// The answer to a question is returned, so that the caller can have it read by another decoder.
 pub fn question(bytes: &[u8]) -> Option<Vec<u8>> {
     let (&mode, bytes) = bytes.split_first()?;
     if mode & 128 != 0 {
-        let asked = Name::parse("www.example.com").expect("a name");
-        let query = query(u16::from_be_bytes([b'f', b'z']), 0, (&asked, 1, 1), None);
+        let queried = Name::parse("www.example.com").expect("a name");
+        let query = query(u16::from_be_bytes([b'f', b'z']), 0, (&queried, 1, 1), None);
         multicast::fuzz(bytes);
-        let told = recursor::records(bytes);
-        assert!(told.len() <= bytes.len() / 11, "more records than there is room for");
+        let records = recursor::records(bytes);
+        assert!(records.len() <= bytes.len() / 11, "more records than there is room for");
         if recursor::is_answer(&query, bytes) {
             let _ = recursor::is_final(bytes);
         }

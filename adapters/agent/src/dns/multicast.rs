@@ -1,8 +1,8 @@
-//! Members that look for each other on the local network (RFC 6762), in the messages of Serf's agents
+//! The mDNS messages (RFC 6762) by which members discover each other, compatible with Serf's
 //! (`adapters/agent/docs/process.md#auto-discovery-on-the-local-network-mdns`).
 //!
-//! A question goes to everybody, and the answer to the asker alone, who needs no port of his own for that. What others
-//! write is looked at only as far as its bounds say, and is a hint: whether there is a member, the join shows.
+//! A question is multicast and the answer unicast, so the querier needs no fixed port. Parsing is bounded, and an
+//! answer is only a hint: the join shows whether there is a member.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,20 +15,20 @@ use super::request::{Request, bit};
 /// The port of multicast DNS.
 pub(crate) const PORT: u16 = 5353;
 
-/// Questions of one message that are looked at.
+/// Questions of one message that are parsed.
 const QUESTIONS_MAX: u16 = 32;
-/// Records of one message that are looked at.
+/// Records of one message that are parsed.
 const RECORDS_MAX: u16 = 64;
-/// Bytes of a label.
+/// Maximum bytes of a DNS label.
 const LABEL_MAX: usize = 63;
-/// Seconds that an answer may be kept by those who would not hear that it has changed (RFC 6762, section 6.7).
+/// TTL in seconds for queriers that would miss an update (RFC 6762, section 6.7).
 const TTL: u32 = 10;
-/// In the class of a question: the answer is wanted by the asker alone.
-const TO_ASKER: u16 = 1 << 15;
+/// The bit in a question's class that requests a unicast response.
+const UNICAST_RESPONSE: u16 = 1 << 15;
 /// Any class.
 const ANY_CLASS: u16 = 255;
 
-/// A cluster that agents look for by its name.
+/// A cluster, by its discovery name.
 #[derive(Clone, Debug)]
 pub(crate) struct Cluster {
     name: String,
@@ -38,16 +38,16 @@ pub(crate) struct Cluster {
     services: Name,
 }
 
-/// What an agent says of itself to those who look for its cluster.
+/// The records that an agent announces.
 #[derive(Clone, Debug)]
 pub(crate) struct Announced {
     instance: Name,
     reply: Reply,
-    /// To those who ask which services there are (RFC 6763, 9).
+    /// The reply to a service type enumeration (RFC 6763, 9).
     listing: Reply,
 }
 
-/// An answer, and whether all are to hear it.
+/// An answer, and whether to multicast it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) message: Vec<u8>,
@@ -55,39 +55,39 @@ pub(crate) struct Answer {
 }
 
 impl Cluster {
-    /// The cluster of this name; `None`: no name in DNS can hold it.
+    /// Returns `None` if the name does not fit into a DNS name.
     pub(crate) fn new(name: &str) -> Option<Cluster> {
         let service = Name::parse(&format!("_serf_{name}._tcp.local"))?;
         let services = Name::parse("_services._dns-sd._udp.local")?;
         Some(Cluster { name: name.to_owned(), service, services })
     }
 
-    /// The question who is there.
+    /// The query for the cluster's members.
     pub(crate) fn question(&self) -> Vec<u8> {
         query(0, 0, (&self.service, kind::PTR, IN), None)
     }
 
-    /// What the member of this name says that others reach at this address.
+    /// The records for a member with this name and address.
     pub(crate) fn announce(&self, member: &str, addr: SocketAddr) -> Option<Announced> {
-        // Most names are one label. Only a shortened one fits where a long name meets a long cluster's.
+        // Most names are one label. If the cluster's name is long too, a long name must be shortened.
         let mut labels = member.as_bytes().chunks(LABEL_MAX);
-        let whole = Name::of_labels(labels.clone().chain(self.service.labels()));
+        let full_name = Name::of_labels(labels.clone().chain(self.service.labels()));
         let instance =
-            whole.or_else(|| Name::of_labels(labels.next().into_iter().chain(self.service.labels())))?;
+            full_name.or_else(|| Name::of_labels(labels.next().into_iter().chain(self.service.labels())))?;
         let record = |owner: &Name, data| Record { owner: owner.clone(), ttl: TTL, data };
         let reply = Reply::of(vec![
             record(&self.service, Data::Ptr(instance.clone())),
-            // The host's own name is for another service to tell.
+            // The host name belongs to the system's mDNS responder.
             record(&instance, Data::Srv { weight: 1, port: addr.port(), target: instance.clone() }),
             record(&instance, Data::of(addr.ip())),
-            // Serf's agents take no answer without it.
+            // Serf ignores answers without a TXT record.
             record(&instance, Data::Txt(format!("Serf '{}' cluster", self.name))),
         ]);
         let listing = Reply::of(vec![record(&self.services, Data::Ptr(self.service.clone()))]);
         Some(Announced { instance, reply, listing })
     }
 
-    /// The answer to a message from this port; `None`: it asks for something else, or nothing.
+    /// The answer to a message from this port; `None`: it has no matching question.
     pub(crate) fn answer(&self, member: &Announced, message: &[u8], port: u16) -> Option<Answer> {
         let head = Head::of(message)?;
         if head.bits & (bit::RESPONSE | bit::OPCODE) != 0 {
@@ -104,15 +104,15 @@ impl Cluster {
             } else {
                 continue;
             };
-            if !matches!(class & !TO_ASKER, IN | ANY_CLASS) {
+            if !matches!(class & !UNICAST_RESPONSE, IN | ANY_CLASS) {
                 continue;
             }
-            // Who asks from the common port listens there, and so may others who want to know.
-            let is_for_all = port == PORT && class & TO_ASKER == 0;
+            // A querier on the mDNS port listens to multicast, as other interested hosts may.
+            let is_for_all = port == PORT && class & UNICAST_RESPONSE == 0;
             let id = if is_for_all { 0 } else { head.id };
             let request = Request { id, bits: 0, name, kind, class: IN, edns: None };
             let part = Part { reply, answers: &reply.answers, additionals: Vec::new() };
-            // Who asks from another port knows nothing of multicast, and wants to see his question (RFC 6762, 6).
+            // A querier on another port is a legacy resolver, which expects its question echoed (RFC 6762, 6).
             let style = Style { compress: true, recursion: false, question: port != PORT };
             let message = encode(&request, &part, style);
             return Some(Answer { message, is_for_all });
@@ -120,7 +120,7 @@ impl Cluster {
         None
     }
 
-    /// The address of the member that a message tells of; `None`: it tells of none, or of none that could be joined.
+    /// The address of the member that a message announces; `None` if there is no joinable one.
     pub(crate) fn member(&self, message: &[u8]) -> Option<SocketAddr> {
         let head = Head::of(message)?;
         let failed = head.bits & 0xf != 0;
@@ -155,27 +155,27 @@ impl Cluster {
     }
 }
 
-/// Whether a member can have this address, as far as it shows.
+/// Whether this is a plausible member address.
 fn is_a_host(ip: IpAddr) -> bool {
     let is_more = match ip {
         IpAddr::V4(ip) => ip.is_broadcast(),
-        // It says nothing without an interface, which no record names.
+        // Unusable without an interface, which no record names.
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
     };
     !(ip.is_unspecified() || ip.is_multicast() || is_more)
 }
 
-/// Names are the same in any letter case.
+/// Names are case-insensitive.
 fn same(one: &Name, other: &Name) -> bool {
     one.labels_before(other) == Some(0)
 }
 
-/// What stands before the questions.
+/// The message header.
 struct Head {
     id: u16,
     bits: u16,
     questions: u16,
-    /// All that follow the questions.
+    /// The number of records in all sections.
     records: u16,
 }
 
@@ -188,7 +188,7 @@ impl Head {
     }
 }
 
-/// What the fuzz target does with a message: all that a stranger's can reach.
+/// The fuzz target: runs all code that an untrusted message can reach.
 pub(super) fn fuzz(message: &[u8]) {
     let cluster = Cluster::new("c").expect("a name");
     let addr = SocketAddr::from(([10, 0, 0, 1], 7946));
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     /// A question of Serf 0.9.4, and the answer of another of its agents.
-    const ASKED: &[u8] = b"\xc1\x39\0\0\0\x01\0\0\0\0\0\0\x0a_serf_demo\x04_tcp\x05local\0\0\x0c\0\x01";
+    const SERF_QUERY: &[u8] = b"\xc1\x39\0\0\0\x01\0\0\0\0\0\0\x0a_serf_demo\x04_tcp\x05local\0\0\x0c\0\x01";
     const ANSWERED: &[u8] = b"\0\0\x84\0\0\0\0\x04\0\0\0\0\x0a_serf_demo\x04_tcp\x05local\0\0\x0c\0\x01\0\0\0\x78\0\x05\
         \x02s0\xc0\x0c\xc0\x2d\0\x21\0\x01\0\0\0\x78\0\x0a\0\x0a\0\x01\x1f\x0a\x02vm\0\xc0\x44\0\x01\0\x01\0\0\0\x78\
         \0\x04\x0a\x63\0\x01\xc0\x2d\0\x10\0\x01\0\0\0\x78\0\x14\x13Serf 'demo' cluster";
@@ -222,35 +222,35 @@ mod tests {
     #[test]
     fn messages_are_those_of_serf() {
         let question = demo().question();
-        assert_eq!(question[2..], ASKED[2..], "but for the number");
+        assert_eq!(question[2..], SERF_QUERY[2..], "but for the number");
         assert_eq!(demo().member(ANSWERED), Some(addr("10.99.0.1:7946")));
         assert_eq!(Cluster::new("other").unwrap().member(ANSWERED), None);
-        assert_eq!(demo().member(ASKED), None);
+        assert_eq!(demo().member(SERF_QUERY), None);
     }
 
     #[test]
-    fn who_asks_is_answered_as_he_can_hear_it() {
+    fn a_querier_gets_unicast_or_multicast_as_it_requires() {
         for (name, at) in
             [("web-1", "10.0.0.1:7946"), ("a.b c", "[2001:db8::1]:1"), (&"x".repeat(200), "10.0.0.1:2")]
         {
             let member = demo().announce(name, addr(at)).unwrap();
-            let answer = demo().answer(&member, ASKED, 40_000).unwrap();
+            let answer = demo().answer(&member, SERF_QUERY, 40_000).unwrap();
             assert!(!answer.is_for_all);
             assert_eq!(demo().member(&answer.message), Some(addr(at)), "{name}");
             let read = Message::from_vec(&answer.message).unwrap();
             assert_eq!((read.metadata.id, read.answers.len()), (0xc139, 4), "{name}");
         }
         let member = demo().announce("a", addr("10.0.0.1:7946")).unwrap();
-        let asked = |port, class: [u8; 2]| {
-            let mut question = ASKED.to_vec();
+        let answer_to = |port, class: [u8; 2]| {
+            let mut question = SERF_QUERY.to_vec();
             let end = question.len() - 2;
             question[end..].copy_from_slice(&class);
             demo().answer(&member, &question, port).map(|answer| answer.is_for_all)
         };
-        assert_eq!(asked(PORT, [0, 1]), Some(true));
-        assert_eq!(asked(PORT, [0x80, 1]), Some(false), "he wants it for himself");
-        assert_eq!(asked(PORT, [0, 3]), None, "of another class");
-        assert_eq!(Cluster::new("other").unwrap().answer(&member, ASKED, PORT), None);
+        assert_eq!(answer_to(PORT, [0, 1]), Some(true));
+        assert_eq!(answer_to(PORT, [0x80, 1]), Some(false), "he wants it for himself");
+        assert_eq!(answer_to(PORT, [0, 3]), None, "of another class");
+        assert_eq!(Cluster::new("other").unwrap().answer(&member, SERF_QUERY, PORT), None);
         assert_eq!(demo().answer(&member, ANSWERED, PORT), None, "answers are not answered");
     }
 
@@ -262,7 +262,7 @@ mod tests {
             Message::from_vec(&answer.message).unwrap()
         };
         // RFC 6762, section 6: a multicast answer has no question. Avahi drops others.
-        assert_eq!((read(ASKED, PORT).queries.len(), read(ASKED, 40_000).queries.len()), (0, 1));
+        assert_eq!((read(SERF_QUERY, PORT).queries.len(), read(SERF_QUERY, 40_000).queries.len()), (0, 1));
         let services =
             query(7, 0, (&Name::parse("_services._dns-sd._udp.local").unwrap(), kind::PTR, IN), None);
         let answers = read(&services, PORT).answers;
@@ -276,7 +276,7 @@ mod tests {
             ["0.0.0.0:1", "224.0.0.251:1", "255.255.255.255:1", "10.0.0.1:0", "[fe80::1]:1", "[ff02::fb]:1"]
         {
             let member = demo().announce("a", addr(at)).unwrap();
-            let answer = demo().answer(&member, ASKED, PORT).unwrap();
+            let answer = demo().answer(&member, SERF_QUERY, PORT).unwrap();
             assert_eq!(demo().member(&answer.message), None, "{at}");
         }
     }
@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn damaged_messages_do_no_harm() {
         fn check(damage: Vec<(u8, u8)>, cut: u8) -> bool {
-            for message in [ASKED, ANSWERED] {
+            for message in [SERF_QUERY, ANSWERED] {
                 let mut message = message.to_vec();
                 for (at, byte) in damage.iter().take(4) {
                     let at = usize::from(*at) % message.len();

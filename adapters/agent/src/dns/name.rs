@@ -1,15 +1,14 @@
-//! Domain names as they stand in messages.
+//! Domain names in wire format.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Bytes of a label.
+/// Maximum bytes of a DNS label.
 const LABEL_MAX: usize = 63;
-/// Bytes of a whole name, with the lengths of its labels and the zero at its end.
+/// Maximum bytes of a name, including length bytes and the final zero.
 const NAME_MAX: usize = 255;
 
-/// A domain name: each label behind its length, and a zero. Never longer than 255 bytes. Letters are
-/// kept as they were spelt.
+/// A domain name: length-prefixed labels and a zero, 255 bytes at most. Letter case is preserved.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct Name(Arc<[u8]>);
 
@@ -23,13 +22,13 @@ impl Name {
         Name::ended(wire, &[0])
     }
 
-    /// A name of texts with dots between their labels.
+    /// Parses a dotted name.
     pub(super) fn parse(text: &str) -> Option<Name> {
         let text = text.strip_suffix('.').unwrap_or(text);
         Name::of_labels(text.split('.').map(str::as_bytes))
     }
 
-    /// This name with the labels of a text, dots between them, before it.
+    /// Prepends the dotted labels of `text`.
     pub(super) fn with(&self, text: &str) -> Option<Name> {
         let mut wire = Vec::with_capacity(text.len() + 1 + self.0.len());
         for label in text.split('.') {
@@ -43,12 +42,12 @@ impl Name {
         (wire.len() <= NAME_MAX).then(|| Name(wire.into()))
     }
 
-    /// As it stands in a message that does not abbreviate names.
+    /// The uncompressed wire format.
     pub(super) fn wire(&self) -> &[u8] {
         &self.0
     }
 
-    /// Its labels, the first one first.
+    /// The labels, from left to right.
     pub(super) fn labels(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
@@ -59,7 +58,7 @@ impl Name {
         })
     }
 
-    /// How many of its labels stand before those of `zone`; `None`: it does not end in them.
+    /// The number of labels before the suffix `zone`; `None` if the name is not in it.
     pub(super) fn labels_before(&self, zone: &Name) -> Option<usize> {
         let (own, all) = (self.labels().count(), zone.labels().count());
         let before = own.checked_sub(all)?;

@@ -1,4 +1,4 @@
-//! What a name asks for (`adapters/agent/docs/dns.md#names`).
+//! Parses a queried name into its target (`adapters/agent/docs/dns.md#names`).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str;
@@ -9,32 +9,32 @@ use super::zone::Zone;
 /// What a name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum QueryTarget {
-    /// A node, by its name in small letters.
+    /// A node, by its name in lower case.
     Node(String),
-    /// The instances of a service, by its name in small letters; those that have a tag.
+    /// The instances of a service, by its lower-case name, optionally filtered by tag.
     Service { name: String, tag: Option<String> },
-    /// An address, written out in hexadecimal digits; `None`: of no length that addresses have.
+    /// An address in hexadecimal; `None` if its length is invalid.
     Address(Option<IpAddr>),
     /// This agent, as the zone's name server.
     Server,
     /// The zone itself.
     Zone,
-    /// Nothing, but names below it stand for something.
+    /// An empty non-terminal: only names below it have records.
     Between,
-    /// Nothing that the zone has.
+    /// A name that does not exist in the zone.
     Nothing,
-    /// The name of an address; `None`: the question holds no whole address.
+    /// A reverse look-up; `None` for a partial address.
     Reverse(Option<IpAddr>),
-    /// Something outside the zone.
+    /// A name outside the zone.
     Foreign,
 }
 
-/// Finds out what a name asks for.
-pub(super) fn subject(zone: &Zone, name: &Name) -> QueryTarget {
+/// Determines the target of a name.
+pub(super) fn query_target(zone: &Zone, name: &Name) -> QueryTarget {
     let Some(before) = zone.labels_before(name) else { return outside(name) };
     let mut labels: Vec<String> = Vec::with_capacity(before);
     for label in name.labels().take(before) {
-        // What is registered is text, and a dot in a label is none between two.
+        // Registered names are UTF-8, and a dot inside a label is not a separator.
         match str::from_utf8(label) {
             Ok(text) if !text.contains('.') => labels.push(text.to_lowercase()),
             _ => return QueryTarget::Nothing,
@@ -52,10 +52,10 @@ fn within(labels: &[&str], datacenter: &str) -> Option<QueryTarget> {
         _ => {}
     }
     // The last word that names a kind, or the last label with `_`: then the kind is left out.
-    let place = labels.iter().rposition(|label| KINDS.contains(label) || label.starts_with('_'))?;
-    let (kind, parts, suffix) = match labels[place] {
-        label if label.starts_with('_') => ("service", &labels[..=place], &labels[place + 1..]),
-        kind => (kind, &labels[..place], &labels[place + 1..]),
+    let index = labels.iter().rposition(|label| KINDS.contains(label) || label.starts_with('_'))?;
+    let (kind, parts, suffix) = match labels[index] {
+        label if label.starts_with('_') => ("service", &labels[..=index], &labels[index + 1..]),
+        kind => (kind, &labels[..index], &labels[index + 1..]),
     };
     if !is_here(suffix, datacenter) {
         return None;
@@ -65,13 +65,13 @@ fn within(labels: &[&str], datacenter: &str) -> Option<QueryTarget> {
         "node" => Some(QueryTarget::Node(parts.join("."))),
         "service" => Some(service(last, before)),
         "addr" if before.is_empty() => address(last),
-        // Prepared queries and meshes are not here.
+        // Prepared queries and meshes are not supported.
         _ => None,
     }
 }
 
-/// Whether labels say nothing of where something is, or that it is here: the name of the data centre, or words
-/// behind what they name, `default.ns.default.ap.dc1.dc`, as newer versions of the original have them.
+/// Whether the location labels are absent or local: the data centre's name, or `default.ns.default.ap.dc1.dc` as in
+/// newer versions of Consul.
 fn is_here(labels: &[&str], datacenter: &str) -> bool {
     let pair = |pair: &[&str]| match pair {
         [name, "dc"] => *name == datacenter,
@@ -81,21 +81,21 @@ fn is_here(labels: &[&str], datacenter: &str) -> bool {
     labels == [datacenter] || labels.chunks(2).all(pair)
 }
 
-/// Whether a name has nothing but names below it: by the first of its labels, or by all.
+/// Whether a name is an empty non-terminal, judged by its first label or by all.
 fn is_between(labels: &[&str], datacenter: &str) -> bool {
     let Some((first, rest)) = labels.split_first() else { return false };
     let word = KINDS.contains(first) || ["dc", "ns", "ap"].contains(first);
     is_here(labels, datacenter) || word && is_here(rest, datacenter)
 }
 
-/// Words that say what stands before them.
+/// Labels that give the kind of the name before them.
 const KINDS: [&str; 6] = ["service", "node", "addr", "query", "connect", "ingress"];
 
 fn service(last: &str, before: &[&str]) -> QueryTarget {
     if let ([name], Some(tag)) = (before, last.strip_prefix('_'))
         && let Some(name) = name.strip_prefix('_')
     {
-        // RFC 2782: what stands for the protocol is a tag, unless it is the usual one.
+        // RFC 2782: the protocol label is a tag, unless it is `tcp`.
         let tag = Some(tag).filter(|tag| *tag != "tcp").map(str::to_owned);
         return QueryTarget::Service { name: name.to_owned(), tag };
     }
@@ -116,7 +116,7 @@ fn address(digits: &str) -> Option<QueryTarget> {
     }))
 }
 
-/// A name outside of the zone may be an address, to be turned into a name.
+/// A name outside the zone may be a reverse look-up.
 fn outside(name: &Name) -> QueryTarget {
     let labels: Vec<&[u8]> = name.labels().collect();
     let Some((digits, suffix)) = labels.split_last_chunk::<2>() else { return QueryTarget::Foreign };
@@ -135,8 +135,10 @@ fn outside(name: &Name) -> QueryTarget {
         let digit =
             |label: &&[u8]| u128::from_str_radix(&text(label).filter(|text| text.len() == 1)?, 16).ok();
         let bits = digits.iter().rev().try_fold(0_u128, |bits, label| Some(bits << 4 | digit(label)?));
-        let whole = digits.len() == 32;
-        return QueryTarget::Reverse(bits.filter(|_| whole).map(|bits| Ipv6Addr::from_bits(bits).into()));
+        let is_complete = digits.len() == 32;
+        return QueryTarget::Reverse(
+            bits.filter(|_| is_complete).map(|bits| Ipv6Addr::from_bits(bits).into()),
+        );
     }
     QueryTarget::Foreign
 }
@@ -150,7 +152,7 @@ mod tests {
     }
 
     fn of(name: &str) -> QueryTarget {
-        subject(&zone(), &Name::parse(name).unwrap())
+        query_target(&zone(), &Name::parse(name).unwrap())
     }
 
     #[test]
@@ -224,8 +226,8 @@ mod tests {
         assert_eq!((of("alt"), of("internal.example")), (QueryTarget::Zone, QueryTarget::Zone));
         assert_eq!(of("web.service.consul"), QueryTarget::Foreign);
         let odd = |label: &[u8]| Name::of_labels([label, b"node", b"alt"]).unwrap();
-        assert_eq!(subject(&zone(), &odd(b"a.b")), QueryTarget::Nothing);
-        assert_eq!(subject(&zone(), &odd(b"\xff\xfe")), QueryTarget::Nothing);
+        assert_eq!(query_target(&zone(), &odd(b"a.b")), QueryTarget::Nothing);
+        assert_eq!(query_target(&zone(), &odd(b"\xff\xfe")), QueryTarget::Nothing);
     }
 
     #[test]
@@ -246,6 +248,6 @@ mod tests {
         for (name, expected) in cases {
             assert_eq!(of(name), expected, "{name}");
         }
-        assert_eq!(subject(&zone(), &Name::of_labels([]).unwrap()), QueryTarget::Foreign);
+        assert_eq!(query_target(&zone(), &Name::of_labels([]).unwrap()), QueryTarget::Foreign);
     }
 }

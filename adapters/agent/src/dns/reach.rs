@@ -1,7 +1,7 @@
-//! Where something is reached: addresses, and the names that lead to them (`adapters/agent/docs/dns.md#records`).
+//! Resolves registered addresses, which may be names, to IP addresses (`adapters/agent/docs/dns.md#records`).
 //!
-//! Names within the zone are followed here, and their addresses are told under the name that was asked: an alias
-//! beside other records would hide these from whoever keeps answers (RFC 1034, section 3.6.2).
+//! Names within the zone are followed here, and their addresses are returned under the queried name: a CNAME would hide
+//! the name's other records from caches (RFC 1034, section 3.6.2).
 
 use std::net::IpAddr;
 
@@ -10,12 +10,12 @@ use tidings_core::registry::catalog::{Instance, Node};
 use super::Set;
 use super::answer::{Lookup, Usable};
 use super::name::Name;
-use super::question::{QueryTarget, subject};
+use super::question::{QueryTarget, query_target};
 use super::record::{Data, Record, kind};
 
-/// Names that are followed from one to the next.
+/// Maximum length of a chain of names.
 const DEPTH: usize = 3;
-/// Names of our own that are looked up for one answer, besides what it is about.
+/// Maximum further in-zone names that are resolved for one answer.
 pub(super) const FOLLOWED_MAX: usize = 64;
 
 /// What is registered as an address.
@@ -50,20 +50,19 @@ impl Target {
 }
 
 /// Whether an address answers a question of this type.
-const fn is_asked(kind: u16, addr: IpAddr) -> bool {
+const fn matches_type(kind: u16, addr: IpAddr) -> bool {
     match addr {
         IpAddr::V4(_) => matches!(kind, kind::A | kind::ANY),
         IpAddr::V6(_) => matches!(kind, kind::AAAA | kind::ANY),
     }
 }
 
-/// What was found, everything once: addresses of the family that was asked for, and the names of others that may
-/// have some, as aliases.
+/// The distinct results: addresses of the requested family, and external names as CNAMEs.
 pub(super) struct Reached {
     kind: u16,
     found: Vec<Data>,
     known: Set<Data>,
-    /// The least TTL of all that led here.
+    /// The lowest TTL along the chain.
     ttl: u32,
     max: usize,
     /// There is more than `max`.
@@ -96,16 +95,16 @@ impl Reached {
 }
 
 impl Lookup<'_> {
-    /// What is reached at a place; `depth` names led to it.
-    fn reach(&self, place: Target, depth: usize, reached: &mut Reached) {
-        match place {
-            Target::At(addr) if is_asked(reached.kind, addr) => reached.put(Data::of(addr)),
-            Target::Named(name) => match subject(self.zone, &name) {
+    /// Resolves a target; `depth` names led to it.
+    fn reach(&self, target: Target, depth: usize, reached: &mut Reached) {
+        match target {
+            Target::At(addr) if matches_type(reached.kind, addr) => reached.put(Data::of(addr)),
+            Target::Named(name) => match query_target(self.zone, &name) {
                 QueryTarget::Foreign | QueryTarget::Reverse(_) => reached.put(Data::Cname(name)),
-                // Names may lead back to where they came from.
-                subject if depth < DEPTH && reached.followed < FOLLOWED_MAX => {
+                // Names may form a loop.
+                query_target if depth < DEPTH && reached.followed < FOLLOWED_MAX => {
                     reached.followed += 1;
-                    self.follow(&subject, depth + 1, reached);
+                    self.follow(&query_target, depth + 1, reached);
                 }
                 _ => {}
             },
@@ -113,9 +112,9 @@ impl Lookup<'_> {
         }
     }
 
-    /// What is reached under a name of the zone.
-    pub(super) fn follow(&self, subject: &QueryTarget, depth: usize, reached: &mut Reached) {
-        let node = match subject {
+    /// Resolves a name in the zone.
+    pub(super) fn follow(&self, query_target: &QueryTarget, depth: usize, reached: &mut Reached) {
+        let node = match query_target {
             QueryTarget::Service { name, tag } => {
                 return self.follow_all(name, &self.instances(name, tag.as_deref()), depth, reached);
             }
@@ -132,13 +131,13 @@ impl Lookup<'_> {
         }
     }
 
-    /// Where a node is reached.
+    /// Resolves a node's address.
     pub(super) fn follow_node(&self, node: &Node, depth: usize, reached: &mut Reached) {
         reached.ttl = reached.ttl.min(self.config.node_ttl);
         self.reach(Target::of_node(node), depth, reached);
     }
 
-    /// Where instances of a service are reached.
+    /// Resolves the addresses of a service's instances.
     pub(super) fn follow_all(
         &self,
         service: &str,
@@ -155,11 +154,11 @@ impl Lookup<'_> {
         }
     }
 
-    /// The addresses of a name of the zone, of both families, as additional records. Names of others are left to who
-    /// reads them.
+    /// The addresses of a name of the zone, of both families, as additional records. External names are left to the
+    /// client.
     pub(super) fn addresses(&self, owner: &Name) -> impl Iterator<Item = Record> + use<> {
         let mut reached = Reached::new(kind::ANY, self.records_max);
-        self.follow(&subject(self.zone, owner), 0, &mut reached);
+        self.follow(&query_target(self.zone, owner), 0, &mut reached);
         reached.records(owner).into_iter().filter(|record| !matches!(record.data, Data::Cname(_)))
     }
 }

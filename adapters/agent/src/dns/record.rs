@@ -1,4 +1,4 @@
-//! Records and replies, before they are written out.
+//! Records and replies, before encoding.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -26,7 +26,7 @@ pub(super) const IN: u16 = 1;
 /// The option of an OPT record that holds the client's subnet (RFC 7871).
 pub(super) const SUBNET: u16 = 8;
 
-/// What became of a question.
+/// The response code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Rcode {
@@ -36,11 +36,11 @@ pub(super) enum Rcode {
     NxDomain = 3,
     NotImp = 4,
     Refused = 5,
-    /// A version of EDNS that is not spoken. Its higher bits go into the OPT record.
+    /// A version of EDNS that is not supported. Its higher bits go into the OPT record.
     BadVers = 16,
 }
 
-/// What a record says.
+/// Record data.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Data {
     A(Ipv4Addr),
@@ -75,12 +75,11 @@ impl Data {
     }
 }
 
-/// A record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Record {
     /// The name it is found under.
     pub(super) owner: Name,
-    /// Seconds that it may be kept.
+    /// In seconds.
     pub(super) ttl: u32,
     pub(super) data: Data,
 }
@@ -91,19 +90,19 @@ impl Record {
     }
 }
 
-/// What a client says of itself in an OPT record.
+/// The client's OPT record.
 #[derive(Clone, Debug)]
 pub(super) struct Edns {
-    /// Bytes of the largest datagram it takes, as it said.
+    /// The advertised UDP payload size in bytes.
     pub(super) payload: u16,
     pub(super) version: u8,
-    /// The bit `DO`: the client takes signatures.
+    /// The bit `DO`: the client accepts signatures.
     pub(super) dnssec: bool,
-    /// The network it asks for: address, bits that count.
+    /// The client subnet: address and prefix length.
     pub(super) subnet: Option<(IpAddr, u8)>,
 }
 
-/// What is answered to a question, all of it; what does not fit is left out later.
+/// A complete reply, before truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Reply {
     pub(super) rcode: Rcode,
@@ -114,7 +113,7 @@ pub(super) struct Reply {
     pub(super) additionals: Vec<Record>,
     /// The number of answers in small datagrams is limited, whatever would fit.
     pub(super) counted: bool,
-    /// Some answers are left out already, because so many fit in no message.
+    /// Answers that could fit no message were already dropped.
     pub(super) shortened: bool,
 }
 
@@ -125,9 +124,9 @@ impl Reply {
         Reply { rcode, authoritative, answers, authorities, additionals, counted: false, shortened: false }
     }
 
-    /// With one alias at most, and none beside addresses: a name that is an alias has no other records.
+    /// Retains at most one CNAME, and none beside addresses: an alias has no other records.
     ///
-    /// It may not be kept: to a resolver it would stand for all types, and hide where the service's ports are.
+    /// The CNAME must not be cached: a resolver would apply it to all types, and hide the service's ports.
     pub(super) fn with_one_alias(mut self) -> Reply {
         let is_alias = |record: &Record| matches!(record.data, Data::Cname(_));
         if let Some(alias) = self.answers.iter().find(|record| is_alias(record)) {
@@ -144,7 +143,7 @@ impl Reply {
         Reply { rcode, authoritative: false, ..Reply::of(Vec::new()) }
     }
 
-    /// The zone has nothing to say to this; `soa` says how long that may be believed.
+    /// A negative reply; `soa` sets how long it may be cached.
     pub(super) fn negative(rcode: Rcode, soa: Record) -> Reply {
         Reply { rcode, authorities: vec![soa], ..Reply::of(Vec::new()) }
     }

@@ -1,4 +1,4 @@
-//! Other name servers, asked for names that are not ours (`adapters/agent/docs/dns.md#recursors`).
+//! Queries upstream servers for names outside the zone (`adapters/agent/docs/dns.md#recursors`).
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,21 +17,21 @@ use super::truncate::{SizeLimit, Transport};
 
 /// Records taken from one answer; further ones are left out.
 const RECORDS_MAX: usize = 1000;
-/// Bytes of an answer.
+/// Maximum bytes of an answer.
 const ANSWER_MAX: usize = 65_535;
-/// Bytes of a datagram that arrives in one piece everywhere; what does not fit is asked for by TCP.
+/// A UDP payload size that is never fragmented; larger answers are fetched over TCP.
 const PAYLOAD: u16 = 1232;
-/// A question that got lost is asked again; on a host's own network that is soon enough.
+/// UDP attempts per server. On a local network the retry comes soon enough.
 const ATTEMPTS: u32 = 2;
 
-/// The servers, in the order in which they are asked.
+/// The servers, in the order in which they are tried.
 pub(super) struct Recursors {
     addrs: Vec<SocketAddr>,
-    /// Time for each of them before the next is asked.
+    /// Time-out per server.
     timeout: Duration,
 }
 
-/// What is asked. Each time it has another number.
+/// An upstream question. Each message for it gets a new ID.
 struct Question<'a> {
     bits: u16,
     name: &'a Name,
@@ -56,8 +56,8 @@ impl Recursors {
         self.addrs.is_empty()
     }
 
-    /// What the first of them that answers says to a client's question, as a message for the client, which has this
-    /// room; `None`: all fail.
+    /// Forwards a client's question, and returns the first answer within the client's size limit; `None` if all servers
+    /// fail.
     pub(super) async fn forward(
         &self,
         request: &Request,
@@ -68,30 +68,30 @@ impl Recursors {
         let edns = request.edns.clone().map(|edns| Edns { payload: edns.payload.min(payload), ..edns });
         let bits = request.bits | bit::RECURSION_DESIRED;
         let question = Question { bits, name: &request.name, kind: request.kind, class: request.class, edns };
-        let mut answer = self.ask(question, transport == Transport::Tcp).await?;
+        let mut answer = self.query_servers(question, transport == Transport::Tcp).await?;
         answer[..2].copy_from_slice(&request.id.to_be_bytes());
         Some(answer)
     }
 
-    /// The addresses that a name of others has, and the names between; `None`: nobody says.
+    /// Resolves an external name to its addresses and CNAME chain; `None` if no server answers.
     pub(super) async fn resolve(&self, name: &Name, kind: u16) -> Option<Vec<Record>> {
         let edns = Some(Edns { payload: PAYLOAD, version: 0, dnssec: false, subnet: None });
         let question = |edns| Question { bits: bit::RECURSION_DESIRED, name, kind, class: IN, edns };
-        let mut answer = self.ask(question(edns), false).await?;
+        let mut answer = self.query_servers(question(edns), false).await?;
         if is_truncated(&answer) {
-            answer = self.ask(question(None), true).await.unwrap_or(answer);
+            answer = self.query_servers(question(None), true).await.unwrap_or(answer);
         }
         Some(records(&answer))
     }
 
-    /// Asks one server after another until one answers, by TCP if the answer has to be whole.
-    async fn ask(&self, mut question: Question<'_>, whole: bool) -> Option<Vec<u8>> {
+    /// Tries the servers in order until one answers, over TCP if the answer must be complete.
+    async fn query_servers(&self, mut question: Question<'_>, complete: bool) -> Option<Vec<u8>> {
         for addr in &self.addrs {
-            let mut answer = self.exchange(*addr, &question, whole).await;
+            let mut answer = self.exchange(*addr, &question, complete).await;
             // A server that does not know EDNS, which may not even repeat the question (RFC 6891, section 7).
-            if question.edns.is_some() && answer.as_ref().is_some_and(|answer| is_puzzled(answer)) {
+            if question.edns.is_some() && answer.as_ref().is_some_and(|answer| is_not_understood(answer)) {
                 let edns = question.edns.take();
-                answer = self.exchange(*addr, &question, whole).await;
+                answer = self.exchange(*addr, &question, complete).await;
                 question.edns = edns;
             }
             if let Some(answer) = answer.filter(|answer| is_final(answer)) {
@@ -101,9 +101,9 @@ impl Recursors {
         None
     }
 
-    async fn exchange(&self, addr: SocketAddr, question: &Question<'_>, whole: bool) -> Option<Vec<u8>> {
+    async fn exchange(&self, addr: SocketAddr, question: &Question<'_>, complete: bool) -> Option<Vec<u8>> {
         let query = question.message()?;
-        if whole {
+        if complete {
             let answer = timeout(self.timeout, by_stream(addr, &query)).await.ok()??;
             return is_reply(&query, &answer).then_some(answer);
         }
@@ -118,7 +118,7 @@ impl Recursors {
         socket.connect(addr).await.ok()?;
         for _ in 0..ATTEMPTS {
             socket.send(query).await.ok()?;
-            match timeout(self.timeout / ATTEMPTS, hear(&socket, query)).await {
+            match timeout(self.timeout / ATTEMPTS, receive_answer(&socket, query)).await {
                 Ok(Ok(answer)) => return Some(answer),
                 // The server cannot be reached.
                 Ok(Err(_)) => return None,
@@ -129,8 +129,8 @@ impl Recursors {
     }
 }
 
-/// Waits for the answer to a query; what else comes is passed over.
-async fn hear(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
+/// Waits for the answer to a query, and ignores other datagrams.
+async fn receive_answer(socket: &UdpSocket, query: &[u8]) -> io::Result<Vec<u8>> {
     let mut answer = vec![0; ANSWER_MAX];
     loop {
         let len = socket.recv(&mut answer).await?;
@@ -152,18 +152,18 @@ async fn by_stream(addr: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
     Some(answer)
 }
 
-/// Whether a message answers a query, or says with its head alone that the query was not understood.
+/// Whether a message answers a query, or rejects it with a bare header.
 fn is_reply(query: &[u8], answer: &[u8]) -> bool {
     let bare = || {
         answer.len() >= HEAD && answer[..2] == query[..2] && answer[2] & 0x80 != 0 && answer[4..6] == [0, 0]
     };
-    is_answer(query, answer) || bare() && is_puzzled(answer)
+    is_answer(query, answer) || bare() && is_not_understood(answer)
 }
 
-/// Whether a message answers a query: the same number, and the same question.
+/// Whether a message answers a query: the same ID, and the same question.
 pub(super) fn is_answer(query: &[u8], answer: &[u8]) -> bool {
     let Some((head, question)) = query.split_first_chunk::<HEAD>() else { return false };
-    // Behind the question of a query there is nothing, or an OPT record, which begins with a zero.
+    // After the question of a query there is nothing, or an OPT record, which begins with a zero.
     let end = question.iter().position(|byte| *byte == 0).map_or(question.len(), |zero| zero + 5);
     let question = &question[..end.min(question.len())];
     let Some((other, rest)) = answer.split_first_chunk::<HEAD>() else { return false };
@@ -174,14 +174,14 @@ pub(super) fn is_answer(query: &[u8], answer: &[u8]) -> bool {
         && repeated.eq_ignore_ascii_case(question)
 }
 
-/// Whether others need not be asked any more.
+/// Whether this answer makes trying further servers unnecessary.
 pub(super) fn is_final(answer: &[u8]) -> bool {
     let rcode = answer[3] & 0xf;
     rcode == Rcode::NoError as u8 || rcode == Rcode::NxDomain as u8
 }
 
-/// Whether an answer says that the query was not understood.
-fn is_puzzled(answer: &[u8]) -> bool {
+/// Whether an answer reports that the query was not understood.
+fn is_not_understood(answer: &[u8]) -> bool {
     let rcode = answer[3] & 0xf;
     rcode == Rcode::FormErr as u8 || rcode == Rcode::NotImp as u8
 }
@@ -190,7 +190,7 @@ fn is_truncated(answer: &[u8]) -> bool {
     u16::from_be_bytes([answer[2], answer[3]]) & bit::TRUNCATED != 0
 }
 
-/// The addresses and further names in an answer; none of one that is malformed.
+/// The addresses and CNAMEs in an answer; empty if it is malformed.
 pub(super) fn records(answer: &[u8]) -> Vec<Record> {
     answers(answer)
         .unwrap_or_default()

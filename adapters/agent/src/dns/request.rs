@@ -1,11 +1,10 @@
-//! Queries: from bytes that anybody may have sent to a question
-//! (`adapters/agent/docs/dns.md#messages`).
+//! Parses untrusted bytes into a DNS query (`adapters/agent/docs/dns.md#messages`).
 
 use super::decode::{Content, Decoder, HEAD};
 use super::name::Name;
 use super::record::{Edns, Rcode};
 
-/// Bits of the second word of a head.
+/// Header flags.
 pub(super) mod bit {
     pub(in crate::dns) const RESPONSE: u16 = 1 << 15;
     pub(in crate::dns) const OPCODE: u16 = 0xf << 11;
@@ -17,11 +16,10 @@ pub(super) mod bit {
     pub(in crate::dns) const CHECKING_DISABLED: u16 = 1 << 4;
 }
 
-/// A client's question.
 #[derive(Clone, Debug)]
 pub(super) struct Request {
     pub(super) id: u16,
-    /// Bits of the head that are the client's to set.
+    /// The header flags that a client may set.
     pub(super) bits: u16,
     /// The name as the client spelt it, which the answer repeats.
     pub(super) name: Name,
@@ -30,11 +28,11 @@ pub(super) struct Request {
     pub(super) edns: Option<Edns>,
 }
 
-/// What some bytes turned out to be.
+/// The result of parsing a message.
 #[derive(Debug)]
 pub(super) enum Parsed {
     Request(Request),
-    /// Nothing to be answered but this.
+    /// Invalid: send this header as the reply.
     Refused([u8; HEAD]),
     /// No answer is sent: the message is shorter than a header, or an answer itself.
     Nothing,
@@ -52,23 +50,23 @@ pub(super) fn parse(bytes: &[u8]) -> Parsed {
         return Parsed::Refused(refusal(id, bits, Rcode::NotImp));
     }
     let [questions, answers, authorities, additionals] = [word(4), word(6), word(8), word(10)];
-    // Before anything is read, and room is made for what is announced.
+    // Check the counts before parsing or allocating.
     let plausible = questions == 1 && answers <= 1 && authorities <= 1 && additionals <= 2;
     match plausible.then(|| decode(bytes, answers + authorities, additionals)).flatten() {
         Some((name, kind, class, edns)) => {
-            Parsed::Request(Request { id, bits: bits & KEPT, name, kind, class, edns })
+            Parsed::Request(Request { id, bits: bits & CLIENT_FLAGS, name, kind, class, edns })
         }
         None => Parsed::Refused(refusal(id, bits, Rcode::FormErr)),
     }
 }
 
-/// Bits that are a client's.
-const KEPT: u16 = bit::RECURSION_DESIRED | bit::AUTHENTIC | bit::CHECKING_DISABLED;
+/// The header flags that a client may set.
+const CLIENT_FLAGS: u16 = bit::RECURSION_DESIRED | bit::AUTHENTIC | bit::CHECKING_DISABLED;
 
-/// An answer of nothing but a head.
+/// A header-only error reply.
 fn refusal(id: u16, bits: u16, rcode: Rcode) -> [u8; HEAD] {
     let mut head = [0; HEAD];
-    let bits = bit::RESPONSE | bits & (bit::OPCODE | KEPT) | rcode as u16;
+    let bits = bit::RESPONSE | bits & (bit::OPCODE | CLIENT_FLAGS) | rcode as u16;
     head[..2].copy_from_slice(&id.to_be_bytes());
     head[2..4].copy_from_slice(&bits.to_be_bytes());
     head
@@ -121,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn an_opt_record_says_what_the_client_takes() {
+    fn an_opt_record_has_the_options_of_the_client() {
         let mut bytes = [&HEADER[..], b"\0\0\x02\0\x01"].concat();
         bytes[11] = 1;
         // 10.0.0.0/8, and a cookie.

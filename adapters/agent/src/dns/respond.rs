@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::answer::{Lookup, Outcome, asks_for_address, soa};
+use super::answer::{Lookup, Outcome, is_address_query, soa};
 use super::counts::{self, Counts};
 use super::encode::Style;
 use super::name::Name;
@@ -18,10 +18,10 @@ use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
 use crate::rng::SharedRng;
 
-/// Names of others that are looked up for one answer.
+/// Maximum external names resolved for one answer.
 const FOREIGN_MAX: usize = 8;
 
-/// Answers questions from the catalog, and what it does not know with the help of other servers.
+/// Answers questions from the catalog, or through the recursors.
 pub(super) struct Responder {
     pub(super) directory: LiveCatalog,
     pub(super) zone: Zone,
@@ -33,10 +33,10 @@ pub(super) struct Responder {
 
 /// What is to be sent back.
 pub(super) enum Response {
-    /// The message is no question: it is dropped.
+    /// The message is not a query: it is dropped.
     Nothing,
     Ready(Vec<u8>),
-    /// What others say, or what they can add; or what this agent knows once it knows what others know.
+    /// The answer must wait for the recursors, or for the catalog's first sync.
     Later(PendingQuestion),
 }
 
@@ -47,13 +47,13 @@ pub(super) struct PendingQuestion {
     known: Resolution,
 }
 
-/// What is known here of the answer.
+/// How far a question was resolved locally.
 enum Resolution {
-    /// Nothing yet: the agent has just started.
+    /// The catalog is not synced yet.
     Early,
-    /// Nothing: it is for others to answer.
+    /// The question is for the recursors.
     NotAuthoritative,
-    /// All but what others can add.
+    /// Complete except for external names.
     Reply(Reply),
 }
 
@@ -75,7 +75,7 @@ impl Responder {
         response
     }
 
-    /// The answer to a question, and what became of it if it was not answered from the catalog.
+    /// The answer to a question, and its metrics category if it was not answered from the catalog.
     fn answered(&self, request: Request, transport: Transport) -> (Response, Option<counts::QueryKind>) {
         if request.edns.as_ref().is_some_and(|edns| edns.version > 0) {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
@@ -132,8 +132,7 @@ impl Responder {
         self.written(&request, transport, reply)
     }
 
-    /// Waits until the agent knows what others know, and asks others. What they do not say in time is left
-    /// out.
+    /// Waits for the catalog's first sync, and queries the recursors. Late results are left out.
     pub(super) async fn finish(&self, mut pending: PendingQuestion) -> Vec<u8> {
         if let Resolution::Early = pending.known {
             self.directory.settled().await;
@@ -157,17 +156,17 @@ impl Responder {
         }
     }
 
-    /// Names of others in a reply that it does not say the addresses of.
+    /// The external names in a reply that still lack addresses.
     fn foreign<'a>(&'a self, reply: &'a Reply, kind: u16) -> impl Iterator<Item = &'a Name> {
-        let wanted = asks_for_address(kind) || kind == kind::SRV;
+        let needs_addresses = is_address_query(kind) || kind == kind::SRV;
         let named = reply.answers.iter().filter_map(move |record| match &record.data {
-            Data::Cname(name) | Data::Srv { target: name, .. } if wanted => Some(name),
+            Data::Cname(name) | Data::Srv { target: name, .. } if needs_addresses => Some(name),
             _ => None,
         });
         named.filter(|name| self.zone.labels_before(name).is_none()).take(FOREIGN_MAX)
     }
 
-    /// Adds the addresses of names of others: to SRV records beside them, otherwise under the name that was asked.
+    /// Adds the addresses of external names: as additional records for SRV, otherwise under the queried name.
     async fn complete(&self, reply: &mut Reply, request: &Request) {
         let mut names: Vec<Name> = Vec::new();
         for name in self.foreign(reply, request.kind) {
@@ -193,7 +192,7 @@ impl Responder {
             }
         }
         let answered = reply.answers.iter().any(Record::is_address);
-        // If others say nothing, the client may fare better with a name than with no answer.
+        // If no recursor responds, a CNAME is more useful than an empty answer.
         if answered || all {
             reply.answers.retain(|record| !matches!(record.data, Data::Cname(_)));
         }
@@ -209,10 +208,10 @@ impl Responder {
         }
     }
 
-    /// Asks others for the addresses of names, side by side: their records, and whether they answered for all.
-    async fn resolve(&self, names: Vec<Name>, asked: u16) -> (Vec<Record>, bool) {
+    /// Resolves names concurrently. Returns their records, and whether all queries were answered.
+    async fn resolve(&self, names: Vec<Name>, query_type: u16) -> (Vec<Record>, bool) {
         let kinds: &[u16] =
-            if matches!(asked, kind::A | kind::AAAA) { &[asked] } else { &[kind::A, kind::AAAA] };
+            if matches!(query_type, kind::A | kind::AAAA) { &[query_type] } else { &[kind::A, kind::AAAA] };
         let mut questions = JoinSet::new();
         for name in names {
             for kind in kinds {
@@ -229,9 +228,9 @@ impl Responder {
                 }
             }
         };
-        let patience = self.config.recursor_timeout.saturating_mul(self.config.recursors.len() as u32);
-        // What came until then is good.
-        let in_time = tokio::time::timeout(patience.max(Duration::from_millis(1)), answers).await.is_ok();
+        let timeout = self.config.recursor_timeout.saturating_mul(self.config.recursors.len() as u32);
+        // Results that arrive before the time-out are used.
+        let in_time = tokio::time::timeout(timeout.max(Duration::from_millis(1)), answers).await.is_ok();
         (found, all && in_time)
     }
 }

@@ -1,5 +1,5 @@
-//! How much of an answer fits (`adapters/agent/docs/dns.md#size`): what is left out, in which
-//! order, and whether that is said.
+//! Truncates an answer to its size limit (`adapters/agent/docs/dns.md#size`): which records are dropped first, and when
+//! `TC` is set.
 
 use super::Set;
 use super::encode::{Part, Style, encode, mark_truncated};
@@ -8,24 +8,23 @@ use super::record::{Data, Record, Reply};
 use super::request::Request;
 use crate::config::{DnsConfig, Truncation};
 
-/// Bytes of a datagram if the client does not say.
+/// The default UDP payload size.
 pub(super) const DATAGRAM: usize = 512;
-/// Bytes of a message at most, whatever the client says: what one datagram carries over IPv4.
+/// The largest UDP payload over IPv4, whatever the client advertises.
 const DATAGRAM_MAX: usize = 65_507;
-/// Bytes of a datagram to another host, unless the configuration says otherwise: more might be sent in pieces, which
-/// get lost, and would let others have much sent to whom they name as the sender.
-const DATAGRAM_AWAY: usize = 1232;
-/// Bytes of a message on a stream.
+/// The default payload limit towards other hosts. Larger datagrams risk fragment loss and amplification attacks.
+const DATAGRAM_REMOTE: usize = 1232;
+/// Maximum bytes of a message over TCP.
 const STREAM_MAX: usize = 65_535;
 /// Bytes of the smallest record.
 pub(super) const RECORD_MIN: usize = 14;
-/// Bytes of what stands before a record's data at least: a pointer to its name, numbers, a length.
+/// Minimum bytes before a record's data: name pointer, type, class, TTL and length.
 const RECORD_HEAD: usize = 12;
 
-/// Times that the number of answers that fit is guessed from how long a message became.
+/// Interpolation steps in the search for the number of answers that fit.
 const GUESSES: u32 = 4;
 
-/// How a client asks.
+/// How a query arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Transport {
     Udp,
@@ -34,20 +33,20 @@ pub(super) enum Transport {
     Tcp,
 }
 
-/// What there is room for.
+/// The limits on one answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SizeLimit {
     pub(super) bytes: usize,
-    /// Answers of those that are counted.
+    /// Maximum answer records, for replies to which that limit applies.
     pub(super) answers: Option<usize>,
 }
 
 impl SizeLimit {
-    /// What a client has room for.
+    /// The limits for a request.
     pub(super) fn of(request: &Request, transport: Transport, config: &DnsConfig) -> SizeLimit {
         let most = match transport {
             Transport::Tcp => return SizeLimit { bytes: STREAM_MAX, answers: None },
-            Transport::Udp => config.max_udp_size.unwrap_or(DATAGRAM_AWAY),
+            Transport::Udp => config.max_udp_size.unwrap_or(DATAGRAM_REMOTE),
             Transport::Local => config.max_udp_size.unwrap_or(DATAGRAM_MAX),
         };
         let payload = request.edns.as_ref().map_or(DATAGRAM, |edns| usize::from(edns.payload));
@@ -64,7 +63,7 @@ impl SizeLimit {
     }
 }
 
-/// Writes as much of a reply as there is room for.
+/// Encodes as much of a reply as fits.
 pub(super) fn fitted(
     request: &Request,
     reply: &Reply,
@@ -85,12 +84,12 @@ pub(super) fn fitted(
     let (answers, answer) = most(request, reply, &reply.answers[..possible], room, style);
     let by_limit = counted < reply.answers.len();
     let by_size = answers < counted || reply.shortened && !by_limit;
-    let said = match truncation {
+    let sets_tc = match truncation {
         Truncation::Unsaid => false,
         Truncation::BySize => by_size,
         Truncation::Said => by_size || by_limit,
     };
-    marked(answer, said)
+    marked(answer, sets_tc)
 }
 
 /// The most answers that fit, and the message with them. Of the additional records only addresses of names in
@@ -106,7 +105,7 @@ fn most(
         let answers = &answers[..count];
         encode(request, &Part { reply, answers, additionals: addresses(reply, answers) }, style)
     };
-    // So many fit, so many do not.
+    // The bounds of the search.
     let (mut fits, mut fails) = (0, possible(answers, room.bytes) + 1);
     let (mut best, mut tries) = (None, 0);
     let mut next = fails - 1;
@@ -119,23 +118,23 @@ fn most(
             fails = next;
         }
         tries += 1;
-        // Records are much alike; if they are not, halving finds the place.
+        // Records are usually of similar size; if not, fall back to bisection.
         let guess = if tries <= GUESSES { next * room.bytes / len.max(1) } else { fits.midpoint(fails) };
         next = guess.clamp(fits + 1, (fails - 1).max(fits + 1));
     }
     (fits, best.unwrap_or_else(|| with(0)))
 }
 
-/// Bytes that a record takes at least, whatever names are abbreviated to.
+/// Bytes that a record takes at least, with the best name compression.
 pub(super) fn least(record: &Record) -> usize {
     match &record.data {
-        // Only these names are written in full.
+        // Only these names are never compressed.
         Data::Srv { target, .. } => RECORD_HEAD + 6 + target.wire().len(),
         _ => RECORD_HEAD,
     }
 }
 
-/// How many of these answers could fit, whatever names are abbreviated to.
+/// How many of these answers could fit, with the best name compression.
 fn possible(answers: &[Record], bytes: usize) -> usize {
     let mut taken = 0;
     let fits = |record: &&Record| {
@@ -151,8 +150,8 @@ fn addresses<'a>(reply: &'a Reply, answers: &[Record]) -> Vec<&'a Record> {
         _ => None,
     };
     let named: Set<Name> = answers.iter().chain(&reply.authorities).filter_map(named).collect();
-    let wanted = |record: &&Record| !matches!(record.data, Data::Txt(_)) && named.contains(&record.owner);
-    reply.additionals.iter().filter(wanted).collect()
+    let is_needed = |record: &&Record| !matches!(record.data, Data::Txt(_)) && named.contains(&record.owner);
+    reply.additionals.iter().filter(is_needed).collect()
 }
 
 fn marked(mut answer: Vec<u8>, truncated: bool) -> Vec<u8> {
@@ -180,7 +179,7 @@ mod tests {
         Request { id: 1, bits: 0, name, kind: kind::SRV, class: 1, edns }
     }
 
-    /// Forty instances as in the recording: 2,448 bytes without the texts, and 5,539 with them.
+    /// Forty instances as in the recording: 2,448 bytes without TXT records, and 5,539 with them.
     fn forty() -> Reply {
         let (zone, owner) = (Name::parse("consul").unwrap(), Name::parse("many.service.consul").unwrap());
         let node = zone.with("alpha.node.dc1").unwrap();
@@ -206,7 +205,7 @@ mod tests {
         use Truncation::{BySize, Said, Unsaid};
         let reply = forty();
         let cases = [
-            // Bytes the client takes, how it asks, what is said of it: answers, additionals, bytes, said.
+            // Payload size, transport, truncation mode; then answers, additionals, bytes and TC.
             (None, Udp, BySize, (3, 3, 217, false)),
             (None, Udp, Said, (3, 3, 217, true)),
             (Some(512), Udp, BySize, (3, 4, 228, false)),

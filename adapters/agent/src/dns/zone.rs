@@ -1,27 +1,27 @@
-//! The zone: its names.
+//! The zone's domains and well-known names.
 
 use std::net::IpAddr;
 
 use super::name::Name;
 
-/// The names that everything here hangs from.
+/// The zone that the agent serves.
 #[derive(Clone, Debug)]
 pub(super) struct Zone {
     main: Domain,
-    /// Another one, under which all is found as well.
+    /// An alternative domain with the same content.
     alt: Option<Domain>,
-    /// The name of the data centre, in small letters.
+    /// The name of the data centre, in lower case.
     pub(super) datacenter: String,
     /// The name of this agent's node.
     pub(super) agent: String,
 }
 
-/// A domain and the names in it that are told. Who asks in one domain is told names in the same: its name server may
-/// know no way to another, and takes no answer from there.
+/// A domain and its names. An answer uses the domain of its question: the client's resolver may have no route to the
+/// other one, and would reject records from it.
 #[derive(Clone, Debug)]
 pub(super) struct Domain {
     pub(super) name: Name,
-    /// `node.DATACENTER.ZONE` and the like: with the data centre, as they are told.
+    /// `node.DATACENTER.ZONE` and the like: with the data centre, as in answers.
     nodes: Name,
     services: Name,
     addresses: Name,
@@ -46,19 +46,19 @@ impl Zone {
         })
     }
 
-    /// The domain that a name lies in, and how many of its labels stand before it. One may lie in the other.
+    /// The domain that contains a name, and the number of labels before it. The two domains may be nested.
     fn find(&self, name: &Name) -> Option<(&Domain, usize)> {
         let domains = [Some(&self.main), self.alt.as_ref()];
         let found = domains.into_iter().flatten().filter_map(|it| Some((it, name.labels_before(&it.name)?)));
         found.min_by_key(|(_, before)| *before)
     }
 
-    /// The domain to tell names in to who asks for this one.
+    /// The domain to use in an answer about this name.
     pub(super) fn domain_of(&self, name: &Name) -> &Domain {
         self.find(name).map_or(&self.main, |(domain, _)| domain)
     }
 
-    /// How many labels of a name stand before those of the zone, or of its other name.
+    /// The number of labels before either domain.
     pub(super) fn labels_before(&self, name: &Name) -> Option<usize> {
         self.find(name).map(|(_, before)| before)
     }
@@ -77,7 +77,7 @@ impl Domain {
         })
     }
 
-    /// The name of a node; `None`: there is no such name in the DNS.
+    /// The name of a node; `None`: it is not a valid DNS name.
     pub(super) fn node(&self, name: &str) -> Option<Name> {
         self.nodes.with(name)
     }
@@ -86,7 +86,7 @@ impl Domain {
         self.services.with(name)
     }
 
-    /// The name that an address always has.
+    /// The `HEX.addr` name of an address.
     pub(super) fn address(&self, addr: IpAddr) -> Option<Name> {
         self.addresses.with(&match addr {
             IpAddr::V4(addr) => format!("{:08x}", addr.to_bits()),
@@ -100,20 +100,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_told_in_the_domain_that_was_asked_with_the_data_centre() {
+    fn names_use_the_queried_domain_and_the_data_centre() {
         let zone = Zone::new("consul", Some("alt"), "dc1", "a").unwrap();
         let text = |name: Option<Name>| format!("{:?}", name.unwrap());
-        for (asked, domain) in
+        for (queried, domain) in
             [("x.consul", "consul."), ("x.ALT", "alt."), ("1.1.1.10.in-addr.arpa", "consul.")]
         {
-            let told = zone.domain_of(&Name::parse(asked).unwrap());
-            assert_eq!(text(told.node("my_node.x")), format!("my_node.x.node.dc1.{domain}"));
-            assert_eq!(text(told.service("web")), format!("web.service.dc1.{domain}"));
-            assert_eq!(text(told.address([10, 1, 1, 1].into())), format!("0a010101.addr.dc1.{domain}"));
+            let answered = zone.domain_of(&Name::parse(queried).unwrap());
+            assert_eq!(text(answered.node("my_node.x")), format!("my_node.x.node.dc1.{domain}"));
+            assert_eq!(text(answered.service("web")), format!("web.service.dc1.{domain}"));
+            assert_eq!(text(answered.address([10, 1, 1, 1].into())), format!("0a010101.addr.dc1.{domain}"));
             let v6 = "2001:db8::1".parse().unwrap();
             let expected = format!("20010db8000000000000000000000001.addr.dc1.{domain}");
-            assert_eq!(text(told.address(v6)), expected);
-            assert!(told.node("two words").is_some() && told.node("a..b").is_none());
+            assert_eq!(text(answered.address(v6)), expected);
+            assert!(answered.node("two words").is_some() && answered.node("a..b").is_none());
         }
     }
 

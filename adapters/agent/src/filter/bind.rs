@@ -1,4 +1,4 @@
-//! From matches as they were written to tests of the fields there are.
+//! Binds parsed matches to the fields of a schema.
 
 use regex::bytes::Regex;
 use tidings_core::serf::filter;
@@ -7,38 +7,38 @@ use super::schema::{Fields, Kind};
 use super::syntax::{Expr, Match, Operator, Selector};
 use super::{PATTERNS_MAX, Problem, coerce};
 
-/// A match that fits its field.
+/// A type-checked match.
 #[derive(Clone, Debug)]
 pub(super) struct Test {
-    /// The way to the field.
+    /// The path to the field.
     pub(super) path: Vec<Step>,
     pub(super) check: Check,
     /// Whether the check must not hold.
     pub(super) negated: bool,
 }
 
-/// A step on the way to a field.
+/// A step on the path to a field.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// To a field, which is as good as empty if it is not there.
+    /// A field; a missing one counts as empty.
     Field(&'static str),
-    /// To what a map has under a name, if it has it.
+    /// A map entry, if present.
     Key(String),
     /// To any object of a list.
     Any,
 }
 
-/// What to look for in a field.
+/// The test applied to a field.
 #[derive(Clone, Debug)]
 pub(super) enum Check {
     Text(String),
     Number(i64),
     Bool(bool),
-    /// This within a text.
+    /// A substring.
     Part(String),
-    /// This among texts.
+    /// An element of a list of strings.
     Element(String),
-    /// This among a map's names.
+    /// A key of a map.
     Key(String),
     Pattern(Regex),
     Empty,
@@ -60,7 +60,7 @@ pub(super) fn bind(expr: Expr<Match>, fields: Fields) -> Result<Expr<Test>, Prob
     })
 }
 
-/// Finds the way to a field, and its kind.
+/// Finds the path to a field, and its kind.
 fn resolve(selector: &Selector, fields: Fields) -> Result<(Vec<Step>, Kind), Problem> {
     let mut path = Vec::with_capacity(selector.0.len());
     let mut kind = Kind::Object(fields);
@@ -101,8 +101,8 @@ fn check(kind: Kind, written: Match) -> Result<Check, Problem> {
             Ok(number) => Check::Number(number),
             Err(reason) => return Err(Problem::Value { value, selector: selector.text(), reason }),
         },
-        (Kind::Bool, Equal | NotEqual) => match coerce::truth(&value) {
-            Ok(truth) => Check::Bool(truth),
+        (Kind::Bool, Equal | NotEqual) => match coerce::boolean(&value) {
+            Ok(boolean) => Check::Bool(boolean),
             Err(reason) => return Err(Problem::Value { value, selector: selector.text(), reason }),
         },
         (Kind::Texts, In | NotIn) => Check::Element(value),
@@ -122,9 +122,9 @@ fn pattern(pattern: String) -> Result<Regex, Problem> {
     }
 }
 
-/// What is wrong with a regular expression, in Go's words where there are simple ones.
+/// A regular expression's error, in Go's wording where there is a simple equivalent.
 fn in_go(error: &str, pattern: &str) -> String {
-    // The library draws the expression and what it means first; the reason is in the last line.
+    // The library prints the pattern first; the reason is in the last line.
     let last = error.lines().last().unwrap_or_default();
     match last.strip_prefix("error: ").unwrap_or(last) {
         "unclosed group" => format!("missing closing ): `{pattern}`"),

@@ -1,12 +1,12 @@
-//! Numbers and truths as Go reads them, with its words where it does not.
+//! Parses integers and booleans as Go does, with Go's error messages.
 
 use crate::go;
 use crate::quote::Quoted;
 
-/// Reads a whole number.
+/// Parses an integer.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Go's message for the invalid input.
 pub(super) fn number(text: &str) -> Result<i64, String> {
     go::parse_int(text).map_err(|error| format!("strconv.ParseInt: parsing {}: {error}", Quoted(text)))
 }
@@ -14,17 +14,17 @@ pub(super) fn number(text: &str) -> Result<i64, String> {
 /// Reads true or false.
 ///
 /// # Errors
-/// What is wrong with it.
-pub(super) fn truth(text: &str) -> Result<bool, String> {
+/// Go's message for the invalid input.
+pub(super) fn boolean(text: &str) -> Result<bool, String> {
     go::parse_bool(text).ok_or_else(|| format!("strconv.ParseBool: parsing {}: invalid syntax", Quoted(text)))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{number, truth};
+    use super::{boolean, number};
 
     #[test]
-    fn what_is_wrong_is_told_in_the_words_of_go() {
+    fn errors_are_worded_as_in_go() {
         let error = |function: &str, text: &str, reason: &str| {
             format!("strconv.{function}: parsing {text:?}: {reason}")
         };
@@ -32,7 +32,7 @@ mod tests {
         assert_eq!(number("1.5"), Err(error("ParseInt", "1.5", "invalid syntax")));
         let much = "9223372036854775808";
         assert_eq!(number(much), Err(error("ParseInt", much, "value out of range")));
-        assert_eq!(truth("T"), Ok(true));
-        assert_eq!(truth("yes"), Err(error("ParseBool", "yes", "invalid syntax")));
+        assert_eq!(boolean("T"), Ok(true));
+        assert_eq!(boolean("yes"), Err(error("ParseBool", "yes", "invalid syntax")));
     }
 }

@@ -1,4 +1,4 @@
-//! Whether an object passes.
+//! Evaluates a bound expression on an object.
 
 use serde_json::Value;
 
@@ -16,14 +16,14 @@ pub(super) fn holds(expr: &Expr<Test>, object: &Value) -> bool {
 }
 
 impl Test {
-    /// Whether it holds for a value, or for one that is not there, with these steps to go.
+    /// Whether the test holds at `path` below a value, which may be missing.
     fn holds(&self, value: Option<&Value>, path: &[Step]) -> bool {
         match path.split_first() {
             None => self.check.holds(value) != self.negated,
             Some((Step::Field(name), path)) => self.holds(value.and_then(|value| value.get(name)), path),
             Some((Step::Key(name), path)) => match value.and_then(|value| value.get(name)) {
                 Some(value) => self.holds(Some(value), path),
-                // What is not there is empty, and equals nothing, not even the empty text.
+                // A missing value is empty, and equals nothing, not even the empty string.
                 None => matches!(self.check, Check::Empty) != self.negated,
             },
             Some((Step::Any, path)) => value
@@ -34,19 +34,19 @@ impl Test {
 }
 
 impl Check {
-    /// Whether a field is what is looked for. Where it is left out, it is empty, zero or false.
+    /// Whether a field passes. An omitted field is empty, zero or false.
     fn holds(&self, value: Option<&Value>) -> bool {
         let text = || value.and_then(Value::as_str).unwrap_or_default();
         match self {
-            Check::Text(wanted) => text() == wanted,
-            Check::Number(wanted) => value.and_then(Value::as_i64).unwrap_or_default() == *wanted,
-            Check::Bool(wanted) => value.and_then(Value::as_bool).unwrap_or_default() == *wanted,
-            Check::Part(wanted) => text().contains(wanted.as_str()),
-            Check::Element(wanted) => value
+            Check::Text(expected) => text() == expected,
+            Check::Number(expected) => value.and_then(Value::as_i64).unwrap_or_default() == *expected,
+            Check::Bool(expected) => value.and_then(Value::as_bool).unwrap_or_default() == *expected,
+            Check::Part(expected) => text().contains(expected.as_str()),
+            Check::Element(expected) => value
                 .and_then(Value::as_array)
-                .is_some_and(|elements| elements.iter().any(|element| element == wanted)),
-            Check::Key(wanted) => {
-                value.and_then(Value::as_object).is_some_and(|entries| entries.contains_key(wanted))
+                .is_some_and(|elements| elements.iter().any(|element| element == expected)),
+            Check::Key(expected) => {
+                value.and_then(Value::as_object).is_some_and(|entries| entries.contains_key(expected))
             }
             Check::Pattern(regex) => regex.is_match(text().as_bytes()),
             Check::Empty => match value {

@@ -18,9 +18,8 @@
 //! # Ok::<(), tidings::filter::FilterError>(())
 //! ```
 //!
-//! An expression is parsed into a tree of matches (`parse`), each match is bound to the fields there
-//! are (`bind`), and the bound tree is evaluated on one object after another (`evaluate`). What is
-//! wrong with an expression is told before any object is looked at.
+//! An expression is parsed into a tree of matches (`parse`), each match is bound to a field of the schema (`bind`), and
+//! the bound tree is evaluated on one object after another (`evaluate`). All errors are reported before evaluation.
 //!
 //! # Bounds
 //! Expressions come from clients: their length, their nesting and the number of their regular
@@ -45,14 +44,14 @@ mod syntax;
 
 pub use self::scan::{Position, SyntaxError};
 
-/// Bytes of an expression at most.
+/// Maximum bytes of an expression.
 pub const EXPRESSION_BYTES_MAX: usize = 8 << 10;
-/// Parentheses and `not`s within one another at most.
+/// Maximum nesting of parentheses and `not`s.
 pub const NESTING_MAX: usize = 64;
-/// Regular expressions in one expression at most.
+/// Maximum regular expressions in one expression.
 pub const PATTERNS_MAX: usize = 16;
 
-/// A filter that is ready to be used.
+/// A compiled filter.
 #[derive(Clone, Debug)]
 pub struct Filter {
     /// `None` lets everything through.
@@ -63,7 +62,7 @@ impl Filter {
     /// Makes a filter for objects with these fields. The empty expression matches all of them.
     ///
     /// # Errors
-    /// If it is no expression, or one that these fields do not allow.
+    /// The expression is malformed, or does not fit these fields.
     pub fn new(expression: &str, fields: schema::Fields) -> Result<Self, FilterError> {
         if expression.is_empty() {
             return Ok(Filter { expr: None });
@@ -81,36 +80,35 @@ impl Filter {
         self.expr.is_none()
     }
 
-    /// Whether an object passes. Fields it does not have, or that are of another kind than was
-    /// said, count as empty.
+    /// Whether an object passes. Fields that are missing, or not of the schema's type, count as empty.
     #[must_use]
     pub fn matches(&self, object: &Value) -> bool {
         self.expr.as_ref().is_none_or(|expr| evaluate::holds(expr, object))
     }
 }
 
-/// Why an expression is no filter.
+/// Why an expression cannot be compiled.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("Failed to create boolean expression evaluator: {0}")]
 pub struct FilterError(pub Problem);
 
-/// What is wrong with an expression; in the words of the original where it has any.
+/// What is wrong with an expression; in Consul's wording where there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Problem {
-    /// It has this many bytes.
+    /// The expression is too long: it has this many bytes.
     #[error("the expression has {0} bytes, and {EXPRESSION_BYTES_MAX} are allowed")]
     TooLong(usize),
     /// It has too many regular expressions.
     #[error("the expression has more than {PATTERNS_MAX} regular expressions")]
     TooManyPatterns,
-    /// It cannot be read.
+    /// The expression cannot be parsed.
     #[error(transparent)]
     Syntax(SyntaxError),
-    /// There is no such field; up to the part that is not there.
+    /// An unknown field: the selector up to the first unknown part.
     #[error("Selector {} is not valid", Quoted(.0))]
     Selector(String),
-    /// A field is of a kind that the operator is not for.
+    /// The operator does not apply to the field's type.
     #[error("Invalid match operator \"{operator}\" for selector {}", Quoted(.selector))]
     Operator {
         /// The operator's name.
@@ -118,22 +116,22 @@ pub enum Problem {
         /// The field.
         selector: String,
     },
-    /// A value cannot be one of the field's kind.
+    /// A value cannot be converted to the field's type.
     #[error("Failed to coerce value {} for selector {}: {reason}", Quoted(.value), Quoted(.selector))]
     Value {
         /// The value.
         value: String,
         /// The field.
         selector: String,
-        /// Why not.
+        /// The parser's error message.
         reason: String,
     },
-    /// A regular expression is none.
+    /// A regular expression is invalid.
     #[error("Failed to compile regular expression {}: error parsing regexp: {reason}", Quoted(.pattern))]
     Pattern {
         /// The regular expression.
         pattern: String,
-        /// Why not.
+        /// The parser's error message.
         reason: String,
     },
 }

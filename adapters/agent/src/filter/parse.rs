@@ -1,4 +1,4 @@
-//! From text to a tree.
+//! Parses an expression into a syntax tree.
 //!
 //! The grammar, where `_` are blanks and choices are tried in order:
 //!
@@ -26,7 +26,7 @@ use super::NESTING_MAX;
 use super::scan::{Scanner, SyntaxError};
 use super::syntax::{Expr, Match, Operator, Selector};
 
-/// What a function reads, if it is there.
+/// A rule's result; `None` if it does not match.
 type Read<T> = Result<Option<T>, SyntaxError>;
 
 /// The operators between a selector and a value that are words.
@@ -57,7 +57,7 @@ pub(super) fn parse(text: &str) -> Result<Expr<Match>, SyntaxError> {
 
 struct Parser<'a> {
     scan: Scanner<'a>,
-    /// Parentheses and `not`s around where it reads.
+    /// The current nesting of parentheses and `not`s.
     depth: usize,
 }
 
@@ -233,7 +233,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Reads a value that is no bare word.
+    /// Reads a value that is not a bare word.
     fn literal(&mut self) -> Read<String> {
         match self.number()? {
             Some(number) => Ok(Some(number)),
@@ -252,9 +252,9 @@ impl Parser<'_> {
             }
             self.scan.classes("[0-9]", digit);
         }
-        let whole_end = self.scan.at();
+        let integer_end = self.scan.at();
         if !(self.scan.text(".") && self.scan.classes("[0-9]", digit)) {
-            self.scan.back_to(whole_end);
+            self.scan.back_to(integer_end);
         }
         let number = self.scan.since(start).to_owned();
         let end = self.scan.at();

@@ -1,10 +1,10 @@
-//! Reading an expression piece by piece, and remembering what would have fitted where nothing did.
+//! The scanner for expressions. It records the expected tokens for error messages.
 
 use std::fmt;
 
 use thiserror::Error;
 
-/// A place in an expression.
+/// A position in an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// The line, from 1.
@@ -21,69 +21,68 @@ impl fmt::Display for Position {
     }
 }
 
-/// Why an expression cannot be read.
+/// Why an expression cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SyntaxError {
-    /// Reading came this far; any of these would have been right.
+    /// The parser expected another token.
     #[error("{at}: no match found, expected: {expected}")]
     Expected {
-        /// How far it came.
+        /// The furthest position reached.
         at: Position,
-        /// What would have been right.
+        /// The expected tokens.
         expected: String,
     },
-    /// A part is clearly wrong.
+    /// A construct is malformed.
     #[error("{at}: rule \"{rule}\": {problem}")]
     Broken {
         /// Where that was found.
         at: Position,
-        /// The part of the grammar.
+        /// The grammar rule.
         rule: &'static str,
         /// What is wrong.
         problem: &'static str,
     },
 }
 
-/// A piece that would have fitted.
+/// A token that would have matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ExpectedToken {
     Text(&'static str),
     /// One character of a class, which is shown like this.
     Class(&'static str),
-    /// The end of the expression.
     End,
 }
 
 /// The blanks between words.
 const BLANK: &str = r"[ \t\r\n]";
 
-/// Reads from left to right, and back again where an attempt failed.
+/// Scans from left to right, with backtracking.
 #[derive(Debug)]
 pub(super) struct Scanner<'a> {
     text: &'a str,
     at: usize,
-    /// The last place where something did not fit.
+    /// The furthest offset at which a token did not match.
     furthest: usize,
-    /// What did not fit there.
-    wanted: Vec<ExpectedToken>,
+    /// The tokens expected there.
+    candidates: Vec<ExpectedToken>,
 }
 
 impl<'a> Scanner<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Scanner { text, at: 0, furthest: 0, wanted: Vec::new() }
+        Scanner { text, at: 0, furthest: 0, candidates: Vec::new() }
     }
 
     pub(super) fn at(&self) -> usize {
         self.at
     }
 
-    /// Goes back to where it stood before.
+    /// Backtracks to an earlier offset.
     pub(super) fn back_to(&mut self, at: usize) {
         self.at = at;
     }
 
-    /// What was read since it stood there.
+    /// The input consumed since `start`.
     pub(super) fn since(&self, start: usize) -> &'a str {
         &self.text[start..self.at]
     }
@@ -103,7 +102,7 @@ impl<'a> Scanner<'a> {
         self.take(fits, 1, ExpectedToken::Class(shown))
     }
 
-    /// Reads as many characters of a class as there are, and says whether there were any.
+    /// Reads as many characters of a class as there are, and returns whether there were any.
     pub(super) fn classes(&mut self, shown: &'static str, fits: impl Fn(u8) -> bool) -> bool {
         let start = self.at;
         while self.class(shown, &fits) {}
@@ -115,55 +114,55 @@ impl<'a> Scanner<'a> {
         self.classes(BLANK, |byte| b" \t\r\n".contains(&byte))
     }
 
-    /// Whether it stands at the end.
+    /// Matches the end of the input.
     pub(super) fn end(&mut self) -> bool {
         let fits = self.rest().is_empty();
         self.take(fits, 0, ExpectedToken::End)
     }
 
-    /// Reads text without looking at it.
+    /// Consumes input unchecked.
     pub(super) fn skip(&mut self, bytes: usize) {
         self.at += bytes;
     }
 
-    fn take(&mut self, fits: bool, bytes: usize, wanted: ExpectedToken) -> bool {
+    fn take(&mut self, fits: bool, bytes: usize, candidates: ExpectedToken) -> bool {
         if fits {
             self.at += bytes;
         } else if self.at >= self.furthest {
             if self.at > self.furthest {
-                self.wanted.clear();
+                self.candidates.clear();
                 self.furthest = self.at;
             }
-            if !self.wanted.contains(&wanted) {
-                self.wanted.push(wanted);
+            if !self.candidates.contains(&candidates) {
+                self.candidates.push(candidates);
             }
         }
         fits
     }
 
-    /// The error that something read so far is clearly wrong.
+    /// An error for a malformed construct at the current position.
     pub(super) fn broken(&self, rule: &'static str, problem: &'static str) -> SyntaxError {
         self.broken_at(self.at, rule, problem)
     }
 
-    /// The error that something from `at` on is clearly wrong.
+    /// An error for a malformed construct at `at`.
     pub(super) fn broken_at(&self, at: usize, rule: &'static str, problem: &'static str) -> SyntaxError {
         SyntaxError::Broken { at: self.position(at), rule, problem }
     }
 
-    /// The error that nothing fitted.
+    /// An error that lists the expected tokens.
     pub(super) fn unexpected(&self) -> SyntaxError {
         let mut expected: Vec<String> = self
-            .wanted
+            .candidates
             .iter()
-            .filter_map(|wanted| match wanted {
+            .filter_map(|candidates| match candidates {
                 ExpectedToken::Text(text) => Some(format!("{text:?}")),
                 ExpectedToken::Class(shown) => Some((*shown).to_owned()),
                 ExpectedToken::End => None,
             })
             .collect();
         expected.sort_unstable();
-        if self.wanted.contains(&ExpectedToken::End) {
+        if self.candidates.contains(&ExpectedToken::End) {
             expected.push("EOF".to_owned());
         }
         let expected = match expected.split_last() {

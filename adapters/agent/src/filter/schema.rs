@@ -1,4 +1,4 @@
-//! Which fields objects have, and of which kinds they are.
+//! Schemas: the fields of objects, and their types.
 
 /// The fields of an object.
 pub type Fields = &'static [Field];
@@ -8,22 +8,22 @@ pub type Fields = &'static [Field];
 pub struct Field {
     /// Its name, in selectors and in the object.
     pub name: &'static str,
-    /// What it holds.
+    /// The field's type.
     pub kind: Kind,
 }
 
-/// What a field holds, which decides about the operators it allows.
+/// A field's type, which determines the allowed operators.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
-    /// A text.
+    /// A string.
     Text,
-    /// A whole number.
+    /// An integer.
     Number,
     /// True or false.
     Bool,
-    /// A list of texts.
+    /// A list of strings.
     Texts,
-    /// Values of one kind under names of any sort.
+    /// A map from arbitrary keys to values of one type.
     Map(&'static Kind),
     /// An object.
     Object(Fields),
@@ -31,7 +31,7 @@ pub enum Kind {
     Objects(Fields),
 }
 
-/// A field, in short.
+/// Shorthand for a [`Field`].
 #[must_use]
 pub const fn field(name: &'static str, kind: Kind) -> Field {
     Field { name, kind }

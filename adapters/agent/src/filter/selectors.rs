@@ -1,6 +1,5 @@
-//! What can be selected on each endpoint (`adapters/agent/docs/http.md#filters`). Indexes, check
-//! definitions and free-form proxy settings are left out on purpose: there they are no selectors
-//! either.
+//! The selectable fields of each endpoint (`adapters/agent/docs/http.md#filters`). Indexes, check definitions and
+//! free-form proxy settings are left out on purpose, as in Consul.
 
 use super::schema::Kind::{Bool, Map, Number, Object, Objects, Text, Texts};
 use super::schema::{Fields, field};

@@ -48,13 +48,13 @@ impl Selector {
         self.0[..parts].join(".")
     }
 
-    /// The whole selector, as messages show it.
+    /// The complete selector, as messages show it.
     pub(super) fn text(&self) -> String {
         self.up_to(self.0.len())
     }
 }
 
-/// What a match does. `contains` is `in` with its sides changed.
+/// What a match does. `contains` is `in` with its operands swapped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operator {
     Equal,

@@ -1,8 +1,8 @@
-//! Which handler answers a query, where several run.
+//! Chooses the response to a query that several handlers match.
 //!
-//! A node answers once. It is to be the first handler, in the order of the configuration, that has something to say,
-//! as if they ran one after another. But they run at the same time, and one that hangs must not silence the others:
-//! when half of the query's time is over, whoever has an answer gives it.
+//! A node responds once. The first handler in configuration order that has a response wins, as if they ran
+//! sequentially. But they run concurrently, and one that hangs must not block the others: after half of the query's
+//! time-out, any available response is sent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,38 +15,38 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::log::Log;
 
-/// A handler's place in the order, and what it has to say.
-type Said = (usize, Option<Bytes>);
+/// A handler's index, and its response if it has one.
+type IndexedResponse = (usize, Option<Bytes>);
 
-/// Where a handler's answer goes. Dropped, it says that there is none.
+/// The channel for a handler's response. Dropping it means no response.
 pub(super) struct Reply {
-    place: usize,
-    sender: Option<mpsc::UnboundedSender<Said>>,
+    index: usize,
+    sender: Option<mpsc::UnboundedSender<IndexedResponse>>,
 }
 
 impl Reply {
     pub(super) fn answer(mut self, answer: Vec<u8>) {
-        self.say(Some(answer.into()));
+        self.submit(Some(answer.into()));
     }
 
-    fn say(&mut self, answer: Option<Bytes>) {
+    fn submit(&mut self, answer: Option<Bytes>) {
         if let Some(sender) = self.sender.take() {
-            // The node has stopped if nobody listens.
-            let _ = sender.send((self.place, answer));
+            // The channel is closed if the node has stopped.
+            let _ = sender.send((self.index, answer));
         }
     }
 }
 
 impl Drop for Reply {
     fn drop(&mut self) {
-        self.say(None);
+        self.submit(None);
     }
 }
 
-/// Where `count` handlers put their answers to a query, in their order. The node takes the first that it can send, and
-/// says why it does not take another.
+/// Creates the response channels of `count` handlers, in order. The node sends the first response that it can; refused
+/// ones are logged.
 pub(super) fn replies(query: &Query, count: usize, node: &Handle, log: &Log) -> Vec<Reply> {
-    let (replies, mut answers) = places(count, node.time_until(query.deadline) / 2);
+    let (replies, mut answers) = channels(count, node.time_until(query.deadline) / 2);
     let (id, name, node, log) = (query.id, query.name.clone(), node.clone(), log.clone());
     tokio::spawn(async move {
         while let Some(answer) = answers.next().await {
@@ -58,26 +58,26 @@ pub(super) fn replies(query: &Query, count: usize, node: &Handle, log: &Log) -> 
     replies
 }
 
-fn places(count: usize, patience: Duration) -> (Vec<Reply>, Answers) {
-    let (sender, said) = mpsc::unbounded_channel();
-    let replies = (0..count).map(|place| Reply { place, sender: Some(sender.clone()) }).collect();
-    let late = Instant::now() + patience;
-    (replies, Answers { said, late, is_late: false, held: BTreeMap::new(), next: 0 })
+fn channels(count: usize, timeout: Duration) -> (Vec<Reply>, Answers) {
+    let (sender, received) = mpsc::unbounded_channel();
+    let replies = (0..count).map(|index| Reply { index, sender: Some(sender.clone()) }).collect();
+    let late = Instant::now() + timeout;
+    (replies, Answers { received, late, is_late: false, held: BTreeMap::new(), next: 0 })
 }
 
-/// What handlers say, in the order of their places, and from some moment on as it comes.
+/// Yields responses in handler order and, after a deadline, in order of arrival.
 struct Answers {
-    said: mpsc::UnboundedReceiver<Said>,
-    /// Until then those at earlier places are waited for.
+    received: mpsc::UnboundedReceiver<IndexedResponse>,
+    /// The deadline for waiting for earlier handlers.
     late: Instant,
     is_late: bool,
     held: BTreeMap<usize, Option<Bytes>>,
-    /// The first place that has said nothing yet.
+    /// The index of the first handler that has not finished.
     next: usize,
 }
 
 impl Answers {
-    /// `None`: all have said what they had to.
+    /// Returns `None` when all handlers have finished.
     async fn next(&mut self) -> Option<Bytes> {
         loop {
             while let Some(answer) = self.held.remove(&self.next) {
@@ -93,9 +93,9 @@ impl Answers {
             }
             tokio::select! {
                 biased;
-                said = self.said.recv() => {
-                    let (place, answer) = said?;
-                    self.held.insert(place, answer);
+                received = self.received.recv() => {
+                    let (index, answer) = received?;
+                    self.held.insert(index, answer);
                 }
                 () = sleep_until(self.late), if !self.is_late => self.is_late = true,
             }
@@ -107,9 +107,9 @@ impl Answers {
 mod tests {
     use super::*;
 
-    /// The order in which answers go out that come in this one; a capital letter is none.
+    /// The output order for this order of arrival; a capital letter means no response.
     async fn order(came: &str) -> String {
-        let (replies, mut answers) = places(came.len(), Duration::from_secs(3600));
+        let (replies, mut answers) = channels(came.len(), Duration::from_secs(3600));
         let mut replies: Vec<Option<Reply>> = replies.into_iter().map(Some).collect();
         for letter in came.bytes() {
             let reply = replies[usize::from(letter.to_ascii_lowercase() - b'a')].take().unwrap();
@@ -125,15 +125,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_handler_that_has_something_to_say_answers() {
+    async fn the_first_handler_with_a_response_wins() {
         for (came, expected) in [("abc", "abc"), ("cba", "abc"), ("cBa", "ac"), ("cBA", "c"), ("CBA", "")] {
             assert_eq!(order(came).await, expected, "{came}");
         }
     }
 
     #[tokio::test]
-    async fn when_time_runs_out_nobody_is_waited_for() {
-        let (mut replies, mut answers) = places(3, Duration::ZERO);
+    async fn after_the_deadline_no_handler_is_awaited() {
+        let (mut replies, mut answers) = channels(3, Duration::ZERO);
         let hangs = replies.remove(0);
         replies.remove(0).answer(b"b".to_vec());
         assert_eq!(answers.next().await.unwrap(), "b");

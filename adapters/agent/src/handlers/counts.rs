@@ -1,4 +1,4 @@
-//! How a handler fares.
+//! A handler's statistics.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,26 +9,25 @@ use serde::{Deserialize, Serialize};
 use super::outcome::Outcome;
 use crate::quote::Quoted;
 
-/// Bytes that are shown of what the last run wrote: its end.
+/// Bytes shown from the end of the last run's output.
 const OUTPUT_SHOWN: usize = 1024;
 
-/// What was counted since the handler was added.
+/// Counters since the handler was added.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Counts {
-    /// Runs that have ended, repeated ones included.
+    /// Finished runs, including retries.
     pub(crate) runs: u64,
-    /// Those of them that failed.
+    /// Failed runs.
     pub(crate) failures: u64,
-    /// Events that did not get their turn, since too many waited.
+    /// Events dropped because the queue was full.
     pub(crate) dropped: u64,
-    /// Events that wait.
+    /// Queued events.
     pub(crate) waiting: usize,
     /// Runs under way.
     pub(crate) running: usize,
-    /// Time that all runs took together.
+    /// Total duration of all runs.
     pub(crate) seconds: f64,
-    /// The run that ended last.
     pub(crate) last: Option<Last>,
 }
 
@@ -42,7 +41,7 @@ pub(crate) struct Last {
     pub(crate) seconds: f64,
     /// Why it failed; `None`: it succeeded.
     pub(crate) failure: Option<String>,
-    /// The end of what it wrote.
+    /// The tail of its output.
     pub(crate) output: String,
 }
 

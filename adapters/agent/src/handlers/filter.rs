@@ -1,4 +1,4 @@
-//! Which events a handler or a stream wants.
+//! Event filters for handlers and streams.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use super::plan::{self, Action, HandlerSpec};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventFilter {
     kind: Kind,
-    /// Exact name of a user event or query, or that of a service in small letters; empty: any.
+    /// Exact name of a user event or query, or that of a service in lower case; empty: any.
     name: String,
 }
 
@@ -49,7 +49,7 @@ impl Kind {
     }
 }
 
-/// A word that names no event.
+/// An unknown event type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidFilter(pub String);
 
@@ -57,7 +57,7 @@ impl EventFilter {
     /// Parses a comma list; an empty one means all events.
     ///
     /// # Errors
-    /// The first word that names no event.
+    /// The first unknown event type.
     pub fn parse_list(list: &str) -> Result<Vec<EventFilter>, InvalidFilter> {
         words(list).map(EventFilter::parse).collect()
     }
@@ -70,7 +70,7 @@ impl EventFilter {
         }
     }
 
-    /// The service whose changes it selects, in small letters; empty: all. `None`: it selects other events.
+    /// The service whose changes it selects, in lower case; empty: all. `None`: it selects other events.
     pub(crate) fn service(&self) -> Option<&str> {
         (self.kind == Kind::Service).then_some(&self.name)
     }
@@ -87,7 +87,7 @@ impl EventFilter {
         }
     }
 
-    /// Whether the event is wanted.
+    /// Whether the filter selects the event.
     #[must_use]
     pub fn matches(&self, event: &Event) -> bool {
         match (self.kind, event) {
@@ -132,7 +132,7 @@ impl EventScript {
     /// filter.
     ///
     /// # Errors
-    /// The word that names no event, with the script, in the words of the original; or what else is wrong.
+    /// An unknown event type, reported with the script as Serf does, or an invalid handler.
     pub fn parse(spec: &str) -> Result<Vec<EventScript>, String> {
         let (filter, plan) = plan::read(spec)?;
         EventScript::list(filter.as_deref().unwrap_or_default(), &plan)
@@ -141,7 +141,7 @@ impl EventScript {
     /// One entry for each element of the filter.
     ///
     /// # Errors
-    /// The word that names no event.
+    /// An event type is unknown.
     pub(super) fn list(filter: &str, plan: &HandlerSpec) -> Result<Vec<EventScript>, String> {
         let filters = words(filter)
             .map(EventFilter::parse_for_handler)
@@ -151,13 +151,13 @@ impl EventScript {
         Ok(filters.into_iter().map(|filter| EventScript { filter, script: script.clone() }).collect())
     }
 
-    /// What runs. A script that was made by hand may be read as nothing else.
+    /// The handler to run. Text that a caller set directly may parse only as a plain script.
     pub(super) fn plan(&self) -> HandlerSpec {
         HandlerSpec::parse(&self.script)
             .unwrap_or_else(|_| HandlerSpec::new(Action::Script(self.script.clone())))
     }
 
-    /// What runs, for people: a script, or where events are sent.
+    /// The handler's target, for display.
     pub(crate) fn shown(&self) -> String {
         self.plan().action.to_string()
     }
@@ -203,16 +203,16 @@ mod tests {
 
     #[test]
     fn names_match_exactly_and_star_means_everything_an_application_sends() {
-        let wants = |filter: &str, event: &Event| {
+        let selects = |filter: &str, event: &Event| {
             EventFilter::parse_list(filter).unwrap().iter().any(|f| f.matches(event))
         };
-        assert!(wants("user", &user("deploy")));
-        assert!(wants("user:deploy", &user("deploy")));
-        assert!(!wants("user:deploy", &user("deploys")));
-        assert!(!wants("query:deploy,member-join", &user("deploy")));
-        assert!(wants("", &user("deploy")));
+        assert!(selects("user", &user("deploy")));
+        assert!(selects("user:deploy", &user("deploy")));
+        assert!(!selects("user:deploy", &user("deploys")));
+        assert!(!selects("query:deploy,member-join", &user("deploy")));
+        assert!(selects("", &user("deploy")));
         let other = Event::NameLost { matching: 0, responses: 1 };
-        assert!(!wants("*", &other));
+        assert!(!selects("*", &other));
         assert_eq!(EventFilter::parse_list("bogus"), Err(InvalidFilter("bogus".into())));
     }
 }

@@ -1,4 +1,4 @@
-//! What a handler is given: environment and standard input of a script, or the same as JSON.
+//! A handler's input: environment and standard input of a script, or the same as JSON.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -11,7 +11,6 @@ use super::services::ServiceChange;
 
 /// What a handler runs for.
 pub(super) enum Trigger {
-    /// An event of the node.
     Event(Arc<Event>),
     Service(ServiceChange),
 }
@@ -118,8 +117,8 @@ fn with_newline(payload: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// What servers and sockets are sent: the variables by their names in small letters and without `SERF_`, the
-/// payload, the members or the instances.
+/// The JSON for webhooks and sockets: the variables (in lower case, without `SERF_`), and the payload, members or
+/// instances.
 pub(super) fn object(trigger: &Trigger, own: &Member) -> Value {
     let mut object = json!({
         "event": event_word(trigger),

@@ -1,18 +1,18 @@
 //! Event handlers: what runs for which event, and how (`adapters/agent/docs/handlers.md`).
 //!
-//! An event goes from `set` into the `queue` of each handler that wants it. There it is taken by a script, a web server or
-//! whoever listens at a socket.
+//! `set` puts an event into the `queue` of each matching handler, which delivers it to a script, a webhook or a Unix
+//! socket.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `filter`, `plan` | which events, and what runs within which bounds, as they are written |
+//! | `filter`, `plan` | parsing of event filters, targets and limits |
 //! | `set` | all handlers, and how they change while the agent runs |
 //! | `services` | changes of the catalog as events |
-//! | `queue` | one handler: its order, its bounds, its repeats |
-//! | `script`, `post`, `socket` | what takes an event |
-//! | `input` | what it is given of the event |
-//! | `outcome`, `counts` | what came of a run, and of all |
-//! | `answers` | whose answer to a query counts |
+//! | `queue` | one handler: ordering, limits, retries |
+//! | `script`, `webhook`, `socket` | the targets |
+//! | `input` | the input of a target |
+//! | `outcome`, `counts` | the result of a run; statistics |
+//! | `answers` | which response to a query is sent |
 
 mod answers;
 mod counts;

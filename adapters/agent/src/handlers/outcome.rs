@@ -1,8 +1,7 @@
-//! What came of one run of a handler.
+//! The result of one run of a handler.
 
 use crate::output::OutputTail;
 
-/// How a run ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Outcome {
     pub(super) output: OutputTail,
@@ -19,7 +18,7 @@ impl Outcome {
 impl From<Result<Vec<u8>, String>> for Outcome {
     fn from(result: Result<Vec<u8>, String>) -> Outcome {
         match result {
-            Ok(answer) => Outcome { output: OutputTail::whole(answer), failure: None },
+            Ok(answer) => Outcome { output: OutputTail::complete(answer), failure: None },
             Err(why) => Outcome::failed(why),
         }
     }

@@ -1,4 +1,4 @@
-//! What a handler runs, and within which bounds, as files, flags and clients write it.
+//! Parses and formats handler definitions: a target and its limits.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -13,43 +13,43 @@ use crate::{duration, text};
 
 /// Keys of a handler that is written as an object.
 const KEYS: &str = "filter, script, http, socket, timeout, concurrency, retry, queue";
-/// Events that wait for a handler that does not say how many may.
+/// The default queue capacity.
 const QUEUE: usize = 4096;
 const QUEUE_MAX: usize = 1 << 20;
 const CONCURRENCY_MAX: usize = 256;
 const RETRY_MAX: usize = 100;
-/// The time of a run where events are sent elsewhere, if none is given: whoever is there may be silent for ever.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+/// The default time-out for webhooks and sockets, whose peer may never respond.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What takes an event.
+/// A handler's target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// `/bin/sh -c` runs this.
     Script(String),
-    /// A server that is sent the event by POST.
+    /// A webhook, which receives the event by POST.
     Http(Url),
-    /// Somebody who listens at this Unix socket.
+    /// The listener on this Unix socket.
     Socket(PathBuf),
 }
 
-/// What runs on events, and within which bounds.
+/// A handler's target and limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HandlerSpec {
     pub(crate) action: Action,
-    /// A run that takes longer is ended and has failed; `None`: it may take as long as it likes.
+    /// A run that takes longer is aborted and fails; `None`: no limit.
     pub(crate) timeout: Option<Duration>,
-    /// Events that are taken at the same time; with one they are taken in their order.
+    /// Events handled in parallel; with 1 they are handled in order.
     pub(crate) concurrency: usize,
-    /// Further attempts after one that failed.
+    /// Retries after a failure.
     pub(crate) retry: usize,
-    /// Events that may wait; beyond that the oldest are dropped.
+    /// Queue capacity; beyond that the oldest are dropped.
     pub(crate) queue: usize,
 }
 
 impl Action {
     fn parse(text: &str) -> Result<Action, String> {
         match text.strip_prefix("unix:") {
-            _ if !is_place(text) => Ok(Action::Script(text.to_owned())),
+            _ if !is_address(text) => Ok(Action::Script(text.to_owned())),
             Some(path) => Ok(Action::Socket(path.into())),
             None => Action::http(text),
         }
@@ -75,7 +75,7 @@ impl Action {
 }
 
 impl fmt::Display for Action {
-    /// The text that it is written as in a flag, but for a password.
+    /// The flag syntax, without a password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (key, value) = self.shown();
         f.write_str(if key == "socket" { "unix:" } else { "" })?;
@@ -84,16 +84,16 @@ impl fmt::Display for Action {
 }
 
 impl HandlerSpec {
-    /// With the usual bounds.
+    /// A handler with the default limits.
     pub(crate) fn new(action: Action) -> HandlerSpec {
-        let timeout = if matches!(action, Action::Script(_)) { None } else { Some(PATIENCE) };
+        let timeout = if matches!(action, Action::Script(_)) { None } else { Some(DEFAULT_TIMEOUT) };
         HandlerSpec { action, timeout, concurrency: 1, retry: 0, queue: QUEUE }
     }
 
-    /// Reads what is written behind a filter: a script, a URL, `unix:PATH` or an object.
+    /// Parses the text after a filter: a script, a URL, `unix:PATH` or an object.
     ///
     /// # Errors
-    /// What is wrong with the object or the URL.
+    /// The object or URL is invalid.
     pub(crate) fn parse(text: &str) -> Result<HandlerSpec, String> {
         if !is_object(text) {
             return Ok(HandlerSpec::new(Action::parse(text)?));
@@ -104,10 +104,10 @@ impl HandlerSpec {
         }
     }
 
-    /// Reads an object; its filter stands beside the plan.
+    /// Parses an object into its filter and handler.
     ///
     /// # Errors
-    /// The first key that is wrong, and what it may be.
+    /// The first invalid key, with its allowed values.
     pub(crate) fn from_object(object: Map<String, Value>) -> Result<(Option<String>, HandlerSpec), String> {
         let mut fields = Fields(object);
         let filter = fields.text("filter")?;
@@ -134,7 +134,7 @@ impl HandlerSpec {
         }
     }
 
-    /// The bounds that are not the usual ones, by their keys.
+    /// The limits that differ from the defaults, by key.
     pub(crate) fn bounds(&self) -> Map<String, Value> {
         let usual = HandlerSpec::new(self.action.clone());
         let timeout = self.timeout.map(|timeout| duration::format(timeout).into());
@@ -147,7 +147,7 @@ impl HandlerSpec {
         bounds.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
     }
 
-    /// The object that may be shown of it: without a password.
+    /// The object form for display, without a password.
     pub(crate) fn shown(&self) -> Map<String, Value> {
         let (key, value) = self.action.shown();
         let mut object = self.bounds();
@@ -155,7 +155,7 @@ impl HandlerSpec {
         object
     }
 
-    /// The object that is read as this.
+    /// The object form, which parses back to this handler.
     pub(crate) fn object(&self) -> Map<String, Value> {
         let mut object = self.shown();
         if let Action::Http(url) = &self.action {
@@ -164,7 +164,7 @@ impl HandlerSpec {
         object
     }
 
-    /// The shortest text that is read as this: a script is its own.
+    /// The shortest text that parses back to this handler; for a plain script, the script itself.
     pub(super) fn text(&self) -> String {
         let plain = match &self.action {
             Action::Http(url) => url.to_string(),
@@ -177,9 +177,9 @@ impl HandlerSpec {
         }
     }
 
-    /// Whether this is meant by somebody who names `other`: bounds count if there are any.
+    /// Whether `other` selects this handler. Limits are compared only if it sets any.
     pub(super) fn is_meant_by(&self, other: &HandlerSpec) -> bool {
-        // What was shown may come back, without its password.
+        // Clients may send back the displayed form, which has no password.
         let same = self.action == other.action || self.action.shown() == other.action.shown();
         same && (other.bounds().is_empty() || self.bounds() == other.bounds())
     }
@@ -188,12 +188,12 @@ impl HandlerSpec {
 /// Reads `[FILTER=]SCRIPT`, where a URL, `unix:PATH` or an object may stand for the script.
 ///
 /// # Errors
-/// What is wrong with the object or the URL.
+/// The object or URL is invalid.
 pub(crate) fn read(spec: &str) -> Result<(Option<String>, HandlerSpec), String> {
     if is_object(spec) {
         return parse_object(spec);
     }
-    let (filter, action) = match spec.split_once('=').filter(|_| !is_place(spec)) {
+    let (filter, action) = match spec.split_once('=').filter(|_| !is_address(spec)) {
         Some((filter, action)) => (Some(filter.to_owned()), action),
         None => (None, spec),
     };
@@ -214,13 +214,13 @@ fn is_object(text: &str) -> bool {
     behind.is_some_and(|(_, behind)| behind.trim_start().starts_with(':'))
 }
 
-/// Whether a text says where to send events: a shell would take it for a program in a directory `http:`.
-fn is_place(text: &str) -> bool {
+/// Whether a text is a URL or socket address. A shell would take it for a program in a directory `http:`.
+fn is_address(text: &str) -> bool {
     let begins = ["http://", "https://", "unix:"].iter().any(|scheme| text.starts_with(scheme));
     begins && !text.contains(char::is_whitespace)
 }
 
-/// What of an object is not read yet.
+/// The unparsed fields of an object.
 struct Fields(Map<String, Value>);
 
 impl Fields {

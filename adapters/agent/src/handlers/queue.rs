@@ -1,4 +1,4 @@
-//! One handler: the events that wait for it, what takes them, and how it fares.
+//! One handler: its event queue, workers, retries and statistics.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -15,7 +15,7 @@ use super::answers::Reply;
 use super::counts::Counts;
 use super::input::{self, Trigger};
 use super::outcome::Outcome;
-use super::plan::{Action, HandlerSpec, PATIENCE};
+use super::plan::{Action, DEFAULT_TIMEOUT, HandlerSpec};
 use super::script::{self, Task};
 use super::socket::Socket;
 use super::webhook::Webhook;
@@ -23,17 +23,17 @@ use crate::duration;
 use crate::log::Log;
 use crate::quote::EscapedText;
 
-/// Bytes kept of what a script writes.
+/// Bytes of script output that are retained.
 const OUTPUT_MAX: usize = 8192;
 /// Bytes of an answer to a query: the most that a node may be configured to send.
 const ANSWER_MAX: usize = 1 << 20;
 /// A run that takes longer is reported.
 const SLOW: Duration = Duration::from_secs(1);
-/// Until a run that failed is repeated; it doubles up to [`LONGEST_GAP`].
+/// The first retry delay; it doubles up to [`LONGEST_GAP`].
 const FIRST_GAP: Duration = Duration::from_secs(1);
 const LONGEST_GAP: Duration = Duration::from_secs(60);
 
-/// What handlers have around them.
+/// State shared by all handlers.
 pub(super) struct HandlerContext {
     pub(super) node: Handle,
     pub(super) log: Log,
@@ -42,7 +42,7 @@ pub(super) struct HandlerContext {
     pub(super) totals: Totals,
 }
 
-/// What was counted of all handlers, those included that are gone.
+/// Counters over all handlers, including removed ones.
 #[derive(Default)]
 pub(super) struct Totals {
     pub(super) runs: AtomicU64,
@@ -50,24 +50,23 @@ pub(super) struct Totals {
     pub(super) dropped: AtomicU64,
 }
 
-/// An event on its way through a queue.
 pub(super) struct QueuedEvent {
     pub(super) trigger: Arc<Trigger>,
-    /// The own member when it happened.
+    /// The local member at the time of the event.
     pub(super) own: Member,
     /// For a query, where the answer goes.
     pub(super) reply: Option<Reply>,
 }
 
-/// A handler. It has no task while nothing happens.
+/// A handler. It has no task while it is idle.
 pub(super) struct Queue {
     pub(super) plan: HandlerSpec,
-    taker: EventSink,
-    around: Arc<HandlerContext>,
+    sink: EventSink,
+    context: Arc<HandlerContext>,
     state: Mutex<State>,
 }
 
-/// What takes events, with the connections it keeps.
+/// A handler's target, with its open connections.
 enum EventSink {
     Script(String),
     Http(Webhook),
@@ -77,7 +76,7 @@ enum EventSink {
 #[derive(Default)]
 struct State {
     waiting: VecDeque<QueuedEvent>,
-    /// Tasks that take events, `concurrency` at most. While there are fewer, nothing waits.
+    /// Worker tasks, `concurrency` at most. While there are fewer, the queue is empty.
     running: usize,
     /// Events dropped since the queue was last empty.
     dropped: u64,
@@ -86,28 +85,27 @@ struct State {
 }
 
 impl Queue {
-    pub(super) fn new(plan: HandlerSpec, around: Arc<HandlerContext>) -> Queue {
-        let taker = match &plan.action {
+    pub(super) fn new(plan: HandlerSpec, context: Arc<HandlerContext>) -> Queue {
+        let sink = match &plan.action {
             Action::Script(script) => EventSink::Script(script.clone()),
             Action::Http(url) => EventSink::Http(Webhook::new(url, ANSWER_MAX)),
             Action::Socket(path) => EventSink::Socket(Socket::new(path.clone(), ANSWER_MAX)),
         };
-        Queue { plan, taker, around, state: Mutex::default() }
+        Queue { plan, sink, context, state: Mutex::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How it fares.
     pub(super) fn counts(&self) -> Counts {
         let state = self.lock();
         let (waiting, running) = (state.waiting.len(), state.running);
         Counts { waiting, running, ..state.counts.clone() }
     }
 
-    /// Takes an event as soon as those before it have been taken.
-    pub(super) fn push(self: &Arc<Self>, turn: QueuedEvent) {
+    /// Enqueues an event.
+    pub(super) fn push(self: &Arc<Self>, queued: QueuedEvent) {
         let mut state = self.lock();
         if state.is_closed {
             return;
@@ -115,42 +113,42 @@ impl Queue {
         if state.running < self.plan.concurrency {
             state.running += 1;
             drop(state);
-            let (queue, mut ending) = (Arc::clone(self), self.around.ending.clone());
+            let (queue, mut ending) = (Arc::clone(self), self.context.ending.clone());
             tokio::spawn(async move {
                 tokio::select! {
-                    () = queue.work(turn) => {}
-                    // A script that runs is left alone; what waits is forgotten.
+                    () = queue.work(queued) => {}
+                    // A running script continues; queued events are dropped.
                     _ = ending.changed() => {}
                 }
             });
             return;
         }
-        if let Some(change) = turn.trigger.service() {
+        if let Some(change) = queued.trigger.service() {
             // Each change has all instances, so the newest one makes an earlier one needless.
             let is_outdated =
                 |it: &&mut QueuedEvent| it.trigger.service().is_some_and(|it| it.name == change.name);
             if let Some(outdated) = state.waiting.iter_mut().find(is_outdated) {
-                *outdated = turn;
+                *outdated = queued;
                 return;
             }
         }
-        state.waiting.push_back(turn);
+        state.waiting.push_back(queued);
         let most = self.plan.queue;
         let oldest = if state.waiting.len() > most { state.waiting.pop_front() } else { None };
         if oldest.is_some() {
             state.dropped += 1;
             state.counts.dropped += 1;
-            self.around.totals.dropped.fetch_add(1, Ordering::Relaxed);
+            self.context.totals.dropped.fetch_add(1, Ordering::Relaxed);
         }
         let is_first = oldest.is_some() && state.dropped == 1;
         drop(state);
         if is_first {
             let text = format_args!("{most} events wait for '{}', dropping the oldest", self.plan.action);
-            self.around.log.warn("agent", text);
+            self.context.log.warn("agent", text);
         }
     }
 
-    /// Forgets what waits, and takes nothing more; what runs goes on to its end.
+    /// Drops queued events and accepts no more. Current runs finish.
     pub(super) fn close(&self) {
         let forgotten = {
             let mut state = self.lock();
@@ -160,16 +158,16 @@ impl Queue {
         if !forgotten.is_empty() {
             let (count, action) = (forgotten.len(), &self.plan.action);
             let text = format_args!("{count} events that waited for '{action}' are dropped: it was removed");
-            self.around.log.warn("agent", text);
+            self.context.log.warn("agent", text);
         }
     }
 
-    /// Takes events until none waits.
+    /// Handles events until the queue is empty.
     async fn work(&self, first: QueuedEvent) {
-        let mut turn = Some(first);
-        while let Some(now) = turn {
+        let mut queued = Some(first);
+        while let Some(now) = queued {
             self.take(now).await;
-            turn = self.next();
+            queued = self.next();
         }
     }
 
@@ -182,32 +180,32 @@ impl Queue {
             drop(state);
             if dropped > 0 {
                 let text = format_args!("{dropped} events were not handed to '{}'", self.plan.action);
-                self.around.log.warn("agent", text);
+                self.context.log.warn("agent", text);
             }
         }
         next
     }
 
-    /// Has an event taken, again if that fails and is to be tried again.
-    async fn take(&self, turn: QueuedEvent) {
-        let trigger = &*turn.trigger;
+    /// Delivers an event, with the configured retries.
+    async fn take(&self, queued: QueuedEvent) {
+        let trigger = &*queued.trigger;
         let mut gap = FIRST_GAP;
         for left in (0..=self.plan.retry).rev() {
             let begin = Instant::now();
-            let outcome = self.watched(self.run(trigger, &turn.own)).await;
+            let outcome = self.watched(self.run(trigger, &queued.own)).await;
             self.count(&outcome, begin.elapsed());
             self.log_outcome(trigger, &outcome);
             if outcome.failure.is_none() {
-                return self.answer(turn, outcome);
+                return self.answer(queued, outcome);
             }
-            // An answer that comes too late is none.
+            // A response after the query's deadline is useless.
             let is_over = matches!(trigger.event(), Some(Event::Query(query))
-                if self.around.node.time_until(query.deadline) < gap);
+                if self.context.node.time_until(query.deadline) < gap);
             if left == 0 || is_over || self.lock().is_closed {
                 return;
             }
             let (action, pause) = (&self.plan.action, duration::format(gap));
-            self.around
+            self.context
                 .log
                 .warn("agent", format_args!("'{action}' is tried again in {pause}; attempts left: {left}"));
             sleep(gap).await;
@@ -217,26 +215,26 @@ impl Queue {
 
     fn count(&self, outcome: &Outcome, took: Duration) {
         self.lock().counts.add(outcome, took);
-        let Totals { runs, failures, .. } = &self.around.totals;
+        let Totals { runs, failures, .. } = &self.context.totals;
         runs.fetch_add(1, Ordering::Relaxed);
         failures.fetch_add(outcome.failure.is_some().into(), Ordering::Relaxed);
     }
 
     async fn run(&self, trigger: &Trigger, own: &Member) -> Outcome {
         let is_query = matches!(trigger.event(), Some(Event::Query(_)));
-        let patience = self.plan.timeout.unwrap_or(PATIENCE);
-        match &self.taker {
+        let time_limit = self.plan.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        match &self.sink {
             EventSink::Script(script) => {
                 let (env, input) = (input::environment(trigger, own), input::standard_input(trigger));
-                let keep = if is_query { ANSWER_MAX } else { OUTPUT_MAX };
-                script::run(Task { script, env, input: &input, keep, timeout: self.plan.timeout }).await
+                let output_max = if is_query { ANSWER_MAX } else { OUTPUT_MAX };
+                script::run(Task { script, env, input: &input, output_max, timeout: self.plan.timeout }).await
             }
             EventSink::Http(server) => {
-                server.send(input::object(trigger, own).to_string().into(), patience).await
+                server.send(input::object(trigger, own).to_string().into(), time_limit).await
             }
             EventSink::Socket(socket) => {
                 let line = format!("{}\n", input::object(trigger, own));
-                socket.send(line.as_bytes(), is_query, patience).await.into()
+                socket.send(line.as_bytes(), is_query, time_limit).await.into()
             }
         }
     }
@@ -248,14 +246,13 @@ impl Queue {
             return outcome;
         }
         let action = &self.plan.action;
-        let log = &self.around.log;
+        let log = &self.context.log;
         log.warn("agent", format_args!("{} '{action}' slow, execution exceeding 1s", action.kind()));
         run.await
     }
 
-    /// Writes to the log what came of a run.
     fn log_outcome(&self, trigger: &Trigger, outcome: &Outcome) {
-        let (log, action) = (&self.around.log, &self.plan.action);
+        let (log, action) = (&self.context.log, &self.plan.action);
         let (kind, output) = (action.kind(), &outcome.output);
         if output.is_cut() {
             let (total, kept) = (output.total, output.bytes.len());
@@ -275,13 +272,13 @@ impl Queue {
         }
     }
 
-    /// Answers a query with all that was written.
-    fn answer(&self, turn: QueuedEvent, outcome: Outcome) {
-        let Some(reply) = turn.reply.filter(|_| outcome.output.total > 0) else { return };
+    /// Responds to a query with the complete output.
+    fn answer(&self, queued: QueuedEvent, outcome: Outcome) {
+        let Some(reply) = queued.reply.filter(|_| outcome.output.total > 0) else { return };
         if outcome.output.is_cut() {
             let action = &self.plan.action;
             let text = format_args!("'{action}' does not answer: that takes {ANSWER_MAX} bytes at most");
-            return self.around.log.warn("agent", text);
+            return self.context.log.warn("agent", text);
         }
         reply.answer(outcome.output.bytes);
     }

@@ -17,27 +17,26 @@ use super::outcome::Outcome;
 use crate::output::OutputTail;
 use crate::{child_process, duration};
 
-/// What runs scripts.
 const SHELL: &str = "/bin/sh";
 /// Bytes read at a time.
 const CHUNK: usize = 4096;
 /// Bytes that a pipe holds.
 const PIPE: usize = 64 << 10;
-/// Programs in the background whose output is taken; further ones meet a closed pipe.
+/// Limits the background processes whose output is drained; further ones get a closed pipe.
 static BACKGROUND: Semaphore = Semaphore::const_new(256);
 
-/// What a script is given, and what is kept of it.
+/// A script's input and limits.
 pub(super) struct Task<'a> {
     pub(super) script: &'a str,
     pub(super) env: Vec<(String, String)>,
     pub(super) input: &'a [u8],
-    /// Bytes of its output that are kept: the last ones.
-    pub(super) keep: usize,
-    /// Time after which it is ended, with all that it has started.
+    /// Bytes retained from the end of the output.
+    pub(super) output_max: usize,
+    /// Time after which the script's process group is killed.
     pub(super) timeout: Option<Duration>,
 }
 
-/// Runs a script until its shell ends. What that leaves running in the background is not waited for.
+/// Runs a script until its shell exits, without waiting for background processes.
 pub(super) async fn run(task: Task<'_>) -> Outcome {
     let (script, timeout) = (task.script, task.timeout);
     match execute(task).await {
@@ -79,7 +78,7 @@ fn missing_interpreter(script: &str, status: ExitStatus) -> Option<String> {
     (!Path::new(name).exists()).then(|| name.to_owned())
 }
 
-/// The exit status, unless its time was over, and the output.
+/// Returns the exit status (`None` on time-out) and the output.
 async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)> {
     // One pipe for both streams keeps what is written to them in order.
     let (reader, writer) = io::pipe()?;
@@ -88,7 +87,7 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
         command.arg("-c").arg(task.script).envs(task.env);
         command.stdin(Stdio::piped()).stdout(writer.try_clone()?).stderr(writer);
         if task.timeout.is_some() {
-            // What it starts is found by this when its time is over.
+            // Lets a time-out kill the script's children too.
             command.process_group(0);
         }
         // The command holds our copies of the writing end; they close with it.
@@ -106,14 +105,14 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
     let group = child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
     let mut time = pin!(tokio::time::sleep(task.timeout.unwrap_or_default()));
     let (mut is_fed, mut is_open, mut is_late) = (false, true, false);
-    let mut output = OutputTail::new(task.keep);
+    let mut output = OutputTail::new(task.output_max);
     let mut chunk = [0; CHUNK];
     let status = loop {
         tokio::select! {
             status = child.wait() => break status?,
             () = &mut time, if task.timeout.is_some() && !is_late => {
                 is_late = true;
-                // Its number is nobody else's before its end was awaited.
+                // The ID cannot be reused before the child is waited for.
                 let _ = group.map(|group| killpg(group, Signal::SIGKILL));
             }
             () = &mut feed, if !is_fed => is_fed = true,
@@ -137,11 +136,11 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
     Ok((Some(status).filter(|_| !is_late), output))
 }
 
-/// Takes what a program in the background goes on to write, which would end it if nobody read.
+/// Drains the output of background processes, which a closed pipe would kill.
 fn read_on(mut reader: pipe::Receiver) {
-    let Ok(place) = BACKGROUND.try_acquire() else { return };
+    let Ok(permit) = BACKGROUND.try_acquire() else { return };
     tokio::spawn(async move {
-        let _place = place;
+        let _permit = permit;
         let mut chunk = [0; CHUNK];
         while let Ok(1..) = reader.read(&mut chunk).await {}
     });
@@ -161,8 +160,14 @@ mod tests {
     use super::*;
 
     async fn run_within(script: &str, input: &[u8], timeout: Option<Duration>) -> Outcome {
-        run(Task { script, env: vec![("SERF_EVENT".into(), "user".into())], input, keep: 8192, timeout })
-            .await
+        run(Task {
+            script,
+            env: vec![("SERF_EVENT".into(), "user".into())],
+            input,
+            output_max: 8192,
+            timeout,
+        })
+        .await
     }
 
     async fn run_here(script: &str, input: &[u8]) -> Outcome {
@@ -203,7 +208,7 @@ mod tests {
     async fn a_script_whose_time_is_over_ends_with_all_that_it_started() {
         let dir = tempfile::tempdir().unwrap();
         let pid = dir.path().join("pid").display().to_string();
-        // It writes more than anybody reads, and would do so for ever.
+        // The script writes without end.
         let script = format!("yes & echo $! > {pid}; trap '' TERM; wait");
         let outcome = run_within(&script, b"", Some(Duration::from_secs(1))).await;
         assert_eq!(outcome.failure.as_deref(), Some("not done after 1s, ended with all that it started"));

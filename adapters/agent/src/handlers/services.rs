@@ -22,7 +22,7 @@ const COALESCE: Duration = Duration::from_millis(100);
 
 /// A service after a change.
 pub(super) struct ServiceChange {
-    /// In small letters.
+    /// In lower case.
     pub(super) name: Text,
     /// All instances, as `/v1/health/service/NAME` lists them.
     pub(super) instances: Value,
@@ -31,7 +31,7 @@ pub(super) struct ServiceChange {
 /// A handler, and the services that it runs for.
 #[derive(Clone)]
 pub(super) struct Subscription {
-    /// In small letters; an empty name stands for all.
+    /// In lower case; an empty name stands for all.
     names: BTreeSet<Text>,
     queue: Arc<Queue>,
 }

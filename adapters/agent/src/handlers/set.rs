@@ -27,23 +27,22 @@ const ADDED_MAX: usize = 256;
 /// Why an agent cannot run handlers on changes of services.
 const NO_CATALOG: &str = "handlers for services need the catalog, which this agent does not have: start it with -http-addr or -data-dir";
 
-/// An event on its way to the handlers that want it.
+/// An event to dispatch to the matching handlers.
 #[derive(Debug)]
 pub struct Job {
     /// What happened.
     pub event: Arc<Event>,
-    /// The own member when it happened.
+    /// The local member at the time of the event.
     pub own: Member,
 }
 
-/// The handlers, each with its queue of events. When this is dropped, scripts that run are left alone, and events that
-/// wait are forgotten.
+/// The handlers, each with its queue. On drop, running scripts continue and queued events are lost.
 pub struct Handlers {
     state: Mutex<State>,
-    around: Arc<HandlerContext>,
-    /// Clients may have programs run.
+    context: Arc<HandlerContext>,
+    /// Clients may add handlers that run programs.
     programs: bool,
-    /// Tells those who take events of the end, by being dropped.
+    /// Dropping it stops the workers.
     _end: watch::Sender<()>,
 }
 
@@ -51,7 +50,7 @@ pub struct Handlers {
 struct State {
     configured: Arc<[EventScript]>,
     added: Vec<EventScript>,
-    /// Both, those that run the same put together.
+    /// Configured and added handlers, with identical ones merged.
     listed: Vec<HandlerEntry>,
     /// Those of them that run on changes of services.
     subscriptions: watch::Sender<Vec<Subscription>>,
@@ -70,15 +69,14 @@ pub(crate) struct Report {
     pub(crate) filter: String,
     /// A client has added it.
     pub(crate) added: bool,
-    /// How it fares.
     pub(crate) counts: Counts,
-    /// What runs, and the bounds that are not the usual ones: the keys of a configuration.
+    /// The target and non-default limits, by configuration key.
     #[serde(flatten)]
     pub(crate) plan: Map<String, Value>,
 }
 
 impl Handlers {
-    /// Takes events for these scripts from now on.
+    /// Starts handlers for these scripts.
     #[must_use]
     pub fn start(scripts: Arc<[EventScript]>, node: Handle, log: Log) -> Handlers {
         Handlers::start_with(scripts, node, log, false)
@@ -92,24 +90,24 @@ impl Handlers {
         programs: bool,
     ) -> Handlers {
         let (end, ending) = watch::channel(());
-        let around = Arc::new(HandlerContext { node, log, ending, totals: Totals::default() });
-        let handlers = Handlers { state: Mutex::default(), around, programs, _end: end };
+        let context = Arc::new(HandlerContext { node, log, ending, totals: Totals::default() });
+        let handlers = Handlers { state: Mutex::default(), context, programs, _end: end };
         handlers.replace(scripts);
         handlers
     }
 
-    /// Replaces the scripts of the configuration. Those that stay keep their queues; what runs goes on to its end.
+    /// Replaces the configured scripts. Unchanged handlers keep their queues, and current runs finish.
     pub fn replace(&self, scripts: Arc<[EventScript]>) {
         if self.lacks_catalog_for(&scripts) {
-            self.around.log.warn("agent", format_args!("{NO_CATALOG}"));
+            self.context.log.warn("agent", format_args!("{NO_CATALOG}"));
         }
         let mut state = self.lock();
         state.configured = scripts;
-        state.arrange(&self.around);
+        state.arrange(&self.context);
     }
 
     fn lacks_catalog_for(&self, scripts: &[EventScript]) -> bool {
-        !self.around.node.config().registry.enabled && scripts.iter().any(|it| it.filter.service().is_some())
+        !self.context.node.config().registry.enabled && scripts.iter().any(|it| it.filter.service().is_some())
     }
 
     /// Runs handlers on the changes of services in this catalog, until they are dropped.
@@ -117,24 +115,24 @@ impl Handlers {
         tokio::spawn(services::follow(directory, datacenter, self.lock().subscriptions.subscribe()));
     }
 
-    /// Queues an event for each handler that wants it.
+    /// Queues an event for each matching handler.
     pub fn offer(&self, job: Job) {
         let state = self.lock();
-        // Once for each element of a filter that fits, as in the original.
-        let wanted: Vec<&Arc<Queue>> = state
+        // Once per matching filter element, as in Serf.
+        let matching: Vec<&Arc<Queue>> = state
             .listed
             .iter()
             .flat_map(|it| it.filters.iter().filter(|filter| filter.matches(&job.event)).map(|_| &it.queue))
             .collect();
         let replies = match &*job.event {
-            Event::Query(query) if !wanted.is_empty() => {
-                answers::replies(query, wanted.len(), &self.around.node, &self.around.log)
+            Event::Query(query) if !matching.is_empty() => {
+                answers::replies(query, matching.len(), &self.context.node, &self.context.log)
             }
             _ => Vec::new(),
         };
         let trigger = Arc::new(Trigger::Event(job.event));
         let mut replies = replies.into_iter();
-        for queue in wanted {
+        for queue in matching {
             queue.push(QueuedEvent {
                 trigger: Arc::clone(&trigger),
                 own: job.own.clone(),
@@ -148,9 +146,9 @@ impl Handlers {
         self.lock().listed.iter().map(HandlerEntry::report).collect()
     }
 
-    /// What was counted since the start, by the names of metrics.
+    /// Counters since start-up, by metric name.
     pub(crate) fn totals(&self) -> [(&'static str, u64); 3] {
-        let Totals { runs, failures, dropped } = &self.around.totals;
+        let Totals { runs, failures, dropped } = &self.context.totals;
         [
             ("agent.handlers.runs", runs),
             ("agent.handlers.failures", failures),
@@ -159,12 +157,12 @@ impl Handlers {
         .map(|(name, count)| (name, count.load(Ordering::Relaxed)))
     }
 
-    /// Events that wait for a handler.
+    /// The number of queued events.
     pub(crate) fn waiting(&self) -> usize {
         self.lock().listed.iter().map(|it| it.queue.counts().waiting).sum()
     }
 
-    /// What has run, how often it did, and how long that took together.
+    /// The run count and total duration of each handler.
     pub(crate) fn times(&self) -> BTreeMap<String, (u64, Duration)> {
         let mut times: BTreeMap<String, (u64, Duration)> = BTreeMap::new();
         for listed in &self.lock().listed {
@@ -178,10 +176,10 @@ impl Handlers {
         times
     }
 
-    /// Adds a handler for a client, until the agent ends. One that is there already stays as it is.
+    /// Adds a client's handler until the agent exits. An existing one is left unchanged.
     ///
     /// # Errors
-    /// Its filter is none, clients may not have programs run, or there are too many.
+    /// The filter is invalid, clients may not run programs, or there are too many handlers.
     pub(crate) fn add(&self, filter: &str, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
         let entries = EventScript::list(filter, plan)?;
         if self.lacks_catalog_for(&entries) {
@@ -195,27 +193,27 @@ impl Handlers {
             );
         }
         let mut state = self.lock();
-        let fresh: Vec<EventScript> = entries.into_iter().filter(|entry| !state.has(entry)).collect();
-        if state.added.len() + fresh.len() > ADDED_MAX {
+        let new_entries: Vec<EventScript> = entries.into_iter().filter(|entry| !state.has(entry)).collect();
+        if state.added.len() + new_entries.len() > ADDED_MAX {
             return Err(format!(
                 "clients have added {} handlers, and {ADDED_MAX} is the most",
                 state.added.len()
             ));
         }
-        if !fresh.is_empty() {
-            self.around.log.info("agent", format_args!("handler added: {filter} '{}'", plan.action));
+        if !new_entries.is_empty() {
+            self.context.log.info("agent", format_args!("handler added: {filter} '{}'", plan.action));
         }
-        state.added.extend(fresh);
-        state.arrange(&self.around);
+        state.added.extend(new_entries);
+        state.arrange(&self.context);
         let added = state.listed.iter().filter(|it| it.queue.plan == *plan).map(HandlerEntry::report);
         Ok(added.map(|report| Report { filter: filter.to_owned(), ..report }).collect())
     }
 
-    /// Removes what runs this, for these events alone if there is a filter; gives those that were there. One of the
-    /// configuration comes back when that is read again.
+    /// Removes and returns the matching handlers; with a filter, only for those events. A reload restores configured
+    /// ones.
     ///
     /// # Errors
-    /// The filter is none.
+    /// The filter is invalid.
     pub(crate) fn remove(&self, filter: Option<&str>, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
         let filters = match filter {
             Some(filter) => Some(EventScript::list(filter, plan)?),
@@ -240,13 +238,13 @@ impl Handlers {
             if let Some(filter) = filter {
                 filter.clone_into(&mut report.filter);
             }
-            self.around
+            self.context
                 .log
                 .info("agent", format_args!("handler removed: {} '{}'", report.filter, plan.action));
         }
         state.configured = state.configured.iter().filter(|entry| !is_meant(entry)).cloned().collect();
         state.added.retain(|entry| !is_meant(entry));
-        state.arrange(&self.around);
+        state.arrange(&self.context);
         Ok(removed)
     }
 
@@ -261,25 +259,25 @@ impl State {
     }
 
     /// Gives each script its queue: the one it had, if there is one.
-    fn arrange(&mut self, around: &Arc<HandlerContext>) {
+    fn arrange(&mut self, context: &Arc<HandlerContext>) {
         let mut before = std::mem::take(&mut self.listed);
         let configured = self.configured.iter().map(|entry| (entry, false));
         for (entry, is_added) in configured.chain(self.added.iter().map(|entry| (entry, true))) {
             let (filter, plan) = (entry.filter.clone(), entry.plan());
             if let Some(same) = self.listed.iter_mut().find(|it| it.queue.plan == plan) {
-                // The configuration may name since what a client had added.
+                // The configuration may now contain a handler that a client had added.
                 if !(is_added && same.filters.contains(&filter)) {
                     same.filters.push(filter);
                 }
                 continue;
             }
             let queue = match before.iter().position(|it| it.queue.plan == plan) {
-                Some(place) => before.swap_remove(place).queue,
-                None => Arc::new(Queue::new(plan, Arc::clone(around))),
+                Some(index) => before.swap_remove(index).queue,
+                None => Arc::new(Queue::new(plan, Arc::clone(context))),
             };
             self.listed.push(HandlerEntry { filters: vec![filter], is_added, queue });
         }
-        before.iter().for_each(|gone| gone.queue.close());
+        before.iter().for_each(|obsolete| obsolete.queue.close());
         let subscriptions = self.listed.iter().filter_map(|it| Subscription::new(&it.filters, &it.queue));
         self.subscriptions.send_replace(subscriptions.collect());
     }

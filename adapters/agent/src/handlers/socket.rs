@@ -1,7 +1,7 @@
-//! Events told to somebody who listens at a Unix socket, a line each.
+//! Delivers events to a Unix socket, one line each.
 //!
-//! Connections are kept from one event to the next. Who has gone is connected to again, and awaited for as long as the
-//! event may take: a program that is started anew misses nothing.
+//! Connections are reused. After a disconnect the agent reconnects until the event's time-out, so a listener that
+//! restarts misses nothing.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,15 +15,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::duration;
 use crate::errors::reason;
 
-/// Until it is looked again whether somebody listens; it doubles up to [`LONGEST_GAP`].
+/// The first reconnect delay; it doubles up to [`LONGEST_GAP`].
 const FIRST_GAP: Duration = Duration::from_millis(50);
 const LONGEST_GAP: Duration = Duration::from_secs(1);
 /// Bytes read at a time.
 const CHUNK: usize = 4096;
-/// Pieces that are passed over of what nobody asked for; behind more than that no answer would be found.
-const UNASKED_MAX: usize = 16;
+/// Maximum chunks of unsolicited input to discard; after more, no response could be found.
+const UNSOLICITED_MAX: usize = 16;
 
-/// Where somebody listens.
 pub(super) struct Socket {
     path: PathBuf,
     answer_max: usize,
@@ -31,49 +30,49 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    /// An answer may have `answer_max` bytes.
+    /// Responses of more than `answer_max` bytes are errors.
     pub(super) const fn new(path: PathBuf, answer_max: usize) -> Socket {
         Socket { path, answer_max, idle: Mutex::new(Vec::new()) }
     }
 
-    /// Hands over a line, and gives the one that comes back if one is wanted, without its end.
+    /// Sends a line. If a response is expected, returns it without its line feed.
     ///
     /// # Errors
-    /// Nobody listens, takes the line or answers in time.
+    /// Connecting, writing or reading fails or times out.
     pub(super) async fn send(
         &self,
         line: &[u8],
-        wants_answer: bool,
-        patience: Duration,
+        expects_answer: bool,
+        timeout: Duration,
     ) -> Result<Vec<u8>, String> {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         loop {
             let (mut stream, is_new) = match self.idle() {
                 Some(stream) => (stream, false),
                 None => (self.connect(deadline).await?, true),
             };
-            let told = async {
+            let delivery = async {
                 stream.write_all(line).await?;
-                if wants_answer { self.answer(&mut stream).await } else { Ok(Vec::new()) }
+                if expects_answer { self.answer(&mut stream).await } else { Ok(Vec::new()) }
             };
-            let told = timeout_at(deadline, told).await;
-            match told {
+            let delivery = timeout_at(deadline, delivery).await;
+            match delivery {
                 Ok(Ok(answer)) => {
                     self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(stream);
                     return Ok(answer);
                 }
-                // It had gone since the last event, and has not read this one to its end.
-                Ok(Err(error)) if !is_new && is_gone(&error) => {}
+                // The listener has closed the connection since the last event, and has not read all of this one.
+                Ok(Err(error)) if !is_new && is_disconnect(&error) => {}
                 Ok(Err(error)) => return Err(reason(&error)),
                 Err(_) => {
-                    let what = if wants_answer { "no answer" } else { "nobody reads" };
-                    return Err(format!("{what} within {}", duration::format(patience)));
+                    let what = if expects_answer { "no answer" } else { "not read" };
+                    return Err(format!("{what} within {}", duration::format(timeout)));
                 }
             }
         }
     }
 
-    /// A connection that is there still.
+    /// An idle connection that is still open.
     fn idle(&self) -> Option<UnixStream> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         std::iter::from_fn(|| idle.pop()).find(is_quiet)
@@ -86,11 +85,11 @@ impl Socket {
                 Ok(stream) => return Ok(stream),
                 Err(error) => error,
             };
-            // The last is what a listener with too many clients says.
-            let is_away =
+            // The last error means that the listener's backlog is full.
+            let is_unavailable =
                 [io::ErrorKind::NotFound, io::ErrorKind::ConnectionRefused, io::ErrorKind::WouldBlock]
                     .contains(&error.kind());
-            if !is_away || Instant::now() + gap >= deadline {
+            if !is_unavailable || Instant::now() + gap >= deadline {
                 return Err(format!("connect: {}", reason(&error)));
             }
             sleep(gap).await;
@@ -118,11 +117,11 @@ impl Socket {
     }
 }
 
-/// Passes over what was said without being asked, which must not be taken for the next answer. False: the connection
-/// is of no use any more.
+/// Discards unsolicited input, which must not be mistaken for the next response. Returns `false` if the connection is
+/// unusable.
 fn is_quiet(stream: &UnixStream) -> bool {
     let mut chunk = [0; CHUNK];
-    for _ in 0..UNASKED_MAX {
+    for _ in 0..UNSOLICITED_MAX {
         match stream.try_read(&mut chunk) {
             Ok(1..) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return true,
@@ -132,7 +131,7 @@ fn is_quiet(stream: &UnixStream) -> bool {
     false
 }
 
-fn is_gone(error: &io::Error) -> bool {
+fn is_disconnect(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }
 
@@ -145,7 +144,6 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(60);
 
-    /// The next line of a connection.
     async fn line(stream: &mut BufReader<UnixStream>) -> String {
         let mut line = String::new();
         stream.read_line(&mut line).await.unwrap();
@@ -153,7 +151,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lines_come_by_one_connection_and_only_what_is_asked_for_is_an_answer() {
+    async fn lines_share_a_connection_and_unsolicited_input_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("s");
         let listener = UnixListener::bind(&path).unwrap();
@@ -164,9 +162,9 @@ mod tests {
             stream.write_all(b"thanks\n").await.unwrap();
             stream
         };
-        let (told, mut stream) = tokio::join!(socket.send(b"event\n", false, LONG), server);
-        assert_eq!(told, Ok(Vec::new()));
-        // What came unasked has arrived when the connection can be read.
+        let (delivery, mut stream) = tokio::join!(socket.send(b"event\n", false, LONG), server);
+        assert_eq!(delivery, Ok(Vec::new()));
+        // The unsolicited input has arrived when the connection can be read.
         let idle = socket.idle.lock().unwrap().pop().unwrap();
         idle.readable().await.unwrap();
         socket.idle.lock().unwrap().push(idle);
@@ -174,26 +172,26 @@ mod tests {
             assert_eq!(line(&mut stream).await, "query\n");
             stream.write_all(b"yes\nand more").await.unwrap();
         };
-        let (told, ()) = tokio::join!(socket.send(b"query\n", true, LONG), server);
-        assert_eq!(told, Ok(b"yes".to_vec()));
+        let (delivery, ()) = tokio::join!(socket.send(b"query\n", true, LONG), server);
+        assert_eq!(delivery, Ok(b"yes".to_vec()));
     }
 
     #[tokio::test]
-    async fn who_is_started_anew_is_found_again() {
+    async fn a_restarted_listener_is_reconnected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("s");
         let socket = Socket::new(path.clone(), 100);
         for _ in 0..2 {
             let late = async {
-                // It is looked for meanwhile.
+                // The sender retries meanwhile.
                 sleep(2 * FIRST_GAP).await;
                 let listener = UnixListener::bind(&path).unwrap();
                 let mut stream = BufReader::new(listener.accept().await.unwrap().0);
                 assert_eq!(line(&mut stream).await, "event\n");
                 std::fs::remove_file(&path).unwrap();
             };
-            let (told, ()) = tokio::join!(socket.send(b"event\n", false, LONG), late);
-            assert_eq!(told, Ok(Vec::new()));
+            let (delivery, ()) = tokio::join!(socket.send(b"event\n", false, LONG), late);
+            assert_eq!(delivery, Ok(Vec::new()));
         }
     }
 
@@ -203,29 +201,29 @@ mod tests {
         let path = dir.path().join("s");
         let socket = Socket::new(path.clone(), 100);
         let short = Duration::from_millis(100);
-        let told = socket.send(b"query\n", true, short).await;
-        assert_eq!(told.unwrap_err(), "connect: no such file or directory");
+        let delivery = socket.send(b"query\n", true, short).await;
+        assert_eq!(delivery.unwrap_err(), "connect: no such file or directory");
         let listener = UnixListener::bind(&path).unwrap();
         assert_eq!(socket.send(b"query\n", true, short).await.unwrap_err(), "no answer within 100ms");
         let large = vec![b'x'; 8 << 20];
-        assert_eq!(socket.send(&large, false, short).await.unwrap_err(), "nobody reads within 100ms");
+        assert_eq!(socket.send(&large, false, short).await.unwrap_err(), "not read within 100ms");
         let flood = async {
-            // Those of before were given up.
+            // The earlier connections were abandoned.
             for _ in 0..2 {
                 drop(listener.accept().await.unwrap());
             }
             let (mut stream, _) = listener.accept().await.unwrap();
             while stream.write_all(&[b'x'; 4096]).await.is_ok() {}
         };
-        let (told, ()) = tokio::join!(
+        let (delivery, ()) = tokio::join!(
             async {
-                let told = socket.send(b"query\n", true, LONG).await;
+                let delivery = socket.send(b"query\n", true, LONG).await;
                 // The connection is closed, which ends the flood.
                 assert!(socket.idle.lock().unwrap().is_empty());
-                told
+                delivery
             },
             flood
         );
-        assert_eq!(told.unwrap_err(), "the answer has more than 100 bytes");
+        assert_eq!(delivery.unwrap_err(), "the answer has more than 100 bytes");
     }
 }

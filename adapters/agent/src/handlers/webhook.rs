@@ -1,4 +1,4 @@
-//! Events sent to a web server.
+//! Delivers events to a webhook.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use super::outcome::Outcome;
 use crate::checks::http as web;
 use crate::output::OutputTail;
 
-/// The server, and what is asked of it. Its connections are kept from one event to the next.
+/// A webhook's client and path. Connections are reused.
 pub(super) struct Webhook {
     client: Client,
     path: String,
 }
 
 impl Webhook {
-    /// Of an answer `answer_max` bytes are taken; a longer one is an error.
+    /// Responses of more than `answer_max` bytes are errors.
     pub(super) fn new(url: &Url, answer_max: usize) -> Webhook {
         let host = url.host_str().unwrap_or_default();
         let port = url.port_or_known_default().unwrap_or_default();
@@ -34,12 +34,12 @@ impl Webhook {
         Webhook { client, path: url[Position::BeforePath..Position::AfterQuery].to_owned() }
     }
 
-    /// Sends an event; the output is the body of the answer.
-    pub(super) async fn send(&self, body: Vec<u8>, patience: Duration) -> Outcome {
-        match self.client.ask(Method::POST, &self.path, body, patience).await {
+    /// Sends an event; the output is the response body.
+    pub(super) async fn send(&self, body: Vec<u8>, timeout: Duration) -> Outcome {
+        match self.client.ask(Method::POST, &self.path, body, timeout).await {
             Ok(reply) => {
                 let failure = (!reply.status.is_success()).then(|| format!("status {}", reply.status));
-                Outcome { output: OutputTail::whole(reply.body.into()), failure }
+                Outcome { output: OutputTail::complete(reply.body.into()), failure }
             }
             Err(error) => Outcome::failed(error),
         }

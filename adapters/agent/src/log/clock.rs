@@ -14,7 +14,7 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// A whole line, without one line feed at its end, cut where it gets too long.
+    /// Formats a line, without one trailing line feed, truncated if too long.
     pub(super) fn line(&mut self, level: Level, source: &str, text: fmt::Arguments<'_>) -> String {
         self.line_at(Local::now(), level, source, text)
     }
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_the_form_of_the_original() {
+    fn a_line_has_the_format_of_serf() {
         let now = Local.with_ymd_and_hms(2026, 1, 2, 3, 4, 5).unwrap();
         let mut clock = Clock::default();
         let line = clock.line_at(now, Level::Err, "agent", format_args!("two\n\tlines\n\n"));

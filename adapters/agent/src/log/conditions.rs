@@ -1,5 +1,4 @@
-//! Conditions that last, such as a limit that is reached: the log names each when it begins and when it has ended,
-//! however many requests met it in between.
+//! Lasting conditions, such as a reached limit. Each is logged when it begins and ends, not once per request.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,7 +28,7 @@ struct Condition {
 }
 
 impl ConditionLog {
-    /// `source` stands before the lines.
+    /// `source` is the prefix of the log lines.
     pub(crate) fn new(log: Log, source: &'static str) -> Self {
         ConditionLog { log, source, current: Arc::default() }
     }

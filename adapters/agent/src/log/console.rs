@@ -1,5 +1,4 @@
-//! What the user sees on standard output, written by a thread of its own: a reader that has
-//! stopped reading must not stop the node.
+//! Standard output, written by a dedicated thread: a stalled reader must not block the node.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -60,13 +59,13 @@ impl Console {
         self.push("", text);
     }
 
-    /// Waits until everything is written, but no longer than `patience`.
-    pub fn finish(&self, patience: Duration) {
+    /// Waits until everything is written, but no longer than `timeout`.
+    pub fn finish(&self, timeout: Duration) {
         let mut state = self.0.lock();
         state.closed = true;
         self.0.changed.notify_all();
         let busy = |state: &mut State| state.writing || !state.waiting.is_empty();
-        let waited = self.0.changed.wait_timeout_while(state, patience, busy);
+        let waited = self.0.changed.wait_timeout_while(state, timeout, busy);
         drop(waited);
     }
 
@@ -80,7 +79,7 @@ impl Console {
             let dropped = std::mem::take(&mut state.dropped);
             state
                 .waiting
-                .push_str(&format!("==> {dropped} lines of output were dropped: nobody read them\n"));
+                .push_str(&format!("==> {dropped} lines of output were dropped: the reader is too slow\n"));
         }
         state.waiting.push_str(prefix);
         state.waiting.push_str(text);

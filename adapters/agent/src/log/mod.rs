@@ -1,5 +1,5 @@
-//! The agent's log: lines of the original's form, a level that can change at run time, the last
-//! lines for monitors, bounded subscribers (`adapters/agent/docs/rpc.md#streams`).
+//! The agent's log: lines in Serf's format, a level that can change at run time, the last lines for monitors, bounded
+//! subscribers (`adapters/agent/docs/rpc.md#streams`).
 
 mod clock;
 mod conditions;
@@ -29,7 +29,7 @@ const SUBSCRIBER_LINES: usize = 512;
 /// Bytes of one line; longer ones are cut.
 const LINE_BYTES_MAX: usize = 16 << 10;
 
-/// How important a line is.
+/// The severity of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Level {
@@ -37,9 +37,9 @@ pub enum Level {
     Trace,
     /// For finding faults.
     Debug,
-    /// The normal course of things.
+    /// Normal operation.
     Info,
-    /// Something is not as it should be.
+    /// A possible problem.
     Warn,
     /// Something failed.
     Err,
@@ -70,7 +70,7 @@ impl Level {
 /// A line without the line feed that ends it.
 #[derive(Clone, Debug)]
 pub struct Line {
-    /// Its importance.
+    /// The severity.
     pub level: Level,
     /// `YYYY/MM/DD HH:MM:SS [LEVEL] source: text`.
     pub text: Arc<str>,
@@ -102,11 +102,11 @@ struct Subscriber {
     lagging: bool,
 }
 
-/// A live part of the log.
+/// A subscription to the log.
 pub struct Subscription {
     /// The last lines before it began, oldest first.
     pub backlog: Vec<Line>,
-    /// What came since.
+    /// New lines.
     pub live: mpsc::Receiver<Line>,
 }
 
@@ -176,8 +176,8 @@ impl Log {
         self.write(Level::Err, source, text);
     }
 
-    /// The last lines of at least `level`, and the live ones that follow them without a gap until
-    /// 512 wait to be read. `name` is whom to blame for lagging.
+    /// The last lines of at least `level`, and the live ones that follow them without a gap until 512 wait to be read.
+    /// `name` identifies a lagging subscriber in the log.
     #[must_use]
     pub fn subscribe(&self, level: Level, name: String) -> Subscription {
         let (lines, live) = mpsc::channel(SUBSCRIBER_LINES);
@@ -187,7 +187,7 @@ impl Log {
         Subscription { backlog, live }
     }
 
-    /// Keeps, shows and hands out a line; says which subscribers began to lag.
+    /// Stores, prints and publishes a line. Returns the subscribers that began to lag.
     fn add(&self, state: &mut State, line: Line) -> Vec<String> {
         if state.ring.len() == RING_LINES {
             state.ring.pop_front();
@@ -221,7 +221,7 @@ impl Log {
 }
 
 impl Subscriber {
-    /// Hands a line over, or drops it if the reader is behind. Returns `false` once the reader is gone.
+    /// Sends a line, or drops it if the reader lags. Returns `false` once the channel is closed.
     fn offer(&mut self, line: &Line, lagging: &mut Vec<String>) -> bool {
         if line.level < self.level {
             return !self.lines.is_closed();

@@ -1,4 +1,4 @@
-//! A node's news as log lines, in the original's words.
+//! Renders a node's events as log lines, worded as in Serf and memberlist.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -12,11 +12,11 @@ use crate::quote::EscapedText;
 const REFUSED_LINES: usize = 10;
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// Writes news to a log.
+/// Writes a node's events to a log.
 pub struct Renderer {
     log: Log,
     own_name: String,
-    /// Where others find this agent, as far as the log has named it.
+    /// The last logged advertised address.
     own_addr: Option<SocketAddr>,
     resolve_conflicts: bool,
     window_start: Instant,
@@ -25,7 +25,7 @@ pub struct Renderer {
 }
 
 impl Renderer {
-    /// For a node of this name.
+    /// Creates a renderer for the node of this name.
     #[must_use]
     pub fn new(log: Log, own_name: String, resolve_conflicts: bool) -> Renderer {
         let window_start = Instant::now();
@@ -40,7 +40,7 @@ impl Renderer {
         }
     }
 
-    /// Writes what is worth a line.
+    /// Logs an event, if it is of interest.
     pub fn event(&mut self, event: &Event) {
         match event {
             Event::Members(event) => self.members(event),
@@ -78,7 +78,7 @@ impl Renderer {
             Event::NodeClaimLost { node, to } => self.log.warn(
                 "registry",
                 format_args!(
-                    "agent {to:?} speaks for node {node:?} now: what was registered of it here alone is gone"
+                    "agent {to:?} owns node {node:?} now: its records that existed only here were removed"
                 ),
             ),
             Event::Renamed { before, registrations } => self.log.warn(
@@ -94,7 +94,7 @@ impl Renderer {
         }
     }
 
-    /// Writes what an operator who asks why a member failed would look for.
+    /// Logs protocol decisions that explain why a member failed.
     pub fn decision(&self, trace: &Trace) {
         match &trace.decision {
             Decision::ProbeLate { target, .. } => {
@@ -157,7 +157,7 @@ impl Renderer {
         }
     }
 
-    /// Writes that an event is handed to scripts and streams.
+    /// Logs that an event is delivered to handlers and streams.
     pub fn received(&self, event: &Event) {
         match event {
             Event::Members(event) => self.log.info("agent", format_args!("Received event: {}", event.kind)),

@@ -1,4 +1,4 @@
-//! The log as the system's own keeps it.
+//! Sends the log to syslog.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::{Level, Line, Log, Subscription};
 use crate::errors::reason;
 
-/// Where systems listen.
+/// The usual paths of the syslog socket.
 const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
 /// Messages kept while the system log is unavailable; the oldest are dropped.
 const QUEUE_MAX: usize = 512;
@@ -24,7 +24,7 @@ const FACILITIES: [&str; 24] = [
     "", "", "", "LOCAL0", "LOCAL1", "LOCAL2", "LOCAL3", "LOCAL4", "LOCAL5", "LOCAL6", "LOCAL7",
 ];
 
-/// What kind of program writes.
+/// A syslog facility.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Facility(u8);
 
@@ -77,7 +77,7 @@ impl Syslog {
         first.or_else(|error| attempts.find_map(Result::ok).ok_or(error))
     }
 
-    /// Passes on what is written to a log at the level that it shows, and logs when that fails and works again.
+    /// Forwards lines at the log's level, and logs when forwarding fails or recovers.
     pub(crate) async fn follow(mut self, log: Log) {
         let Subscription { backlog, mut live } = log.subscribe(Level::Trace, "syslog".into());
         for line in backlog.iter().filter(|line| log.shows(line.level)) {
@@ -146,7 +146,7 @@ impl Syslog {
             Level::Warn => 4,
             Level::Err => 3,
         };
-        // The system adds the time, and the severity says the level.
+        // The system adds the time, and the severity carries the level.
         let text = line.text.split_once("] ").map_or(&*line.text, |(_, text)| text);
         let priority = u16::from(self.facility.0) * 8 + severity;
         let now = chrono::Local::now().format("%b %e %H:%M:%S");

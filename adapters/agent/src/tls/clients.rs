@@ -1,4 +1,4 @@
-//! Certificates that clients of the server show.
+//! Verification of client certificates.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use tidings_net::tls::{PemError, certificates, provider};
 
 use super::CertificateError;
 
-/// Takes clients that show no certificate, and of the others those that the authorities in a file vouch for, or that stand
-/// there themselves: `openssl req -x509` makes certificates that are their own authority.
+/// Accepts clients without a certificate, and those whose certificate is signed by a CA in a file or is itself in it:
+/// `openssl req -x509` makes self-signed certificates.
 #[derive(Debug)]
 pub(super) struct Clients {
     known: Vec<CertificateDer<'static>>,
@@ -26,10 +26,10 @@ impl Clients {
     /// Reads the file.
     ///
     /// # Errors
-    /// It has no certificates that can vouch for anybody.
+    /// The file has no usable CA certificate.
     pub(super) fn of(path: &Path) -> Result<Arc<Clients>, CertificateError> {
         let wrong = |error: String| {
-            let reason = format!("cannot vouch for clients: {error}");
+            let reason = format!("cannot verify client certificates: {error}");
             CertificateError::Certificate(PemError::Content { path: path.to_owned(), reason })
         };
         let known = certificates(path).map_err(CertificateError::Certificate)?;
@@ -59,7 +59,7 @@ impl ClientCertVerifier for Clients {
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
         match self.usual.verify_client_cert(cert, others, now) {
-            // About who signed it, or that it is an authority's: its times were looked at before that.
+            // These errors concern the issuer or the CA flag; the validity period was checked earlier.
             Err(rustls::Error::InvalidCertificate(
                 Bad::UnknownIssuer | Bad::BadSignature | Bad::Other(_),
             )) if self.known.contains(cert) => Ok(ClientCertVerified::assertion()),

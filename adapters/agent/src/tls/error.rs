@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use thiserror::Error;
 use tidings_net::tls::PemError;
 
-/// Why nothing can be served over TLS with a certificate and its key.
+/// Why a certificate and its key cannot be used.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum CertificateError {
@@ -22,7 +22,7 @@ pub enum CertificateError {
         cert: PathBuf,
         /// The file with the key.
         key: PathBuf,
-        /// What TLS says of it.
+        /// The underlying error.
         error: rustls::Error,
     },
     /// TLS cannot be set up.

@@ -1,4 +1,4 @@
-//! The server's side: a certificate and its key, read again when the configuration is.
+//! The server's certificate and key, reloaded with the configuration.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,18 +9,18 @@ use tidings_net::tls::{certificates, private_key, provider};
 use super::CertificateError;
 use super::clients::Clients;
 
-/// The certificate that the HTTP server shows. Clones of its `Arc` share it.
+/// The certificate that the HTTP server presents. Clones of its `Arc` share it.
 #[derive(Debug)]
 pub struct Certificates {
     cert: PathBuf,
     key: PathBuf,
-    /// The authorities that vouch for clients.
+    /// The CA file for client certificates.
     clients: Option<PathBuf>,
     current: Mutex<Arc<ServerConfig>>,
 }
 
 impl Certificates {
-    /// Reads a certificate, with those that vouch for it behind it, and its key, both in PEM.
+    /// Loads a certificate chain and its key, both in PEM.
     ///
     /// # Errors
     /// Which file cannot be used, and why.
@@ -28,7 +28,7 @@ impl Certificates {
         Certificates::load_with_clients(cert, key, None)
     }
 
-    /// The same, with a PEM file of the authorities that vouch for those clients that show a certificate.
+    /// Like [`load`](Self::load), with a PEM file of CAs for client certificates.
     ///
     /// # Errors
     /// As for [`load`](Self::load).
@@ -54,9 +54,9 @@ impl Certificates {
         read(&self.cert, &self.key, self.clients.as_deref())
     }
 
-    /// Connections from now on see what was [read again](Self::read_again).
-    pub(crate) fn show(&self, fresh: Arc<ServerConfig>) {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = fresh;
+    /// Uses the [reloaded](Self::read_again) configuration for new connections.
+    pub(crate) fn show(&self, reloaded: Arc<ServerConfig>) {
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = reloaded;
     }
 
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
@@ -130,7 +130,7 @@ mod tests {
         assert!(!Arc::ptr_eq(&before, &loaded.current()));
     }
 
-    /// Writes a file anew from its PEM and its DER.
+    /// Rewrites a file from its PEM and its DER.
     type Form = fn(&str, &[u8]) -> Vec<u8>;
 
     #[test]

@@ -1,4 +1,4 @@
-//! Who may do what (`adapters/agent/docs/http.md#access`).
+//! Authentication and access control (`adapters/agent/docs/http.md#access`).
 
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::{HeaderMap, Method, StatusCode};
@@ -8,12 +8,12 @@ use super::params::Params;
 use super::request::Head;
 use crate::text::constant_time_eq;
 
-/// What a server wants to see of its clients.
+/// The credentials that a server requires.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Access<'a> {
-    /// Whoever shows no certificate needs this token.
+    /// Required from clients without a certificate.
     pub(crate) token: Option<&'a str>,
-    /// Without a token, anybody may change anything. Otherwise only who is on this host may.
+    /// If no token is set, allows writes from any host, not only from this one.
     pub(crate) open: bool,
 }
 
@@ -26,9 +26,9 @@ pub(super) const fn reads(method: &Method) -> bool {
 }
 
 impl Access<'_> {
-    /// The refusal of a request, if it is refused.
+    /// The error response, if the request is not allowed.
     pub(crate) fn refusal(self, head: &Head<'_>) -> Option<Answer> {
-        let denied = |words: &str| Some(Answer::error(StatusCode::FORBIDDEN, words));
+        let denied = |message: &str| Some(Answer::error(StatusCode::FORBIDDEN, message));
         if head.from.certified {
             return None;
         }
@@ -44,16 +44,16 @@ impl Access<'_> {
     }
 }
 
-/// Whether a page of another site makes a request. Browsers let it, though it cannot read the answer.
+/// Whether a request is cross-site. Browsers send such requests, although the page cannot read the response.
 pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
     let line = |name| headers.get(name).and_then(|line| line.to_str().ok());
     line(ORIGIN).is_some_and(|origin| origin.split_once("://").map(|(_, host)| host) != line(HOST))
 }
 
-/// The token of a request: as a parameter, in a header of its own, or as a bearer's.
+/// The token of a request: as a parameter, in a header of its own, or as a bearer token.
 fn presented_token<'a>(headers: &'a HeaderMap, params: &'a Params) -> Option<&'a str> {
     let there = |token: &&str| !token.is_empty();
-    // Beyond ASCII, too: a token is what somebody chose.
+    // A token may contain non-ASCII characters.
     let line = |name| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
     let bearer = || {
         let (scheme, token) = line(AUTHORIZATION.as_str())?.split_once(' ')?;
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_of_another_site_is_told_from_the_own_one() {
+    fn cross_site_requests_are_detected() {
         for (origin, expected) in [
             (None, false),
             (Some("http://localhost:8500"), false),
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn who_changes_something_from_elsewhere_shows_a_token_or_a_certificate() {
+    fn remote_writes_need_a_token_or_a_certificate() {
         let refused = |from: &str, certified, method: Method, query: &str, token, open| {
             let (headers, params) = (HeaderMap::new(), Params::parse(query));
             let from = Peer { addr: from.parse().unwrap(), certified };
@@ -94,7 +94,7 @@ mod tests {
         };
         let (here, there) = ("127.0.0.1", "192.0.2.7");
         for (from, certified, method, query, token, open, expected) in [
-            // Neither token nor certificate is asked for: only this host changes anything.
+            // No credentials are configured: only this host may write.
             (here, false, Method::PUT, "", None, false, false),
             ("::1", false, Method::PUT, "", None, false, false),
             ("::ffff:127.0.0.1", false, Method::PUT, "", None, false, false),
@@ -105,7 +105,7 @@ mod tests {
             (there, false, Method::DELETE, "token=x", None, false, true),
             (there, true, Method::PUT, "", None, false, false),
             (there, false, Method::PUT, "", None, true, false),
-            // A token is asked of everybody, unless a certificate stands for it.
+            // All clients need the token, unless they present a certificate.
             (here, false, Method::GET, "", Some("t"), false, true),
             (there, false, Method::PUT, "", Some("t"), true, true),
             (there, false, Method::PUT, "token=t", Some("t"), false, false),

@@ -1,7 +1,7 @@
-//! Which connections are taken, and which requests may wait for a change.
+//! Admission control for connections and blocking queries.
 //!
-//! Requests that wait are bounded apart from all others, so that they never keep out what is answered at once: writes,
-//! renewals of sessions, other reads. Past a bound the client is told why, with status 429.
+//! Blocking queries have their own limit, so that they never starve writes, session renewals and other reads. A client
+//! over a limit gets 429 with the reason.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
@@ -18,16 +18,16 @@ use crate::listen::{Files, files_left};
 use crate::log::{ConditionLog, Log};
 use crate::socket::Socket;
 
-/// Connections at the same time whose clients are only told that there are too few files. Further ones are closed.
+/// Maximum connections accepted only to report a lack of file descriptors. Further ones are closed.
 const REFUSED_MAX: usize = 32;
 /// A connection that is idle for less may have a request on its way.
 const IDLE_MIN: Duration = Duration::from_secs(1);
 
 const FEW_FILES: &str = "the agent has few files left to open: raise its limit (LimitNOFILE, or ulimit -n)";
 
-/// The bounds of one port.
+/// The limits of one listener.
 pub(super) struct Admission {
-    /// Requests of one address that may wait. It may have twice as many connections.
+    /// Maximum blocking queries per client address. Twice as many connections are allowed.
     waiting_max: usize,
     clients: Arc<Clients>,
     addresses: Mutex<HashMap<IpAddr, Usage>>,
@@ -35,28 +35,27 @@ pub(super) struct Admission {
     conditions: ConditionLog,
 }
 
-/// What an address uses.
+/// The usage of one client address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Usage {
-    /// Connections on which a request has come.
+    /// Connections that have sent a request.
     connections: usize,
-    /// Requests that wait.
+    /// Blocking queries.
     waiting: usize,
 }
 
-/// A connection that was taken.
 pub(super) struct Admitted {
     admission: Arc<Admission>,
     ip: IpAddr,
     slot: ClientSlot,
     files: Files,
-    /// It counts as one of its address: a request has come.
+    /// Set at the first request, from which the connection counts towards its address's limit.
     is_counted: AtomicBool,
-    /// There are too few files to serve it.
+    /// There are too few file descriptors to serve it.
     _refused: Option<OwnedSemaphorePermit>,
 }
 
-/// A request under way, until its answer was sent.
+/// A request in flight, until its response is sent.
 pub(super) struct UnderWay {
     admission: Arc<Admission>,
     ip: IpAddr,
@@ -84,7 +83,7 @@ impl Admission {
         self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a connection, in the place of an idle one if files are short. `None`: it is to be closed.
+    /// Admits a connection, evicting an idle one if descriptors are short. `None`: close it.
     pub(super) fn admit(self: &Arc<Self>, stream: &Socket, from: SocketAddr) -> Option<Admitted> {
         let mut files = files_left(stream);
         let mut refused = None;
@@ -125,7 +124,7 @@ impl Admitted {
         self.ip
     }
 
-    /// Whether the client is only told why it is not served.
+    /// Whether the client only gets an error response.
     pub(super) fn is_refused(&self) -> bool {
         self.files == Files::None
     }
@@ -135,10 +134,10 @@ impl Admitted {
         self.files != Files::Enough || !self.is_counted.load(Ordering::Relaxed)
     }
 
-    /// A request has come.
+    /// Begins a request.
     ///
     /// # Errors
-    /// The answer to a client that is not served.
+    /// The client is over a limit.
     pub(super) fn begin(&self) -> Result<UnderWay, Answer> {
         let (admission, ip) = (&self.admission, self.ip);
         if self.is_refused() {
@@ -168,7 +167,7 @@ impl Admitted {
         })
     }
 
-    /// Waits until the connection has to make room for another one.
+    /// Waits until the connection is evicted.
     pub(super) async fn evicted(&self) {
         self.slot.evicted().await;
     }
@@ -186,10 +185,10 @@ impl Drop for Admitted {
 }
 
 impl UnderWay {
-    /// The request is one that waits, or whose answer goes on for as long as the client listens.
+    /// Counts the request as a blocking query or stream.
     ///
     /// # Errors
-    /// The answer to a client that has too many of these.
+    /// The client has too many of these.
     pub(super) fn wait(&mut self) -> Result<(), Answer> {
         let (ip, most) = (self.ip, self.admission.waiting_max);
         let may_wait = self.files == Files::Enough;

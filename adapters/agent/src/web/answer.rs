@@ -1,4 +1,4 @@
-//! What a request is answered with.
+//! HTTP responses.
 
 use std::sync::Arc;
 
@@ -12,37 +12,36 @@ use super::written::EncodedJson;
 use crate::catalog::{RegistrationError, SCRIPTS_OFF};
 use crate::log::Line;
 
-/// Why writing an answer out does not fail.
+/// Why serialising a response cannot fail.
 pub(crate) const WRITABLE: &str = "all keys of answers are texts";
 
-/// A value as JSON without blanks.
+/// Encodes a value as compact JSON.
 pub(crate) fn written(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).expect(WRITABLE).into()
 }
 
-/// An answer, before it is written out.
+/// A response, before encoding.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
     pub(crate) body: Body,
-    /// The agent ends when this has been sent: it is dropped with the connection.
+    /// Dropped with the connection, which lets the agent exit once the response is sent.
     pub(crate) last: Option<oneshot::Sender<()>>,
 }
 
-/// What stands in an answer.
 #[derive(Debug)]
 pub(crate) enum Body {
     Empty,
     Text(String),
     Json(Value),
-    /// JSON that is written already.
+    /// Encoded JSON.
     Written(Arc<EncodedJson>),
-    /// Of another kind, which is named.
+    /// A content type and its content.
     Other(&'static str, Bytes),
-    /// JSON line by line, as it comes.
+    /// A stream of JSON lines.
     Lines(mpsc::Receiver<Bytes>),
-    /// Lines of the log as they come.
+    /// A stream of log lines.
     Log {
         lines: mpsc::Receiver<Line>,
         json: bool,
@@ -54,47 +53,47 @@ impl Answer {
         Answer { status, headers: Vec::new(), body, last: None }
     }
 
-    /// 200, with nothing to tell.
+    /// 200 with an empty body.
     pub(crate) const fn done() -> Self {
         Answer::new(StatusCode::OK, Body::Empty)
     }
 
-    /// 200 with this.
+    /// 200 with a JSON body.
     pub(crate) const fn json(value: Value) -> Self {
         Answer::new(StatusCode::OK, Body::Json(value))
     }
 
-    /// 200 with JSON that is written already, without blanks.
+    /// 200 with encoded, compact JSON.
     pub(crate) fn written(json: Bytes) -> Self {
         Answer::new(StatusCode::OK, Body::Written(EncodedJson::new(json)))
     }
 
-    /// An error in these words.
-    pub(crate) fn error(status: StatusCode, words: impl Into<String>) -> Self {
-        Answer::new(status, Body::Text(words.into()))
+    /// An error with this message.
+    pub(crate) fn error(status: StatusCode, message: impl Into<String>) -> Self {
+        Answer::new(status, Body::Text(message.into()))
     }
 
-    /// 400 in these words.
-    pub(crate) fn bad(words: impl Into<String>) -> Self {
-        Answer::error(StatusCode::BAD_REQUEST, words)
+    /// 400 with this message.
+    pub(crate) fn bad(message: impl Into<String>) -> Self {
+        Answer::error(StatusCode::BAD_REQUEST, message)
     }
 
-    /// 500 in these words, which the API has for much that is the client's fault.
-    pub(crate) fn refused(words: impl Into<String>) -> Self {
-        Answer::error(StatusCode::INTERNAL_SERVER_ERROR, words)
+    /// 500 with this message. Consul uses that status for many client errors too.
+    pub(crate) fn refused(message: impl Into<String>) -> Self {
+        Answer::error(StatusCode::INTERNAL_SERVER_ERROR, message)
     }
 
-    /// Whether it says that nothing is served under a path.
+    /// Whether this is the 404 for an unknown path.
     pub(crate) const fn is_unknown(&self) -> bool {
         self.headers.is_empty() && matches!((self.status, &self.body), (StatusCode::NOT_FOUND, Body::Empty))
     }
 
-    /// Whether it goes on for as long as the client reads it.
+    /// Whether the body is a stream.
     pub(crate) const fn is_stream(&self) -> bool {
         matches!(self.body, Body::Lines(_) | Body::Log { .. })
     }
 
-    /// With one more header line; one that cannot be sent is left out.
+    /// Adds a header; an invalid one is omitted.
     pub(crate) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
         if let Ok(value) = HeaderValue::try_from(value.to_string()) {
             self.headers.push((HeaderName::from_static(name), value));
@@ -116,8 +115,8 @@ impl From<RegistrationError> for Answer {
     fn from(bad: RegistrationError) -> Self {
         match bad {
             RegistrationError::Body(error) => Answer::bad(format!("Request decode failed: {error}")),
-            RegistrationError::Words(words) => Answer::bad(words),
-            RegistrationError::Refused(words) => Answer::refused(words),
+            RegistrationError::Invalid(message) => Answer::bad(message),
+            RegistrationError::Refused(message) => Answer::refused(message),
             RegistrationError::ScriptsOff => Answer::refused(SCRIPTS_OFF),
             RegistrationError::In(_, bad) => (*bad).into(),
         }

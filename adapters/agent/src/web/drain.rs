@@ -1,8 +1,8 @@
-//! The end of a connection whose client still sends.
+//! Closes a connection gracefully while the client still sends.
 //!
-//! A socket that is closed with bytes unread resets the connection, and the client may lose the answer that it was about to
-//! read: that its body is too large, or that it lacks a token. So the answer is sent first, then the end, and what the
-//! client still sends is read and thrown away until it has finished (RFC 9112, section 9.6).
+//! Closing a socket with unread input resets the connection, and the client may lose the response, such as "body too
+//! large" or "token missing". So the server sends the response, shuts down its side, and discards input until the
+//! client has finished (RFC 9112, section 9.6).
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -18,7 +18,7 @@ const BYTES_MAX: usize = 64 << 20;
 /// Bytes that are read at once.
 const PIECE: usize = 16 << 10;
 
-/// Reads what nobody needs.
+/// Reads and discards input.
 #[derive(Debug)]
 pub(super) struct Drain {
     left: usize,

@@ -1,4 +1,4 @@
-//! One request read to its end, and its answer written out: indented, compressed, with its header lines.
+//! Reads one request, and encodes its response: indentation, compression and headers.
 
 use bytes::Bytes;
 use http::header::{
@@ -20,17 +20,17 @@ use super::request::{Api, Head, Peer, Request};
 use super::streaming_body::{Outgoing, Payload};
 use super::written::{compress, indented};
 
-/// How answers are written out.
+/// Encoding options.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Style {
-    /// Answers are indented whether or not a client asks for it.
+    /// Indent responses even if the client does not request it.
     pub(crate) pretty: bool,
 }
 
 /// A response, and what is to be dropped when it has been sent.
 pub(super) type Sent = (Response<Outgoing>, Option<oneshot::Sender<()>>);
 
-/// Reads a request to its end and writes its answer out. `None`: the client hung up during a blocking query.
+/// Reads a request and encodes its response. `None`: the client hung up during a blocking query.
 pub(super) async fn respond<A: Api>(
     api: &A,
     admitted: &Admitted,
@@ -84,22 +84,22 @@ pub(super) async fn respond<A: Api>(
         answer = under_way.wait().err().unwrap_or(answer);
     }
     stream.set_endless(answer.is_stream() && !api.is_finite(head.uri.path()));
-    // Where nothing is served, nothing is said of it, either.
+    // Unknown paths get no configured headers.
     let common = if answer.is_unknown() { &[] } else { api.headers() };
     let is_overloaded = answer.status == StatusCode::TOO_MANY_REQUESTS;
     let (mut response, last) = written(answer, pretty, gzip);
     response.headers_mut().extend(common.iter().cloned());
-    // The rest of a body that nobody reads is thrown away, and no request can follow it.
+    // The unread rest of the body is discarded, so no request can follow it.
     if is_refused && has_body || is_overloaded && admitted.is_in_excess() {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     Some((response.map(|payload| Outgoing::new(payload, under_way)), last))
 }
 
-/// Decides about a request before its body is read.
+/// Admits or refuses a request before its body is read.
 ///
 /// # Errors
-/// The answer to one that is refused.
+/// The request is refused.
 fn admit<A: Api>(
     api: &A,
     admitted: &Admitted,
@@ -120,11 +120,11 @@ fn is_blocking(head: &Head<'_>) -> bool {
 /// The body of a request.
 ///
 /// # Errors
-/// The answer to one that is too large, stands still or is broken off.
+/// The body is too large, stalled or incomplete.
 async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Answer> {
     let too_large = || {
-        let words = format!("Request body too large, max size: {} bytes", limits.body_max);
-        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, words)
+        let message = format!("Request body too large, max size: {} bytes", limits.body_max);
+        Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message)
     };
     // A client that announces too much need not send it.
     if body.size_hint().lower() > limits.body_max as u64 {
@@ -144,20 +144,20 @@ async fn read(mut body: Incoming, limits: Limits) -> Result<Vec<u8>, Answer> {
             Ok(None) => return Ok(bytes),
             Ok(Some(Err(error))) => return Err(Answer::bad(format!("cannot read the body: {error}"))),
             Err(_) => {
-                let words =
-                    format!("the body stands still, or is sent too slowly: {} bytes came", bytes.len());
-                return Err(Answer::error(StatusCode::REQUEST_TIMEOUT, words));
+                let message =
+                    format!("the body has stalled, or is sent too slowly: {} bytes received", bytes.len());
+                return Err(Answer::error(StatusCode::REQUEST_TIMEOUT, message));
             }
         }
     }
 }
 
-/// The first header line of a name, which alone counts; empty if there is none.
+/// The first value of a header; empty if absent.
 fn line<'a>(headers: &'a HeaderMap, name: &HeaderName) -> &'a str {
     headers.get(name).and_then(|line| line.to_str().ok()).unwrap_or_default()
 }
 
-/// The form in which an answer is wanted, where there are several.
+/// The requested format, for endpoints with several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ResponseFormat {
     as_text: bool,
@@ -165,8 +165,7 @@ struct ResponseFormat {
 }
 
 impl ResponseFormat {
-    /// By the header line `Accept` and the parameter `format`, as the original reads them: a client that names plain
-    /// text among others wants JSON.
+    /// Interprets `Accept` and `format` as Consul does: a client that lists plain text among other types gets JSON.
     fn of(accept: &str, format: Option<&str>) -> ResponseFormat {
         let of_prometheus = |entry: &str| {
             let mut words = entry.split(';').map(str::trim);
@@ -182,14 +181,14 @@ impl ResponseFormat {
 }
 
 fn accepts_gzip(accepted: &str) -> bool {
-    let wants = |entry: &str| {
+    let accepts = |entry: &str| {
         let mut words = entry.split(';').map(str::trim);
         let named = words.next().is_some_and(|word| word.eq_ignore_ascii_case("gzip"));
-        // A weight of zero says that it is not wanted.
+        // A weight of zero means "not acceptable".
         let weight = words.find_map(|word| word.strip_prefix("q=")?.trim().parse::<f32>().ok());
         named && weight != Some(0.0)
     };
-    accepted.split(',').any(wants)
+    accepted.split(',').any(accepts)
 }
 
 fn written(mut answer: Answer, pretty: bool, gzip: bool) -> (Response<Payload>, Option<oneshot::Sender<()>>) {
@@ -206,7 +205,7 @@ fn written(mut answer: Answer, pretty: bool, gzip: bool) -> (Response<Payload>, 
             response.headers_mut().insert(CONTENT_TYPE, kind);
             response
         }
-        _ => whole(answer, pretty, gzip),
+        _ => complete(answer, pretty, gzip),
     };
     if last.is_some() {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -214,7 +213,7 @@ fn written(mut answer: Answer, pretty: bool, gzip: bool) -> (Response<Payload>, 
     (response, last)
 }
 
-fn whole(answer: Answer, pretty: bool, gzip: bool) -> Response<Payload> {
+fn complete(answer: Answer, pretty: bool, gzip: bool) -> Response<Payload> {
     let unknown = answer.is_unknown();
     let mut zipped = false;
     let (kind, bytes) = match answer.body {
@@ -235,7 +234,7 @@ fn whole(answer: Answer, pretty: bool, gzip: bool) -> Response<Payload> {
     zipped |= compressed.is_some();
     let bytes = compressed.unwrap_or(bytes);
     let len = bytes.len();
-    let mut response = Response::new(Payload::Whole(Full::new(bytes)));
+    let mut response = Response::new(Payload::Complete(Full::new(bytes)));
     *response.status_mut() = answer.status;
     let headers = response.headers_mut();
     headers.extend(answer.headers);
@@ -257,24 +256,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_text_is_for_those_who_want_nothing_else() {
-        let wanted = |as_text, as_metrics| ResponseFormat { as_text, as_metrics };
+    fn plain_text_is_sent_only_if_preferred() {
+        let formats = |as_text, as_metrics| ResponseFormat { as_text, as_metrics };
         for (accept, format, expected) in [
-            ("", None, wanted(false, false)),
-            ("*/*", None, wanted(false, false)),
-            ("text/plain", None, wanted(true, false)),
-            ("text/plain;q=0.5, */*", None, wanted(true, false)),
-            ("text/plain", Some("json"), wanted(true, false)),
-            // As JavaScript's, Angular's and Java's clients ask for JSON.
-            ("application/json, text/plain, */*", None, wanted(false, false)),
-            ("application/json", Some("text"), wanted(true, false)),
-            ("", Some("prometheus"), wanted(false, true)),
+            ("", None, formats(false, false)),
+            ("*/*", None, formats(false, false)),
+            ("text/plain", None, formats(true, false)),
+            ("text/plain;q=0.5, */*", None, formats(true, false)),
+            ("text/plain", Some("json"), formats(true, false)),
+            // As JavaScript's, Angular's and Java's clients request JSON.
+            ("application/json, text/plain, */*", None, formats(false, false)),
+            ("application/json", Some("text"), formats(true, false)),
+            ("", Some("prometheus"), formats(false, true)),
             (
                 "application/openmetrics-text; version=1.0.0,text/plain;version=0.0.4;q=0.5",
                 None,
-                wanted(false, true),
+                formats(false, true),
             ),
-            ("application/json, text/plain; version=0.4.0", None, wanted(false, true)),
+            ("application/json, text/plain; version=0.4.0", None, formats(false, true)),
         ] {
             assert_eq!(ResponseFormat::of(accept, format), expected, "{accept:?} {format:?}");
         }

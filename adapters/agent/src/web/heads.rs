@@ -1,8 +1,8 @@
-//! The bytes that a client sends, on their way to the parser of requests.
+//! Preprocesses a client's bytes for the HTTP parser.
 //!
-//! Programs send characters as they are typed (`filter=Service=="web"`, `service/käse`) that the parser refuses. They
-//! are escaped here, in the first line of each request and nowhere else. A connection ends here, too, so that a client
-//! that still sends loses no answer.
+//! Clients send unescaped characters (`filter=Service=="web"`, `service/käse`) that the parser refuses. They are
+//! escaped here, in the request line only. Shutdown is handled here too, so that a client that still sends loses no
+//! response.
 
 use std::io;
 use std::pin::Pin;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::drain::Drain;
 use super::progress::Progress;
 
-/// Where in its requests a client is. Clones share it.
+/// The position in a client's request stream. Clones share it.
 #[derive(Clone, Debug)]
 pub(super) struct ParserState {
     state: Arc<Mutex<State>>,
@@ -38,11 +38,11 @@ enum Part {
     Line,
     /// The header lines; whether the current one is empty so far.
     Headers { empty: bool },
-    /// So many bytes behind them. How many are the body is not known yet.
+    /// This many bytes past the headers; the body's length is not known yet.
     Behind(u64),
-    /// So many bytes of a body are still to come.
+    /// This many body bytes remain.
     Body(u64),
-    /// It is not known where the next request begins: all is passed on as it is.
+    /// The start of the next request is unknown: input passes unchanged.
     Unknown,
 }
 
@@ -55,7 +55,7 @@ impl ParserState {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The parser has read the head of a request whose body has this length; `None`: only its end will tell.
+    /// The parser has read the head of a request whose body has this length; `None`: unknown.
     pub(super) fn head_was_read(&self, body: Option<u64>) {
         let mut state = self.state();
         if let Part::Behind(passed) = state.part {
@@ -67,7 +67,7 @@ impl ParserState {
         }
     }
 
-    /// When the client has failed to complete the head of a request, if it does not go on; `None`: it sends none.
+    /// The deadline for progress on an incomplete request head; `None` if there is none.
     pub(super) fn head_deadline(&self) -> Option<Instant> {
         self.state().head.map(|head| head.deadline())
     }
@@ -78,7 +78,7 @@ impl ParserState {
         state.part == Part::Line && state.head.is_none()
     }
 
-    /// Follows these bytes; what is to be passed on in their place, if anything has to be escaped.
+    /// Advances over these bytes. Returns their replacement if any must be escaped.
     fn follow(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let mut state = self.state();
         let mut escaped: Option<Vec<u8>> = None;
@@ -118,9 +118,9 @@ impl Part {
                 None => (all, Part::Line),
             },
             Part::Headers { mut empty } => {
-                for (place, byte) in bytes.iter().enumerate() {
+                for (index, byte) in bytes.iter().enumerate() {
                     match byte {
-                        b'\n' if empty => return (place + 1, Part::Behind(0)),
+                        b'\n' if empty => return (index + 1, Part::Behind(0)),
                         b'\n' => empty = true,
                         b'\r' => {}
                         _ => empty = false,
@@ -138,7 +138,7 @@ impl Part {
     }
 }
 
-/// Whether the parser refuses a byte in a path or a query, which browsers and servers take.
+/// Whether the parser refuses a byte in a path or a query, which browsers and servers accept.
 const fn is_refused(byte: u8) -> bool {
     matches!(byte, b'"' | b'<' | b'>' | b'`' | 0x7f..)
 }
@@ -154,19 +154,19 @@ fn escape(line: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// A connection whose requests can be parsed.
+/// A connection that escapes its request lines.
 pub(super) struct EscapingReader<S> {
     inner: S,
-    place: ParserState,
-    /// What was escaped and did not fit yet, from here on.
+    parser: ParserState,
+    /// Escaped bytes that did not fit the read buffer, and the offset of the next one.
     left: (Vec<u8>, usize),
-    /// Set once this side has said all.
+    /// Set once the write side is shut down.
     drain: Option<Drain>,
 }
 
 impl<S> EscapingReader<S> {
-    pub(super) const fn new(inner: S, place: ParserState) -> Self {
-        EscapingReader { inner, place, left: (Vec::new(), 0), drain: None }
+    pub(super) const fn new(inner: S, parser: ParserState) -> Self {
+        EscapingReader { inner, parser, left: (Vec::new(), 0), drain: None }
     }
 
     fn hand_over(&mut self, buf: &mut ReadBuf<'_>) {
@@ -183,7 +183,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for EscapingReader<S> {
         if this.left.1 == this.left.0.len() {
             let before = buf.filled().len();
             ready!(Pin::new(&mut this.inner).poll_read(cx, buf))?;
-            let Some(escaped) = this.place.follow(&buf.filled()[before..]) else {
+            let Some(escaped) = this.parser.follow(&buf.filled()[before..]) else {
                 return Poll::Ready(Ok(()));
             };
             buf.set_filled(before);
@@ -219,11 +219,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for EscapingReader<S> {
         let this = self.get_mut();
         if this.drain.is_none() {
             ready!(Pin::new(&mut this.inner).poll_shutdown(cx))?;
-            if this.place.is_between_requests() {
+            if this.parser.is_between_requests() {
                 return Poll::Ready(Ok(()));
             }
         }
-        let drain = this.drain.get_or_insert_with(|| Drain::new(this.place.pause_max));
+        let drain = this.drain.get_or_insert_with(|| Drain::new(this.parser.pause_max));
         drain.poll(&mut this.inner, cx).map(Ok)
     }
 }
@@ -236,20 +236,23 @@ mod tests {
 
     /// Requests as they are sent, each with the length of its body, read in pieces of this size.
     async fn read(requests: &[(&str, Option<u64>)], piece: usize) -> String {
-        let (place, mut all) = (ParserState::new(Duration::from_secs(10)), String::new());
+        let (parser, mut all) = (ParserState::new(Duration::from_secs(10)), String::new());
         for (request, body) in requests {
             let head = request.find("\r\n\r\n").unwrap() + 4;
-            let mut heads = EscapingReader::new(request.as_bytes(), place.clone());
-            let (mut bytes, mut told) = (vec![0; piece], false);
+            let mut heads = EscapingReader::new(request.as_bytes(), parser.clone());
+            let (mut bytes, mut notified) = (vec![0; piece], false);
             loop {
                 let len = heads.read(&mut bytes).await.unwrap();
                 if len == 0 {
                     break;
                 }
                 all += str::from_utf8(&bytes[..len]).unwrap();
-                if !told && request.len() - heads.inner.len() >= head && heads.left.1 == heads.left.0.len() {
-                    place.head_was_read(*body);
-                    told = true;
+                if !notified
+                    && request.len() - heads.inner.len() >= head
+                    && heads.left.1 == heads.left.0.len()
+                {
+                    parser.head_was_read(*body);
+                    notified = true;
                 }
             }
         }
@@ -271,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_that_come_together_are_passed_on_whole() {
+    async fn pipelined_requests_pass_intact() {
         let both = "GET / HTTP/1.1\r\n\r\nPUT / HTTP/1.1\r\nContent-Length: 3\r\n\r\n\"a\"";
         assert_eq!(read(&[(both, Some(0)), (both, Some(3))], 4096).await, [both, both].concat());
     }

@@ -1,15 +1,15 @@
-//! What clients of HTTP may use.
+//! Limits for HTTP clients.
 
 use std::time::Duration;
 
-/// What clients may use.
+/// Limits for HTTP clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes of a request's body.
+    /// Maximum bytes of a request body.
     pub body_max: usize,
-    /// Requests of one address that may wait for a change. It may have twice as many connections.
+    /// Maximum blocking queries per client address. Twice as many connections are allowed.
     pub connections_per_client: usize,
-    /// Time in which the head of the first request must be there once it has begun, and the body of any.
+    /// Read time-out for the head of the first request, once begun, and for every body.
     pub read_time: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! HTTP as such: connections, requests and answers, for Consul's API and Blued's alike.
+//! The generic HTTP server that Consul's and Blued's APIs share: connections, requests and responses.
 
 pub(crate) mod access;
 mod admission;

@@ -1,4 +1,4 @@
-//! The query part of a request: parameters, waiting, and what is asked of consistency
+//! Query parameters, including those for blocking queries and consistency modes
 //! (`adapters/agent/docs/http.md#blocking-queries`).
 
 use std::time::Duration;
@@ -11,9 +11,9 @@ use crate::duration;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Params(Vec<(String, String)>);
 
-/// How long a client waits that does not say.
+/// The default `wait`.
 const WAIT: Duration = Duration::from_secs(5 * 60);
-/// The longest anybody waits.
+/// The maximum `wait`.
 const WAIT_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// What a client waits for.
@@ -25,7 +25,6 @@ pub(crate) enum Since {
     Hash(String),
 }
 
-/// A request that waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BlockingQuery {
     pub(crate) since: Since,
@@ -33,8 +32,7 @@ pub(crate) struct BlockingQuery {
 }
 
 impl BlockingQuery {
-    /// The moment at which the client is answered, whether anything has changed or not: up to a sixteenth later than it asks
-    /// for, so that clients that began together do not come back together.
+    /// The deadline, with a jitter of up to a sixteenth, so that clients that began together do not return together.
     pub(crate) fn end(&self) -> Instant {
         let mut bytes = [0; 4];
         let spread = match getrandom::fill(&mut bytes) {
@@ -46,7 +44,7 @@ impl BlockingQuery {
 }
 
 impl Params {
-    /// Reads what stands behind the question mark.
+    /// Parses a query string.
     pub(crate) fn parse(query: &str) -> Self {
         Params(form_urlencoded::parse(query.as_bytes()).into_owned().collect())
     }
@@ -65,12 +63,12 @@ impl Params {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// A path with these parameters behind it.
+    /// Appends these parameters to a path.
     pub(crate) fn behind(&self, path: String) -> String {
         if self.0.is_empty() { path } else { self.name(&path, &[]) }
     }
 
-    /// What tells a request for this path from others, whatever these parameters say.
+    /// A cache key of the path and all parameters except `but`.
     pub(crate) fn name(&self, path: &str, but: &[&str]) -> String {
         let mut name = String::with_capacity(path.len() + 64);
         name.push_str(path);
@@ -102,10 +100,10 @@ impl Params {
         self.get(name).is_some()
     }
 
-    /// What the client waits for, if it does.
+    /// The blocking query that the parameters request, if any.
     ///
     /// # Errors
-    /// The words for a parameter that makes no sense.
+    /// A parameter is invalid.
     pub(crate) fn waiting(&self) -> Result<Option<BlockingQuery>, String> {
         let wait = match self.get("wait").filter(|wait| !wait.is_empty()) {
             None => WAIT,
@@ -114,7 +112,7 @@ impl Params {
                 Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))
             }
         };
-        // No time given is the usual time.
+        // Zero means the default.
         let wait = if wait.is_zero() { WAIT } else { wait.min(WAIT_MAX) };
         if let Some(hash) = self.get("hash").filter(|hash| !hash.is_empty()) {
             return Ok(Some(BlockingQuery { since: Since::Hash(hash.to_owned()), wait }));
@@ -126,10 +124,10 @@ impl Params {
         Ok((index > 0).then_some(BlockingQuery { since: Since::Index(index), wait }))
     }
 
-    /// The word for the consistency asked for. All reads are local, so that every kind is the same.
+    /// The requested consistency mode. All reads are local, so all modes behave alike.
     ///
     /// # Errors
-    /// The words for a contradiction.
+    /// The parameters contradict each other.
     pub(crate) fn consistency(&self) -> Result<&'static str, String> {
         let (stale, consistent, cached) = (self.has("stale"), self.has("consistent"), self.has("cached"));
         if stale && consistent {
@@ -162,7 +160,7 @@ pub(super) fn find_invalid(query: &str) -> Option<&str> {
     invalid.filter_map(|pair| pair.split('=').next()).find(|name| !matches!(*name, "note" | "reason"))
 }
 
-/// An argument in a path, without its percent signs. What makes no sense stays as it is.
+/// Percent-decodes a path argument. Invalid escapes are left unchanged.
 pub(crate) fn argument(path: &str) -> String {
     percent_encoding::percent_decode_str(path).decode_utf8_lossy().into_owned()
 }
@@ -184,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_says_for_what_and_how_long() {
+    fn a_blocking_query_has_a_condition_and_a_wait() {
         let index = |index, seconds| {
             Ok(Some(BlockingQuery { since: Since::Index(index), wait: Duration::from_secs(seconds) }))
         };

@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Bytes a second that a client sends on average at least.
+/// The minimum average rate, in bytes per second.
 const RATE_MIN: u64 = 500;
 
-/// Something that a client sends. That may take any time on a slow line, but not stand still, and not go on for ever by
-/// a byte now and then.
+/// The progress of an upload. It may take long on a slow link, but must neither stall nor trickle for ever.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
-    /// Longest time without a byte, and the time that the average rate does not count for.
+    /// The longest pause, and the grace period of the average rate.
     pause_max: Duration,
     begun: Instant,
     last: Instant,
@@ -19,19 +18,19 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// The client may begin.
+    /// Starts the clock.
     pub(super) fn new(pause_max: Duration) -> Self {
         let now = Instant::now();
         Progress { pause_max, begun: now, last: now, bytes: 0 }
     }
 
-    /// So many bytes have arrived.
+    /// Records received bytes.
     pub(super) fn add(&mut self, bytes: usize) {
         self.last = Instant::now();
         self.bytes += bytes as u64;
     }
 
-    /// When the client has failed to go on, if nothing arrives before that.
+    /// When the upload times out, unless more bytes arrive.
     pub(super) fn deadline(&self) -> Instant {
         let earned = Duration::from_millis(self.bytes.saturating_mul(1000 / RATE_MIN));
         (self.last + self.pause_max).min(self.begun + self.pause_max + earned)
@@ -49,7 +48,7 @@ mod tests {
         // Bytes, the second at which the last of them came, and the second at which it ends.
         for (bytes, last, end) in [
             (0, 0, 10),
-            // Less than nothing was missed.
+            // Ahead of the minimum rate.
             (450_000, 15, 25),
             (450_000, 0, 10),
             // 500 bytes a second are enough, and a byte in each is not.

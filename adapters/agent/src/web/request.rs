@@ -8,11 +8,11 @@ use super::answer::Answer;
 use super::params::Params;
 use crate::log::Log;
 
-/// Who is at the other end of a connection.
+/// The client of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Peer {
     pub(crate) addr: IpAddr,
-    /// It has shown a certificate that is trusted.
+    /// The client has presented a trusted certificate.
     pub(crate) certified: bool,
 }
 
@@ -25,33 +25,33 @@ pub(crate) struct Head<'a> {
     pub(crate) params: &'a Params,
 }
 
-/// A request, read to its end.
+/// A request with its complete body.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) method: Method,
     /// The path as it was sent.
     pub(crate) path: String,
-    /// What the route leaves open of the path, decoded. Empty until the route is found.
+    /// The wildcard part of the path, decoded. Empty until the route is found.
     pub(crate) argument: String,
     pub(crate) params: Params,
     pub(crate) body: Vec<u8>,
-    /// A bare word is wanted where there is one.
+    /// The client prefers plain text.
     pub(crate) as_text: bool,
-    /// Counters are wanted in the form of Prometheus.
+    /// The client requests metrics in Prometheus format.
     pub(crate) as_metrics: bool,
-    /// The node whose agent was asked, and has passed it on to this one.
+    /// The node whose agent forwarded the request.
     pub(crate) passed_on_by: Option<String>,
 }
 
-/// What is served on a port.
+/// An HTTP API that a listener serves.
 pub(crate) trait Api: Send + Sync + 'static {
-    /// Where it is reported that clients are refused.
+    /// The log for refused clients.
     fn log(&self) -> &Log;
 
-    /// The refusal of a request before its body is read, if it is refused.
+    /// Refuses a request before its body is read, or returns `None`.
     fn refusal(&self, head: &Head<'_>) -> Option<Answer>;
 
-    /// Header lines of every answer but that a path is unknown.
+    /// Headers for every response except the 404 for unknown paths.
     fn headers(&self) -> &[(HeaderName, HeaderValue)] {
         &[]
     }
@@ -61,6 +61,6 @@ pub(crate) trait Api: Send + Sync + 'static {
         false
     }
 
-    /// Answers a request that was read to its end.
+    /// Handles a complete request.
     fn answer(&self, request: Request) -> impl Future<Output = Answer> + Send;
 }

@@ -1,5 +1,5 @@
-//! What a configuration file says of HTTP (`http_config`, `adapters/agent/docs/http.md#settings`):
-//! header lines on every answer, paths that are closed, and from where anything may be changed.
+//! The rules of `http_config` (`adapters/agent/docs/http.md#settings`): response headers, blocked endpoints, and
+//! networks that may write.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,35 +11,35 @@ use super::access::reads;
 use super::answer::Answer;
 use super::params::argument;
 
-/// What the configuration says of HTTP. The empty set of rules allows all to who is on this host.
+/// The configured HTTP rules. The default allows everything to clients on this host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     headers: Vec<(HeaderName, HeaderValue)>,
-    /// Prefixes of the paths that are closed.
+    /// Blocked path prefixes.
     blocked: Vec<String>,
-    /// Networks from which anything may be changed; empty: all.
+    /// Networks that may write; empty: all.
     writers: Vec<Network>,
-    /// Without a token, everybody may change things. Otherwise only who is on this host, or shows a certificate.
+    /// If no token is set, any client may write, not only local ones and those with a certificate.
     open: bool,
-    /// PEM file of the authorities whose certificates clients may show in place of the token.
+    /// PEM file of the CAs whose client certificates replace the token.
     client_ca: Option<PathBuf>,
-    /// Reports about unknown checks are answered with 500, as clients expect that were written before 2021.
+    /// Updates of unknown checks get 500, as clients from before 2021 expect.
     old_status: bool,
-    /// The agent itself cannot be commanded below `/v1/control/`.
+    /// Disables `/v1/control/`.
     without_control: bool,
-    /// The socket file that is served in place of a port.
+    /// The socket file that is served instead of a port.
     socket: Option<PathBuf>,
 }
 
-/// The addresses that begin with so many bits of this one.
+/// An address and a prefix length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Network(IpAddr, u8);
 
 impl Rules {
-    /// Header lines by name, beginnings of paths, and networks such as `10.0.0.0/8`.
+    /// Builds rules from response headers, blocked path prefixes, and networks such as `10.0.0.0/8`.
     ///
     /// # Errors
-    /// The first of them that is none, in words for the user.
+    /// A message for the user about the first invalid value.
     pub fn new(
         headers: &BTreeMap<String, String>,
         blocked: &[String],
@@ -67,7 +67,7 @@ impl Rules {
         })
     }
 
-    /// The same, with whom changes are taken from.
+    /// Sets which clients may write.
     pub(crate) fn with_access(self, open: bool, client_ca: Option<PathBuf>) -> Rules {
         Rules { open, client_ca, ..self }
     }
@@ -100,20 +100,20 @@ impl Rules {
         self.client_ca.as_deref()
     }
 
-    /// The status of answers to reports about unknown checks.
+    /// The response status for updates of unknown checks.
     pub(crate) const fn unknown_check_status(&self) -> StatusCode {
         if self.old_status { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::NOT_FOUND }
     }
 
-    /// Header lines of every answer but that a path is unknown.
+    /// Headers for every response except the 404 for unknown paths.
     pub(crate) fn headers(&self) -> &[(HeaderName, HeaderValue)] {
         &self.headers
     }
 
-    /// The refusal of a request, if it is refused.
+    /// The error response, if the request is not allowed.
     pub(crate) fn refusal(&self, from: IpAddr, method: &Method, path: &str) -> Option<Answer> {
-        let forbidden = |words: &str| Some(Answer::error(StatusCode::FORBIDDEN, words));
-        // As it is understood, however it was written.
+        let forbidden = |message: &str| Some(Answer::error(StatusCode::FORBIDDEN, message));
+        // Match the decoded path, however it was escaped.
         let understood = argument(path);
         if self.blocked.iter().any(|blocked| understood.starts_with(blocked.as_str())) {
             return forbidden("Endpoint is blocked by agent configuration");

@@ -1,4 +1,4 @@
-//! Connections: accepted within limits, requests read to their end, answers written out.
+//! The accept loop, the TLS handshake, and the task of each connection.
 
 use std::io;
 use std::pin::pin;
@@ -63,7 +63,7 @@ async fn accept<A: Api>(
                         connections.spawn(connection(stream, tls, api.clone(), limits, style, admitted));
                     }
                 }
-                // No more files, or the client is gone already: others may fare better soon.
+                // Out of descriptors, or the client has disconnected: a later accept may succeed.
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -80,8 +80,8 @@ async fn accept<A: Api>(
     }
 }
 
-/// A connection as it is to be talked on, and whether the client has shown a certificate; `None`: it does not agree in
-/// time on how to encrypt.
+/// Performs the TLS handshake, if any. Returns the stream and whether the client presented a certificate; `None` on
+/// failure or time-out.
 async fn secured(
     stream: Socket,
     tls: Option<Arc<ServerConfig>>,
@@ -106,17 +106,18 @@ async fn connection<A: Api>(
     let Some((stream, certified)) = secured(stream, tls, limits).await else { return };
     let stream = &ClientStream::new(stream);
     let from = Peer { addr: admitted.ip(), certified };
-    // Dropped with the connection, which tells the agent that its last answer has been sent.
-    let (kept, asked, place) = (Mutex::new(None), AtomicBool::new(false), ParserState::new(limits.read_time));
+    // Dropped with the connection, which signals that the agent's last response has been sent.
+    let (exit_guard, has_request, parser) =
+        (Mutex::new(None), AtomicBool::new(false), ParserState::new(limits.read_time));
     let service = service_fn(|request: http::Request<Incoming>| {
-        asked.store(true, Ordering::Relaxed);
-        place.head_was_read(request.body().size_hint().exact());
-        let (api, kept, admitted) = (api.clone(), &kept, &admitted);
+        has_request.store(true, Ordering::Relaxed);
+        parser.head_was_read(request.body().size_hint().exact());
+        let (api, exit_guard, admitted) = (api.clone(), &exit_guard, &admitted);
         async move {
             let sent = respond(&*api, admitted, stream, from, limits, style, request).await;
             let (response, last) = sent.ok_or(io::ErrorKind::ConnectionReset)?;
             if last.is_some() {
-                *kept.lock().unwrap_or_else(PoisonError::into_inner) = last;
+                *exit_guard.lock().unwrap_or_else(PoisonError::into_inner) = last;
             }
             Ok::<_, io::Error>(response)
         }
@@ -125,14 +126,14 @@ async fn connection<A: Api>(
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE_MAX)
         .half_close(true)
-        // Some clients look for `X-Consul-Index` in just these letters.
+        // Some clients look for `X-Consul-Index` in exactly this letter case.
         .title_case_headers(true)
-        .serve_connection(TokioIo::new(EscapingReader::new(stream, place.clone())), service);
-    // A client may connect ahead of its first request. One that has begun it has to go on.
+        .serve_connection(TokioIo::new(EscapingReader::new(stream, parser.clone())), service);
+    // A client may connect ahead of its first request. Once begun, the request must make progress.
     let silence = async {
-        while !asked.load(Ordering::Relaxed) {
+        while !has_request.load(Ordering::Relaxed) {
             let now = Instant::now();
-            match place.head_deadline() {
+            match parser.head_deadline() {
                 Some(deadline) if deadline <= now => return,
                 Some(deadline) => tokio::time::sleep_until(deadline).await,
                 None => tokio::time::sleep(limits.read_time).await,
@@ -146,7 +147,7 @@ async fn connection<A: Api>(
     let mut connection = pin!(connection);
     tokio::select! {
         biased;
-        // A client that goes away, or talks nonsense, has been told what there was to tell.
+        // A disconnect or a protocol error needs no further response.
         _ = &mut connection => {}
         () = stream.unsubscribed() => {}
         () = silence => {}

@@ -1,4 +1,4 @@
-//! Bodies: what is there as a whole, and what comes line by line, as the log does.
+//! Response bodies: complete, or streamed line by line like the log.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use super::admission::UnderWay;
 use crate::log::{Level, Line};
 
-/// What is sent behind the head of an answer. The request is under way until it is dropped.
+/// A response body. The request counts as in flight until it is dropped.
 pub(super) struct Outgoing {
     payload: Payload,
     _under_way: Option<UnderWay>,
@@ -26,10 +26,9 @@ impl Outgoing {
     }
 }
 
-/// The content of an answer.
 #[derive(Debug)]
 pub(super) enum Payload {
-    Whole(Full<Bytes>),
+    Complete(Full<Bytes>),
     Lines(mpsc::Receiver<Bytes>),
     Log { lines: mpsc::Receiver<Line>, json: bool },
 }
@@ -43,7 +42,7 @@ impl Body for Outgoing {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match &mut self.get_mut().payload {
-            Payload::Whole(whole) => Pin::new(whole).poll_frame(cx),
+            Payload::Complete(complete) => Pin::new(complete).poll_frame(cx),
             Payload::Lines(lines) => lines.poll_recv(cx).map(|line| line.map(|line| Ok(Frame::data(line)))),
             Payload::Log { lines, json } => {
                 let json = *json;
@@ -54,14 +53,14 @@ impl Body for Outgoing {
 
     fn is_end_stream(&self) -> bool {
         match &self.payload {
-            Payload::Whole(whole) => whole.is_end_stream(),
+            Payload::Complete(complete) => complete.is_end_stream(),
             Payload::Lines(_) | Payload::Log { .. } => false,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.payload {
-            Payload::Whole(whole) => whole.size_hint(),
+            Payload::Complete(complete) => complete.size_hint(),
             Payload::Lines(_) | Payload::Log { .. } => SizeHint::default(),
         }
     }
@@ -98,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_shown_as_the_original_shows_it() {
+    fn a_line_has_the_format_of_consul() {
         let line = |level| Line { level, text: "2026/11/21 00:26:34 [WARN] serf: a: b".into() };
         let text = render(&line(Level::Warn), false);
         assert!(text.ends_with("Z [WARN]  serf: a: b\n"), "{text}");

@@ -1,4 +1,4 @@
-//! JSON that has been written, in the forms that clients ask for: indented, compressed, both or neither.
+//! Encoded JSON, with its indented and compressed forms.
 
 use std::io::Write as _;
 use std::sync::{Arc, OnceLock};
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-/// JSON without blanks. What else is made of it is kept, as the same answer is often given to many.
+/// Compact JSON. Derived forms are cached, since many clients often get the same response.
 #[derive(Debug)]
 pub(crate) struct EncodedJson {
     plain: Bytes,
@@ -29,18 +29,20 @@ impl EncodedJson {
         &self.plain
     }
 
-    /// In this form; whether it is compressed.
+    /// The bytes in the requested form, and whether they are compressed.
     pub(super) fn form(&self, pretty: bool, gzip: bool) -> (Bytes, bool) {
-        let whole = || if pretty { self.indented.get_or_init(|| indented(&self.plain)) } else { &self.plain };
-        let compressed = || self.compressed[usize::from(pretty)].get_or_init(|| compress(whole())).clone();
+        let uncompressed =
+            || if pretty { self.indented.get_or_init(|| indented(&self.plain)) } else { &self.plain };
+        let compressed =
+            || self.compressed[usize::from(pretty)].get_or_init(|| compress(uncompressed())).clone();
         match gzip.then(compressed).flatten() {
             Some(bytes) => (bytes, true),
-            None => (whole().clone(), false),
+            None => (uncompressed().clone(), false),
         }
     }
 }
 
-/// JSON without blanks, indented by four and with an end of line.
+/// Indents compact JSON by four spaces, and appends a line feed.
 pub(super) fn indented(json: &[u8]) -> Bytes {
     let mut out = Vec::with_capacity(3 * json.len());
     let (mut rest, mut depth) = (json, 0);
@@ -84,15 +86,15 @@ pub(super) fn indented(json: &[u8]) -> Bytes {
     out.into()
 }
 
-/// The length of a text that has begun, with the quotation mark at its end.
+/// The length of the rest of a string, including its closing quote.
 fn end_of_text(bytes: &[u8]) -> usize {
-    let mut place = 0;
-    while let Some(next) = bytes[place..].iter().position(|byte| matches!(byte, b'"' | b'\\')) {
-        place += next + 1;
-        if bytes[place - 1] == b'"' {
-            return place;
+    let mut offset = 0;
+    while let Some(next) = bytes[offset..].iter().position(|byte| matches!(byte, b'"' | b'\\')) {
+        offset += next + 1;
+        if bytes[offset - 1] == b'"' {
+            return offset;
         }
-        place = (place + 1).min(bytes.len());
+        offset = (offset + 1).min(bytes.len());
     }
     bytes.len()
 }
@@ -110,7 +112,7 @@ mod tests {
 
     use super::*;
 
-    /// As the library for JSON indents.
+    /// The indentation of `serde_json`.
     fn expected(value: &Value) -> String {
         let mut out = Vec::new();
         let formatter = serde_json::ser::PrettyFormatter::with_indent(b"    ");
@@ -130,7 +132,7 @@ mod tests {
             let plain = value.to_string();
             assert_eq!(indented(plain.as_bytes()), expected(&value), "{plain}");
         }
-        // What is no JSON comes to an end, too.
+        // Invalid JSON must terminate too.
         for odd in ["\"", "\"\\", "]]", "{"] {
             let _ = indented(odd.as_bytes());
         }

@@ -12,7 +12,6 @@ use super::parts::{Texts, value};
 use super::service::{ServiceEntry, service};
 use crate::store::session_invalidation::SERF_HEALTH;
 
-/// A check in the catalog.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct CheckEntry<'a> {
@@ -53,7 +52,7 @@ impl<'a> CheckEntry<'a> {
     }
 }
 
-/// What of a definition was given.
+/// The fields of a definition that are set.
 struct Defined<'a>(Option<&'a Definition>);
 
 impl Serialize for Defined<'_> {
@@ -98,7 +97,7 @@ fn shown_check<'a>(node: &'a Node, shown: &'a CatalogEntry) -> Option<CheckEntry
     Some(CheckEntry { create_index: shown.created, modify_index: shown.modified, ..entry })
 }
 
-/// The check that shows how a member stands; `None`: it is no member.
+/// A member's `serfHealth` check; `None` for an external node.
 fn serf_health(node: &Node) -> Option<CheckEntry<'_>> {
     let status = node.membership()?;
     let output =
@@ -147,15 +146,17 @@ pub(crate) fn checks_of_service<'a>(catalog: &'a Catalog, name: &str) -> Vec<Che
     checks
 }
 
-/// All checks that fare like this; `None`: all.
-pub(crate) fn checks_faring(catalog: &Catalog, health: Option<Health>) -> Vec<CheckEntry<'_>> {
-    let wanted = |status: Health| health.is_none_or(|health| health == status);
+/// All checks with this status; `None`: any.
+pub(crate) fn checks_with_status(catalog: &Catalog, health: Option<Health>) -> Vec<CheckEntry<'_>> {
+    let is_selected = |status: Health| health.is_none_or(|health| health == status);
     let mut checks = Vec::new();
-    for status in [Health::Passing, Health::Warning, Health::Critical].into_iter().filter(|it| wanted(*it)) {
+    for status in
+        [Health::Passing, Health::Warning, Health::Critical].into_iter().filter(|it| is_selected(*it))
+    {
         checks
             .extend(catalog.checks_with_status(status).filter_map(|(node, shown)| shown_check(node, shown)));
     }
-    for node in catalog.nodes().filter(|node| node.membership().is_some_and(wanted)) {
+    for node in catalog.nodes().filter(|node| node.membership().is_some_and(is_selected)) {
         checks.extend(serf_health(node));
     }
     checks
@@ -177,14 +178,14 @@ pub(crate) fn health<'a>(instance: &Instance<'a>, dc: &'a str) -> HealthEntry<'a
     HealthEntry { node: node(at, dc), service: service(shown, it), checks }
 }
 
-/// A check as its own agent shows it; `known` is what all are told of it.
+/// A check as its own agent shows it; `known` is its replicated record.
 pub(crate) fn own_check(node: &str, spec: &CheckSpec, status: Health, output: &Text, known: &Check) -> Value {
     let entry = CheckEntry::new(node, &spec.id, known);
     value(&CheckEntry { status: status.as_str(), output, ..entry })
 }
 
-/// A check beside the state of a whole instance, where the original shows it without its kind and
-/// with an empty definition in full.
+/// A check within an instance's aggregated health. There Consul omits its type, and prints all fields of an empty
+/// definition.
 pub(crate) fn aggregated_check(check: &Value) -> Value {
     let mut check = check.clone();
     check["Type"] = json!("");

@@ -1,7 +1,6 @@
 //! Nodes, instances and checks as the API shows them (`adapters/agent/docs/http.md#catalog`).
 //!
-//! They are written out straight from the catalog, field after field: a look-up that is not cached costs
-//! little more than copying its texts.
+//! They are serialised directly from the catalog, so an uncached look-up costs little more than copying its strings.
 
 mod check;
 mod node;
@@ -9,7 +8,7 @@ mod parts;
 mod service;
 
 pub(crate) use self::check::{
-    CheckEntry, aggregated_check, all_checks, checks_faring, checks_of_service, health, own_check,
+    CheckEntry, aggregated_check, all_checks, checks_of_service, checks_with_status, health, own_check,
 };
 pub(crate) use self::node::{NodeEntry, NodeMeta, meta, node};
 pub(crate) use self::parts::{coordinate, value};

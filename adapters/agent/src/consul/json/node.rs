@@ -10,7 +10,7 @@ use tidings_core::registry::service::Text;
 
 use super::parts::map_or_null;
 
-/// What every agent says of itself.
+/// The meta data entry that every agent has.
 const SEGMENT: &str = "consul-network-segment";
 
 /// A node, in a listing of its own or beside an instance.
@@ -28,7 +28,7 @@ pub(crate) struct NodeEntry<'a> {
     modify_index: u64,
 }
 
-/// A node, and the data centre of those that do not say.
+/// A node's entry; `dc` is the default data centre.
 pub(crate) fn node<'a>(node: &'a Node, dc: &'a str) -> NodeEntry<'a> {
     let info = node.info();
     NodeEntry {
@@ -59,22 +59,22 @@ impl Serialize for NodeAddress<'_> {
     }
 }
 
-/// A member's address under the names of its family; of others what was written.
+/// Tagged addresses: a member's address under its family's keys, or those registered for an external node.
 pub(crate) struct NodeAddresses<'a>(pub(crate) &'a Node);
 
 impl Serialize for NodeAddresses<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let told = self.0.info().map_or(&[] as &[(Text, Text)], |info| &info.tagged_addresses);
+        let registered = self.0.info().map_or(&[] as &[(Text, Text)], |info| &info.tagged_addresses);
         let own = self.0.gossip_addr().map(|addr| addr.ip());
         let names = match own {
             Some(IpAddr::V4(_)) => ["lan", "lan_ipv4", "wan", "wan_ipv4"],
             _ => ["lan", "lan_ipv6", "wan", "wan_ipv6"],
         };
-        let given = |name: &str| told.iter().any(|(told, _)| **told == *name);
+        let given = |name: &str| registered.iter().any(|(registered, _)| **registered == *name);
         let own = own.into_iter().flat_map(|addr| names.map(|name| (name, addr)));
         let own = own.filter(|(name, _)| !given(name)).map(|(name, addr)| (name, Either::Own(addr)));
-        let told = told.iter().map(|(name, text)| (&**name, Either::Told(text)));
-        map_or_null(serializer, told.chain(own))
+        let registered = registered.iter().map(|(name, text)| (&**name, Either::Registered(text)));
+        map_or_null(serializer, registered.chain(own))
     }
 }
 
@@ -82,7 +82,7 @@ impl Serialize for NodeAddresses<'_> {
 #[serde(untagged)]
 enum Either<'a> {
     Own(IpAddr),
-    Told(&'a str),
+    Registered(&'a str),
 }
 
 /// A node's meta data; agents always have one entry that clients look for.
@@ -96,8 +96,8 @@ impl Serialize for NodeMeta<'_> {
 
 /// A node's meta data, entry by entry.
 pub(crate) fn meta(node: &Node) -> impl Iterator<Item = (&str, &str)> {
-    let told = node.info().map_or(&[] as &[(Text, Text)], |info| &info.meta);
-    let lacking = node.member().is_some() && told.iter().all(|(name, _)| **name != *SEGMENT);
-    let told = told.iter().map(|(name, text)| (&**name, &**text));
-    told.chain(lacking.then_some((SEGMENT, "")))
+    let registered = node.info().map_or(&[] as &[(Text, Text)], |info| &info.meta);
+    let lacking = node.member().is_some() && registered.iter().all(|(name, _)| **name != *SEGMENT);
+    let registered = registered.iter().map(|(name, text)| (&**name, &**text));
+    registered.chain(lacking.then_some((SEGMENT, "")))
 }

@@ -1,4 +1,4 @@
-//! What several entries have: texts by name, lists of texts.
+//! Parts shared by several entries: maps and lists of strings.
 
 use serde::Serialize;
 use serde::ser::Serializer;
@@ -28,7 +28,7 @@ impl Serialize for Meta<'_> {
     }
 }
 
-/// The same; `null` if there are none.
+/// Meta data; `null` if empty.
 pub(crate) struct MetaOrNull<'a>(pub(super) &'a [(Text, Text)]);
 
 impl Serialize for MetaOrNull<'_> {
@@ -50,7 +50,7 @@ pub(crate) fn coordinate(it: &Coordinate) -> Value {
     json!({ "Vec": it.vec, "Error": it.error, "Adjustment": it.adjustment, "Height": it.height })
 }
 
-/// As a value, for what is looked at once more.
+/// Converts an entry to a JSON value, for further inspection.
 pub(crate) fn value(entry: &impl Serialize) -> Value {
     serde_json::to_value(entry).expect(WRITABLE)
 }

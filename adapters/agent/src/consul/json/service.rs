@@ -44,7 +44,7 @@ impl From<Weights> for Weighed {
     }
 }
 
-/// What only a service mesh has.
+/// Service mesh fields.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Proxy {
@@ -107,7 +107,7 @@ pub(crate) struct ServiceEntry<'a> {
     modify_index: u64,
 }
 
-/// An instance, as it is shown and as it is.
+/// Combines an instance's catalog entry with its definition.
 pub(crate) fn service<'a>(shown: &'a CatalogEntry, service: &'a Service) -> ServiceEntry<'a> {
     ServiceEntry {
         id: shown.id(),

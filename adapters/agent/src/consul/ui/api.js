@@ -1,11 +1,11 @@
-// What all views need: asking the agent, and showing what it says.
+// Shared by all views: requests to the agent, and rendering.
 
 /** Rows that are shown at once. */
 const ROWS = 200;
 
 export const $ = (id) => document.getElementById(id);
 
-/** An element with a text or with children in it. What agents say never becomes markup. */
+/** An element with text or children. Data from agents never becomes markup. */
 export function make(tag, inside, attributes = {}) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -17,10 +17,10 @@ export function make(tag, inside, attributes = {}) {
 
 export const count = (n, what) => `${n} ${what}${n === 1 ? "" : "s"}`;
 
-/** Somebody must say who asks. */
+/** The agent requires a token. */
 export class Refused extends Error {}
 
-/** Asks the agent. That something is not there, or that a condition does not hold, is an answer, too. */
+/** Sends a request. A missing entry or a failed condition is a result, not an error. */
 export async function ask(path, method = "GET", body = undefined) {
   const headers = {};
   const token = sessionStorage.getItem("token");
@@ -45,7 +45,7 @@ export async function get(path) {
   return answer.json();
 }
 
-/** The list that somebody looks at: only what fits the name that is looked for, and not too much. */
+/** The visible rows: those that match the search, up to a limit. */
 export function chosen(names) {
   const part = $("find").value.trim().toLowerCase();
   const found = names.filter((name) => name.toLowerCase().includes(part)).sort();

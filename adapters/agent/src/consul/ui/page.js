@@ -1,11 +1,11 @@
-// The page asks the API that everybody else asks, and shows what it is told.
+// The web UI uses the same API as all other clients.
 
 import { $, Refused, chosen, count, get, make } from "./api.js";
 import { keys, sessions } from "./store.js";
 
-/** Nodes whose services are counted at once: each is a question of its own. */
+/** Nodes whose services are counted at once: each takes one request. */
 const COUNTED = 40;
-/** Time between two looks, in milliseconds. */
+/** The poll interval, in milliseconds. */
 const PAUSE = 3000;
 
 /** The worse of two states. */
@@ -14,10 +14,10 @@ function worse(a, b) {
   return order.indexOf(a) < order.indexOf(b) ? b : a;
 }
 
-/** The check that says whether a node is there. */
+/** The check that shows whether a node is alive. */
 const MEMBERSHIP = "serfHealth";
 
-/** The worst state of what has these checks. Where the node has failed, they say how it fared before. */
+/** The worst state of these checks. On a failed node they show the last known results. */
 function worst(checks) {
   const failed = checks.some((it) => it.CheckID === MEMBERSHIP && it.Status === "critical");
   return failed ? "failed" : checks.map((it) => it.Status).reduce(worse, "passing");
@@ -36,7 +36,7 @@ function ofInstance(checks) {
   return it === "failed" ? state(it, "node failed") : state(it);
 }
 
-/** The state of one of these checks. On a failed node nobody makes them any more. */
+/** The state of one check. Checks on a failed node no longer run. */
 function ofCheck(it, checks) {
   const stale = it.CheckID !== MEMBERSHIP && worst(checks) === "failed";
   return stale ? state("stale", `was ${it.Status}`) : state(it.Status);
@@ -54,14 +54,14 @@ async function problems() {
   return found;
 }
 
-/** How a node fares: that it has failed, or its worst checks and how many they are. */
+/** A node's health: failed, or the state and number of its worst checks. */
 function ofNode(checks = []) {
   const it = worst(checks);
   const alike = checks.filter((check) => check.Status === it).length;
   return state(it, alike ? `${count(alike, "check")} ${it}` : it);
 }
 
-/** How many instances of a service fare how, the worst first. */
+/** A service's instance counts by state, the worst first. */
 function ofService(told) {
   const failed = told.Failed === 1 ? "on a failed node" : "on failed nodes";
   const words = { Failed: failed, Critical: "critical", Warning: "warning", Passing: "passing" };
@@ -150,7 +150,7 @@ const VIEWS = {
   sessions: (name) => sessions(name, look),
 };
 
-/** What the address asks for: `#/services`, `#/nodes/NAME`, with or without a data centre before it. */
+/** Parses the route: `#/services` or `#/nodes/NAME`, optionally after a data centre. */
 function wanted() {
   const parts = location.hash.split("/").slice(1).map(decodeURIComponent);
   const at = parts.findIndex((part) => part in VIEWS);
@@ -162,7 +162,7 @@ function wanted() {
   return [kind, kind === "kv" ? name.join("/") : name[0] ?? ""];
 }
 
-/** Replaces what has changed, and leaves the reader where he is. */
+/** Replaces what has changed, and preserves the user's position. */
 function replace(place, children) {
   const now = place.cloneNode(false);
   now.append(...children);
@@ -183,7 +183,7 @@ function show({ title, facts, head, rows, more = 0, find = false, body = null })
   replace($("head"), [make("tr", head.map((it) => make("th", it, { scope: "col" })))]);
   replace($("rows"), rows.map((row) => make("tr", row.map((it) => make("td", it)))));
   $("more").textContent = more > 0 ? `${more} more: look for a part of the name` : "";
-  // Whoever writes in it keeps it.
+  // Do not replace it while the user is typing.
   if ($("body").firstChild !== body) {
     $("body").replaceChildren(...(body ? [body] : []));
   }
@@ -194,7 +194,7 @@ let again;
 
 async function look(note = "") {
   clearTimeout(again);
-  // Whoever went elsewhere meanwhile is not shown what came too late.
+  // Discard a late response if the user has navigated elsewhere.
   const current = ++looks;
   let trouble = null;
   try {

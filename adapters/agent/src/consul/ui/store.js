@@ -9,7 +9,7 @@ const isOdd = (key) =>
 
 const path = (key) => key.split("/").map(encodeURIComponent).join("/");
 
-/** Where a folder, an entry or a new one is shown. An entry's address ends as in the original's pages. */
+/** The route of a folder, an entry or a new entry. An entry's ends as in Consul's UI. */
 const folderAt = (prefix) => `#/kv/${path(prefix)}`;
 const entryAt = (key) => `#/kv/${path(key)}/edit`;
 
@@ -47,7 +47,7 @@ async function remove(key, index) {
   return (await ask(`/v1/kv/${path(key)}?cas=${index}`, "DELETE")).json();
 }
 
-/** What stands in a folder: its keys, and its folders with a slash at their end. */
+/** A folder's keys and subfolders, the latter with a trailing slash. */
 async function names(prefix) {
   if (isOdd(prefix)) {
     const keys = ((await transact({ Verb: "get-tree", Key: prefix })) ?? []).map((entry) => entry.Key);
@@ -65,7 +65,7 @@ const decode = (text) => Uint8Array.from(atob(text.replace(/\s/g, "")), (char) =
 function editable(bytes) {
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-    // A field for text knows one kind of line's end.
+    // A text area normalises line endings.
     const lines = text.replaceAll("\r\n", "\n");
     const crlf = lines !== text && lines.replaceAll("\n", "\r\n") === text;
     if (!/[\u0000-\u0008\u000b-\u001f]/.test(crlf ? lines : text)) {
@@ -84,7 +84,7 @@ function edited(kind, text) {
   return new TextEncoder().encode(kind === "crlf" ? text.replaceAll("\n", "\r\n") : text);
 }
 
-/** The way to a key, each folder on it a link. */
+/** Breadcrumbs to a key. */
 function trail(key) {
   const parts = key.split("/").slice(0, -1);
   const folders = parts.map((part, i) => make("a", `${part}/`, { href: folderAt(`${parts.slice(0, i + 1).join("/")}/`) }));
@@ -116,9 +116,9 @@ function editor(key, entry, look) {
   const state = { key, index: entry?.ModifyIndex ?? 0, form: make("div", [form, told]), told, dirty: false, seen: 0 };
   form.addEventListener("input", () => { state.dirty = true; });
 
-  // Who thinks of paths begins with a slash, which is no part of the key.
+  // A leading slash is not part of the key.
   const named = () => name.value.replace(/^\//, "");
-  /** Does something to the store, and says how it went. */
+  /** Runs a store operation, and shows its outcome. */
   const act = async (work, done) => {
     told.textContent = "";
     try {
@@ -154,7 +154,7 @@ function editor(key, entry, look) {
   return state;
 }
 
-/** Somebody else has changed the key: shows what stands there now, and lets the reader choose. */
+/** Another client has changed the key: shows the current value, and lets the user choose. */
 async function conflict(state, key, look) {
   const now = await read(key);
   state.seen = now?.ModifyIndex ?? 0;
@@ -222,7 +222,7 @@ async function folder(prefix) {
   };
 }
 
-/** What `#/kv/...` asks for: `FOLDER/`, `KEY/edit` or `FOLDER/create`. */
+/** Routes `#/kv/...`: `FOLDER/`, `KEY/edit` or `FOLDER/create`. */
 export function keys(name, look, note) {
   if (name.endsWith("/edit")) {
     return entry(name.slice(0, -"/edit".length), look, note);
