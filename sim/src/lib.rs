@@ -184,6 +184,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+#[doc(hidden)]
 pub mod bench;
 pub mod build;
 mod capture;
@@ -206,7 +207,9 @@ mod hash;
 mod host;
 #[cfg(feature = "testing")]
 mod marks;
+#[doc(hidden)]
 pub mod net;
+#[doc(hidden)]
 pub mod paper;
 mod plan;
 mod queue;
@@ -222,6 +225,7 @@ pub mod script;
 mod selector;
 pub mod shrink;
 pub mod span;
+#[doc(hidden)]
 pub mod speed;
 pub mod spread;
 pub mod statistics;
@@ -244,18 +248,13 @@ pub use crate::cluster::Cluster;
 pub use crate::digest::Digest;
 pub use crate::disk::Disk;
 pub use crate::failure::each_seed;
-#[doc(hidden)]
-pub use crate::faults::Lie;
-#[doc(hidden)]
-pub use crate::faults::Moment;
-#[doc(hidden)]
-pub use crate::faults::Return;
-#[doc(hidden)]
-pub use crate::faults::Trouble;
 pub use crate::faults::{
     Core, CrashPoint, Fate, Fault, FaultKind, ForgedMessage, Group, LinkPick, Pick, RestartMode, Shape,
 };
+#[doc(hidden)]
+pub use crate::faults::{Lie, Moment, Return, Trouble};
 pub use crate::host::{Host, Machine};
+#[doc(inline)]
 pub use crate::net::{HostId, Latency, Net, address};
 pub use crate::plan::Plan;
 pub use crate::queue::Queue;
