@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use tidings_core::{Event, Node, Time};
 
 use super::bounds;
-use super::lies::TaintedMembers;
 use super::liveness::is_peace;
-use super::names::Names;
 use super::place::CheckContext;
+use super::scene::Scene;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
@@ -31,11 +30,10 @@ pub(super) struct Conflicts {
 impl Conflicts {
     pub(super) fn see<R: Rider>(
         &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        (names, lies): (&mut Names, &TaintedMembers),
+        scene: &mut Scene<'_, R>,
         observed: &Observation<'_>,
     ) -> Option<Violation> {
+        let Scene { world, place, .. } = *scene;
         match observed {
             Observation::Fault { .. } => *self = Conflicts::default(),
             // A process that starts under a name begins another contest about it.
@@ -56,7 +54,7 @@ impl Conflicts {
             return at_most_one(world, place, &name);
         }
         let name = take_due(&mut self.told, world.now())?;
-        let lied = lies.concern(names.id(&name));
+        let lied = scene.lies.concern(scene.names.id(&name));
         if lied { None } else { held_there(world, place, &name) }
     }
 

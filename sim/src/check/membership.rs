@@ -7,11 +7,11 @@ use tidings_core::{
 };
 
 use super::claim::Claim;
-use super::lies::TaintedMembers;
 use super::names::{ByName, NameId, Names};
 use super::place::CheckContext;
+use super::scene::Scene;
 use super::suspicion::Suspicion;
-use super::transition::Turns;
+use super::transition::{Turns, is_live};
 use crate::host::Host;
 use crate::rider::Rider;
 use crate::watch::Violation;
@@ -131,68 +131,61 @@ impl Membership {
     }
 
     /// Notes the same of all hosts that have this name.
-    fn ask<R: Rider>(&mut self, world: &World<R>, names: &mut Names, name: &str) {
-        for host in world.hosts().iter().filter(|host| host.name() == name) {
-            self.published(names, host);
+    fn ask<R: Rider>(&mut self, scene: &mut Scene<'_, R>, name: &str) {
+        for host in scene.world.hosts().iter().filter(|host| host.name() == name) {
+            self.published(scene.names, host);
         }
     }
 
     /// The highest incarnation a member has issued so far; 0: there is no such member.
     fn issued<R: Rider>(
         &mut self,
-        world: &World<R>,
-        names: &mut Names,
+        scene: &mut Scene<'_, R>,
         id: NameId,
         at_least: Incarnation,
     ) -> Incarnation {
         let known = |said: &[Issued]| said.get(id.place()).map_or(0, |said| said.highest);
         if known(&self.said) < at_least {
-            let name = names.text(id).to_owned();
-            self.ask(world, names, &name);
+            let name = scene.names.text(id).to_owned();
+            self.ask(scene, &name);
         }
         known(&self.said)
     }
 
     /// M2: what a host says of a member.
-    pub(super) fn says<R: Rider>(
-        &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        names: &mut Names,
-        lies: &TaintedMembers,
-        claim: &Claim,
-    ) -> Option<Violation> {
+    pub(super) fn says<R: Rider>(&mut self, scene: &mut Scene<'_, R>, claim: &Claim) -> Option<Violation> {
         let Claim { member, incarnation, .. } = *claim;
-        if lies.concern(member) {
+        if scene.lies.concern(member) {
             return None;
         }
-        let issued = self.issued(world, names, member, incarnation);
+        let issued = self.issued(scene, member, incarnation);
         if incarnation <= issued {
             return None;
         }
         let what = format!("says incarnation {incarnation}, {issued} is the highest issued");
-        place.violation("M2 owner-only incarnation", names.text(member), what)
+        scene.place.violation("M2 owner-only incarnation", scene.names.text(member), what)
     }
 
     /// A host's view of a member has changed.
     pub(super) fn changed<R: Rider>(
         &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        names: &mut Names,
+        scene: &mut Scene<'_, R>,
         seen: &mut HostState,
-        lies: &TaintedMembers,
-        (old, new): (&Option<Member>, &Option<Member>),
+        old: Option<&Member>,
+        new: Option<&Member>,
     ) -> Option<Violation> {
+        let Scene { world, place, .. } = *scene;
         let Some(new) = new else {
-            let old = old.as_ref()?;
-            seen.told.since.insert(names.id(old.name()), (Status::None, old.addr(), bytes::Bytes::new()));
+            let old = old?;
+            seen.told
+                .since
+                .insert(scene.names.id(old.name()), (Status::None, old.addr(), bytes::Bytes::new()));
             return None;
         };
         let name = new.name();
-        let id = names.id(name);
+        let id = scene.names.id(name);
         if name == place.name {
-            self.published(names, &world.hosts()[place.host]);
+            self.published(scene.names, &world.hosts()[place.host]);
             if !seen.leaving && new.state() != State::Alive {
                 return place.violation(
                     "M6 self is alive",
@@ -202,28 +195,27 @@ impl Membership {
             }
         }
         // The record that SWIM compared the news with: it keeps none of a member that it has forgotten.
-        let mut held = old.as_ref();
+        let mut held = old;
         if let Some(old) = old {
             let turns = &mut seen.turns;
-            let found = turns.step(place, world.host(place.host), id, (old, new));
-            if found.is_some() {
-                return found;
+            if let Some(found) = turns.step(place, world.host(place.host), id, old, new) {
+                return Some(found);
             }
             held = held.filter(|old| old.state() != State::Forgotten && !turns.has_forgotten(name));
         }
-        if !lies.concern(id) {
+        if !scene.lies.concern(id) {
             // This also covers what came over a stream, where no packet is looked at.
-            let issued = self.issued(world, names, id, new.incarnation());
+            let issued = self.issued(scene, id, new.incarnation());
             if new.incarnation() > issued {
                 let what = format!("holds incarnation {}, {issued} is the highest issued", new.incarnation());
                 return place.violation("M2 owner-only incarnation", name, what);
             }
-            let found = self.tags(world, place, names, (id, held, new));
+            let found = self.tags(scene, id, held, new);
             if found.is_some() {
                 return found;
             }
         }
-        told_as_held(place, seen, (id, new))
+        told_as_held(place, seen, id, new)
     }
 
     /// S7: tags change only with an incarnation that rises, to those that the member has published at
@@ -234,10 +226,10 @@ impl Membership {
     /// one of the tags, by messages that came at once: then any above the one held before will do.
     fn tags<R: Rider>(
         &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        names: &mut Names,
-        (id, held, new): (NameId, Option<&Member>, &Member),
+        scene: &mut Scene<'_, R>,
+        id: NameId,
+        held: Option<&Member>,
+        new: &Member,
     ) -> Option<Violation> {
         let meta = &new.identity().meta;
         if held.is_some_and(|held| held.identity().meta == *meta) {
@@ -254,23 +246,19 @@ impl Membership {
         if published(&self.said) {
             return None;
         }
-        self.ask(world, names, new.name());
+        self.ask(scene, new.name());
         if published(&self.said) {
             return None;
         }
         let what = format!("it holds {} out of order", told_tags(&new.tags()));
-        place.violation("S7 tags", new.name(), what)
+        scene.place.violation("S7 tags", new.name(), what)
     }
 }
 
 const EVENTS: &str = "M16 events match state";
 
 /// M16: after everything was told, the application knows what the view holds.
-fn told_as_held(
-    place: CheckContext<'_>,
-    seen: &HostState,
-    (id, new): (NameId, &Member),
-) -> Option<Violation> {
+fn told_as_held(place: CheckContext<'_>, seen: &HostState, id: NameId, new: &Member) -> Option<Violation> {
     let name = new.name();
     let told = seen.told.get(id, name);
     let held = match new.status() {
@@ -343,9 +331,8 @@ pub(super) fn on_trace<R>(
     seen.turns.on_decision(place, host, names, &trace.decision);
     match &trace.decision {
         Decision::State { member, before, after, .. } => {
-            let lives = |state: &State| matches!(state, State::Alive | State::Suspect);
-            seen.live += usize::from(lives(after));
-            seen.live -= usize::from(before.as_ref().is_some_and(lives));
+            seen.live += usize::from(is_live(*after));
+            seen.live -= usize::from(before.is_some_and(is_live));
             if let (Some(State::Left), State::Suspect | State::Dead) = (before, after) {
                 let what = format!("a member that left is now {after:?}");
                 return place.violation("M5 left stays left", member, what);
@@ -371,7 +358,7 @@ pub(super) fn on_trace<R>(
         Decision::Suspicion { member, from, confirmations, remaining } => {
             let (id, from_id) = (names.id(member), names.id(from));
             if let Some(doubt) = seen.doubts.get_mut(&id) {
-                return doubt.on_confirmed(place, member, (from_id, from), *confirmations, *remaining);
+                return doubt.on_confirmed(place, member, from_id, from, *confirmations, *remaining);
             }
             // The view may have changed within the step.
             let is_fast = seen.view.has_fast_detection() || host.node()?.members().has_fast_detection();

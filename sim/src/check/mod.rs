@@ -84,6 +84,7 @@ mod recent;
 mod registry;
 mod rings;
 mod routine;
+mod scene;
 mod serf;
 mod suspicion;
 mod transition;
@@ -93,6 +94,7 @@ use tidings_core::wire::frame::Side;
 use tidings_core::{Command, Decision, Event, Input, Output, State, StreamAction, StreamEvent, Trace, View};
 
 use self::place::CheckContext;
+use self::scene::Scene;
 use crate::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -158,15 +160,14 @@ impl Checks {
         seen.probes.known(view.all().len());
         let mut changed = Vec::new();
         before.all().diff(view.all(), |old, new| changed.push((old.cloned(), new.cloned())));
+        let scene = &mut Scene { world, place, names: &mut self.names, lies: &mut self.lies };
         for (old, new) in changed {
-            let seen = &mut self.hosts[place.host].membership;
-            let found =
-                self.membership.changed(world, place, &mut self.names, seen, &self.lies, (&old, &new));
+            let found = self.membership.changed(scene, &mut seen.membership, old.as_ref(), new.as_ref());
             if found.is_some() {
                 return found;
             }
         }
-        self.hosts[place.host].membership.turns.looked();
+        seen.membership.turns.looked();
         None
     }
 
@@ -191,7 +192,12 @@ impl Checks {
         let seen = &mut hosts[place.host];
         match input {
             Input::Datagram { from, payload } => {
-                packets.on_arrival(world, place, names, &mut seen.packets, lies, (*from, payload));
+                packets.on_arrival(
+                    &mut Scene { world, place, names, lies },
+                    &mut seen.packets,
+                    *from,
+                    payload,
+                );
                 if seen.membership.leaving {
                     seen.packets.heard = None;
                 }
@@ -230,7 +236,7 @@ impl Checks {
             self.packets.rings.on_parted(world, place.host, member);
         }
         let found = membership::on_trace(place, host, names, &mut seen.membership, trace);
-        found.or_else(|| probes::on_trace(place, host, names, (&mut seen.probes, &seen.membership), trace))
+        found.or_else(|| probes::on_trace(place, host, names, &mut seen.probes, &seen.membership, trace))
     }
 
     /// Takes down what is going on at a host after it was looked at.
@@ -274,7 +280,7 @@ impl Checks {
             && routine::is_probe(&trace.decision)
         {
             let PerHost { probes, membership, .. } = &mut self.hosts[host];
-            return probes::on_trace(place, machine, &mut self.names, (probes, membership), trace);
+            return probes::on_trace(place, machine, &mut self.names, probes, membership, trace);
         }
         if let Some(found) = self.liveness.see(world, host, observed) {
             return Some(found);
@@ -289,7 +295,7 @@ impl Checks {
         {
             return Some(found);
         }
-        if let Some(found) = conflicts.see(world, place, (names, lies), observed) {
+        if let Some(found) = conflicts.see(&mut Scene { world, place, names, lies }, observed) {
             return Some(found);
         }
         match observed {
@@ -341,9 +347,8 @@ impl Checks {
             Output::Trace(trace) => self.on_trace(world, place, trace),
             Output::Datagram { to, payload } => {
                 let Checks { packets, membership, hosts, names, lies, .. } = self;
-                let PerHost { packets: seen, membership: held, probes, .. } = &mut hosts[host];
-                let seen = (seen, &*held, probes.buddy.take());
-                packets.on_datagram(world, place, names, seen, membership, lies, *to, payload)
+                let scene = &mut Scene { world, place, names, lies };
+                packets.on_datagram(scene, &mut hosts[host], membership, *to, payload)
             }
             Output::Stream { id, action: StreamAction::Connect { to } } => {
                 self.exchanges.opened(world, place, *id, Side::Dialled, *to);

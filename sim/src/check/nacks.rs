@@ -75,7 +75,8 @@ impl Nacks {
         place: CheckContext<'_>,
         host: &Host<R>,
         owed: &mut PendingNacks,
-        (from, payload): (SocketAddr, &[u8]),
+        from: SocketAddr,
+        payload: &[u8],
     ) {
         let config = host.config();
         let Nacks { decoder, requests, .. } = self;
@@ -122,7 +123,7 @@ impl Nacks {
         if acks >= asks {
             return place.violation(NAME, "", format!("a nack after the ack of probe {seq}"));
         }
-        let least = patience(host);
+        let least = host.config().probe.nack_after();
         // Only of a single request is it certain when it came.
         let late = asks == 1 && passed > least + ALLOWANCE && place.was_on_time(host, passed);
         if passed >= least && !late {
@@ -141,7 +142,7 @@ impl Nacks {
     ) -> Option<Violation> {
         let (since, request) = *owed.0.front()?;
         let passed = place.local.since(since);
-        if passed <= patience(host) + ALLOWANCE {
+        if passed <= host.config().probe.nack_after() + ALLOWANCE {
             return None;
         }
         owed.0.pop_front();
@@ -152,9 +153,4 @@ impl Nacks {
         let what = format!("neither ack nor nack of probe {}, asked for {passed:?} ago", request.1);
         place.violation(NAME, "", what)
     }
-}
-
-/// How long a helper waits for the ack.
-fn patience<R>(host: &Host<R>) -> Duration {
-    host.config().probe.nack_after()
 }

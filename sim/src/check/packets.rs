@@ -8,21 +8,21 @@ use smallvec::SmallVec;
 use tidings_core::wire::message::{Message, MessageType, Ping};
 use tidings_core::{Config, State, View};
 
+use super::PerHost;
 use super::claim::{Claim, Update};
 use super::heard::{Content, SentPackets};
-use super::lies::TaintedMembers;
-use super::membership::{self, Membership};
+use super::membership::Membership;
 use super::nacks::{Nacks, PendingNacks};
-use super::names::{NameId, Names};
+use super::names::Names;
 use super::place::CheckContext;
 use super::rings::Rings;
+use super::scene::Scene;
 use super::updates::Updates;
 use crate::decode::{AgedUpdate, Decoder, RingContent};
 use crate::hash::FastHasher;
 use crate::host::Host;
 use crate::rider::Rider;
 use crate::watch::Violation;
-use crate::world::World;
 
 /// Bytes that a direct Serf message may take beside its own limit.
 const DIRECT_OVERHEAD: usize = 256;
@@ -59,20 +59,18 @@ enum Statement {
 }
 
 impl Packets {
-    #[allow(clippy::too_many_arguments, reason = "a datagram and everything it is held against")]
     pub(super) fn on_datagram<R: Rider>(
         &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        names: &mut Names,
-        (seen, held, buddy): (&mut HostState, &membership::HostState, Option<NameId>),
+        scene: &mut Scene<'_, R>,
+        state: &mut PerHost,
         membership: &mut Membership,
-        lies: &mut TaintedMembers,
         to: SocketAddr,
         payload: &[u8],
     ) -> Option<Violation> {
+        let Scene { world, place, .. } = *scene;
         let host = world.host(place.host);
         let config = host.config();
+        let (seen, held, buddy) = (&mut state.packets, &state.membership, state.probes.buddy.take());
         if payload.len() > config.packet.size {
             let most = self.most(config, payload);
             if payload.len() > most {
@@ -80,8 +78,8 @@ impl Packets {
                 return place.violation("M11 packet bound", "", what);
             }
         }
-        if lies.watch() {
-            lies.on_sent(place, hash(payload));
+        if scene.lies.watch() {
+            scene.lies.on_sent(place, hash(payload));
         }
         let plain_ping = payload.first() == Some(&(MessageType::Ping as u8));
         // Only a host that was asked for an indirect probe passes acks on.
@@ -97,7 +95,7 @@ impl Packets {
         }
         let hash = hash(payload);
         if seen.told_last == Some(hash) && buddy.is_none() {
-            return self.rings.on_round(world, place, (&held.view, lies), to, &seen.round);
+            return self.rings.on_round(scene, &held.view, to, &seen.round);
         }
         let (mut said, mut updates) = (Vec::new(), RingContent::default());
         self.decoder.open(config, payload, |bytes| {
@@ -105,23 +103,23 @@ impl Packets {
             updates.listen(place.name, bytes, &message);
             if let Message::Ping(ping) = &message {
                 // A claim before the ping of its member is the question who that is, and no news.
-                let asked = names.id(ping.node);
+                let asked = scene.names.id(ping.node);
                 said.retain(|word: &Statement| word.claim().is_none_or(|claim| claim.member != asked));
             }
-            said.extend(listen(names, host, &message));
+            said.extend(listen(scene.names, host, &message));
         });
         let claims = || said.iter().filter_map(Statement::claim);
         if let Some(target) = buddy
             && !claims().any(|claim| claim.member == target && matches!(claim.update, Update::Suspect))
         {
             let what = "a ping to a suspect does not say so".into();
-            return place.violation("M13 buddy", names.text(target), what);
+            return place.violation("M13 buddy", scene.names.text(target), what);
         }
         let told = claims().count();
         seen.told_last = (told == said.len()).then_some(hash);
         seen.round = if updates.given { SmallVec::new() } else { std::mem::take(&mut updates.told) };
-        let found = self.rings.on_said(world, place, lies, to, &updates);
-        let found = found.or_else(|| self.rings.on_round(world, place, (&held.view, lies), to, &seen.round));
+        let found = self.rings.on_said(scene, to, &updates);
+        let found = found.or_else(|| self.rings.on_round(scene, &held.view, to, &seen.round));
         if found.is_some() {
             return found;
         }
@@ -133,8 +131,8 @@ impl Packets {
         for word in said {
             let found = match word {
                 Statement::Update(claim) => membership
-                    .says(world, place, names, lies, &claim)
-                    .or_else(|| seen.updates.on_told(place, names, &claim)),
+                    .says(scene, &claim)
+                    .or_else(|| seen.updates.on_told(place, scene.names, &claim)),
                 Statement::Asks(seq) => {
                     self.nacks.asks(place, host, seq);
                     None
@@ -170,17 +168,15 @@ impl Packets {
     /// must be answered.
     pub(super) fn on_arrival<R: Rider>(
         &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        names: &mut Names,
+        scene: &mut Scene<'_, R>,
         seen: &mut HostState,
-        lies: &mut TaintedMembers,
-        (from, payload): (SocketAddr, &[u8]),
+        from: SocketAddr,
+        payload: &[u8],
     ) {
+        let Scene { world, place, .. } = *scene;
         let host = world.host(place.host);
-        let damaged = lies.watch();
-        if damaged {
-            lies.on_arrival(names, host.config(), payload, hash(payload));
+        if scene.lies.watch() {
+            scene.lies.on_arrival(scene.names, host.config(), payload, hash(payload));
         }
         let first = payload.first().copied().and_then(MessageType::from_u8);
         let plain = matches!(first, Some(MessageType::Ping | MessageType::Ack));
@@ -189,8 +185,8 @@ impl Packets {
         }
         let packet = self.sent.on_arrival(place, host, payload, hash(payload));
         // A packet that was damaged or cut off may still have a request in it.
-        if lies.may_alter() || packet.as_ref().is_some_and(|packet| packet.content.asks) {
-            self.nacks.on_arrival(place, host, &mut seen.owed, (from, payload));
+        if scene.lies.may_alter() || packet.as_ref().is_some_and(|packet| packet.content.asks) {
+            self.nacks.on_arrival(place, host, &mut seen.owed, from, payload);
         }
         if let Some(packet) = &packet {
             self.rings.on_reminded(world, place, from, packet);

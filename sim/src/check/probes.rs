@@ -9,6 +9,7 @@ use super::membership;
 use super::names::{NameId, Names};
 use super::peaks::SlidingMax;
 use super::place::CheckContext;
+use super::transition::is_live;
 use crate::hash::{FastHasher, FastMap};
 use crate::host::Host;
 use crate::watch::Violation;
@@ -62,13 +63,12 @@ pub(super) fn on_trace<R>(
     place: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
-    (seen, membership): (&mut HostState, &membership::HostState),
+    seen: &mut HostState,
+    membership: &membership::HostState,
     trace: &Trace,
 ) -> Option<Violation> {
     match &trace.decision {
-        Decision::ProbeStarted { target, seq } => {
-            started(place, host, names, (seen, membership), target, *seq)
-        }
+        Decision::ProbeStarted { target, seq } => started(place, host, names, seen, membership, target, *seq),
         Decision::ExtraProbe { .. } => {
             seen.is_extra = true;
             None
@@ -84,7 +84,7 @@ pub(super) fn on_trace<R>(
             // A time-out longer than the interval ends with it.
             let base = probe.timeout.min(probe.interval);
             let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
-            stretched(place, host, target, "helpers are asked", *since, (least, base))
+            stretched(place, host, target, "helpers are asked", *since, least, base)
         }
         Decision::ProbeEnded { target, seq, result } => {
             let running = seen.running.take();
@@ -99,12 +99,11 @@ pub(super) fn on_trace<R>(
             }
             let probe = &host.config().probe;
             let least = if seen.is_refused { probe.timeout / 5 } else { probe.interval };
-            stretched(place, host, target, "the probe ends", *since, (least, probe.interval))
+            stretched(place, host, target, "the probe ends", *since, least, probe.interval)
         }
         Decision::State { member, before, after, .. } => {
-            let live = |state: &State| matches!(state, State::Alive | State::Suspect);
-            seen.came += u32::from(live(after) && !before.as_ref().is_some_and(live));
-            if !live(after) {
+            seen.came += u32::from(is_live(*after) && !before.is_some_and(is_live));
+            if !is_live(*after) {
                 seen.last.remove(&FastHasher::of(member.as_bytes()));
             }
             None
@@ -127,7 +126,8 @@ fn started<R>(
     place: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
-    (seen, membership): (&mut HostState, &membership::HostState),
+    seen: &mut HostState,
+    membership: &membership::HostState,
     target: &Arc<str>,
     seq: u32,
 ) -> Option<Violation> {
@@ -175,7 +175,8 @@ fn stretched<R>(
     target: &str,
     what: &str,
     since: Time,
-    (least, base): (Duration, Duration),
+    least: Duration,
+    base: Duration,
 ) -> Option<Violation> {
     let (took, most) = (place.local.since(since), base * host.config().awareness.max.max(1));
     let late = took > most + Duration::from_millis(1) && place.was_on_time(host, took);

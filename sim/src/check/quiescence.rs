@@ -34,7 +34,7 @@ pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], lies: bool) -> Resu
         return Err(restless(cluster, "L5 quiescence", living[0], what));
     }
     for (host, before) in living.iter().copied().zip(before) {
-        at_rest(cluster, (host, living), before, lies)?;
+        at_rest(cluster, host, living, before, lies)?;
     }
     // The event comes first: a host that refuses it because of its clock must not have time to set that.
     spread(cluster, living)?;
@@ -81,7 +81,8 @@ fn restless(cluster: &Cluster, invariant: &str, host: HostId, what: String) -> V
 /// Where somebody has lied, tags may be set right late.
 fn at_rest(
     cluster: &Cluster,
-    (host, living): (HostId, &[HostId]),
+    host: HostId,
+    living: &[HostId],
     events_before: usize,
     lies: bool,
 ) -> Result<(), Violation> {
@@ -216,7 +217,7 @@ mod tests {
     fn who_has_news_of_members_to_tell_is_not_at_rest() {
         let mut cluster = Cluster::lan(4).seed(3).start();
         let rest = |cluster: &Cluster| {
-            at_rest(cluster, (0, &[0, 1, 2, 3]), cluster.host(0).events().len(), false)
+            at_rest(cluster, 0, &[0, 1, 2, 3], cluster.host(0).events().len(), false)
                 .map_err(|it| it.invariant)
         };
         assert_eq!(rest(&cluster), Ok(()));

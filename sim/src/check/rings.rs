@@ -8,10 +8,10 @@ use smallvec::SmallVec;
 use tidings_core::{Member, State, Time, View};
 
 use super::heard::SentPacket;
-use super::lies::TaintedMembers;
 use super::liveness::is_peace;
 use super::place::CheckContext;
 use super::recent::ExpiringMap;
+use super::scene::Scene;
 use crate::decode::{AgedUpdate, RingContent};
 use crate::hash::FastHasher;
 use crate::net::HostId;
@@ -88,13 +88,13 @@ impl Rings {
     /// M18: nobody is told twice, and no more than there are rings.
     pub(super) fn on_round<R: Rider>(
         &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        (before, lies): (&View, &TaintedMembers),
+        scene: &Scene<'_, R>,
+        before: &View,
         to: SocketAddr,
         round: &[AgedUpdate],
     ) -> Option<Violation> {
-        if lies.any() {
+        let Scene { world, place, .. } = *scene;
+        if scene.lies.any() {
             // Of two claims that both seem to be the member's own, each is news after the other.
             return None;
         }
@@ -143,16 +143,15 @@ impl Rings {
     /// M19: who is told of updates understands it, and can have what is named.
     pub(super) fn on_said<R: Rider>(
         &self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        lies: &TaintedMembers,
+        scene: &Scene<'_, R>,
         to: SocketAddr,
         said: &RingContent,
     ) -> Option<Violation> {
         // Whoever answers a damaged ping may take its sender for somebody else.
-        if !said.any || lies.any() {
+        if !said.any || scene.lies.any() {
             return None;
         }
+        let Scene { world, place, .. } = *scene;
         let (node, name) = (world.host(place.host).node()?, world.name_at(to));
         let held = node.members().get(&name).filter(|held| held.addr() == to);
         if held.is_some_and(|held| !held.identity().on_rings()) && !is_shared(node.members(), to) {

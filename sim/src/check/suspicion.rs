@@ -36,7 +36,8 @@ impl Suspicion {
         &mut self,
         place: CheckContext<'_>,
         member: &str,
-        (from_id, from): (NameId, &str),
+        from_id: NameId,
+        from: &str,
         confirmations: u32,
         remaining: Duration,
     ) -> Option<Violation> {

@@ -94,7 +94,8 @@ impl Turns {
         place: CheckContext<'_>,
         host: &Host<R>,
         id: NameId,
-        (old, new): (&Member, &Member),
+        old: &Member,
+        new: &Member,
     ) -> Option<Violation> {
         let forgotten = old.state() == State::Forgotten || self.has_forgotten(new.name());
         let found = if forgotten {
@@ -102,7 +103,7 @@ impl Turns {
         } else if old.addr() == new.addr() {
             in_place(place, old, new)
         } else {
-            self.elsewhere(place, host, id, (old, new))
+            self.elsewhere(place, host, id, old, new)
         };
         found.or_else(|| self.stays_left(place, old, new)).or_else(|| self.status(place, old, new))
     }
@@ -116,7 +117,8 @@ impl Turns {
         place: CheckContext<'_>,
         host: &Host<R>,
         id: NameId,
-        (old, new): (&Member, &Member),
+        old: &Member,
+        new: &Member,
     ) -> Option<Violation> {
         let memory = host.config().gossip.to_the_dead;
         let asked = self.silent.get(&id).is_some_and(|(addr, at)| {
@@ -183,7 +185,7 @@ impl Turns {
     }
 }
 
-const fn live(state: State) -> bool {
+pub(super) const fn is_live(state: State) -> bool {
     matches!(state, State::Alive | State::Suspect)
 }
 
@@ -207,7 +209,7 @@ fn in_place(place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Viola
         let what = format!("{:?}, with {tags}, at incarnation {after} as before", new.state());
         return place.violation("M3 precedence", name, what);
     }
-    if !live(old.state()) && live(new.state()) {
+    if !is_live(old.state()) && is_live(new.state()) {
         let what = format!("{:?} at {after} after {:?} at {before}", new.state(), old.state());
         return place.violation("M4 no resurrection", name, what);
     }

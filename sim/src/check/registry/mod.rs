@@ -222,7 +222,8 @@ impl HostState {
             self.view.records().diff(view.records(), |old, new| changes.push((old.cloned(), new.cloned())));
             self.view = view;
         }
-        let scene = records::Scene { place, node, issued, view: &self.view, forgotten: &forgotten, lies };
+        let scene =
+            records::RecordScene { place, node, issued, view: &self.view, forgotten: &forgotten, lies };
         for (old, new) in &changes {
             let found = self.held.changed(&scene, old.as_ref(), new.as_ref());
             let found = found.or_else(|| self.ttls.changed(place, self.last, old.as_ref(), new.as_ref()?));

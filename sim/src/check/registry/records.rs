@@ -22,7 +22,7 @@ pub(super) struct RecordHistory {
 }
 
 /// Where a change is looked at.
-pub(super) struct Scene<'a> {
+pub(super) struct RecordScene<'a> {
     pub(super) place: CheckContext<'a>,
     pub(super) node: &'a Node,
     pub(super) issued: &'a Issued,
@@ -33,7 +33,7 @@ pub(super) struct Scene<'a> {
     pub(super) lies: bool,
 }
 
-impl Scene<'_> {
+impl RecordScene<'_> {
     fn status(&self, member: &str) -> Status {
         self.node.members().get(member).map_or(Status::None, tidings_core::Member::status)
     }
@@ -55,7 +55,7 @@ impl RecordHistory {
 
     pub(super) fn changed(
         &mut self,
-        scene: &Scene<'_>,
+        scene: &RecordScene<'_>,
         old: Option<&Record>,
         new: Option<&Record>,
     ) -> Option<Violation> {
@@ -80,7 +80,7 @@ impl RecordHistory {
         }
     }
 
-    fn came(&self, scene: &Scene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {
+    fn came(&self, scene: &RecordScene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {
         let (place, owner) = (scene.place, &new.key().owner);
         let wrong = |invariant: &str, what: String| place.violation(invariant, owner, what);
         if !scene.lies && !scene.issued.has(new) {
@@ -106,7 +106,7 @@ impl RecordHistory {
             .then(|| wrong("R6 member death", format!("it holds {} of nobody it knows", of(new))))?
     }
 
-    fn went(&mut self, scene: &Scene<'_>, old: &Record) -> Option<Violation> {
+    fn went(&mut self, scene: &RecordScene<'_>, old: &Record) -> Option<Violation> {
         let owner = &old.key().owner;
         let status = scene.status(owner);
         if scene.forgotten.contains(owner) || status == Status::None {
@@ -129,7 +129,7 @@ impl RecordHistory {
     }
 
     /// Members have been forgotten: with them went all that they said.
-    pub(super) fn forgotten(&self, scene: &Scene<'_>) -> Option<Violation> {
+    pub(super) fn forgotten(&self, scene: &RecordScene<'_>) -> Option<Violation> {
         let left = |owner: &&Arc<str>| self.owners.get(*owner).is_some_and(|count| *count > 0);
         let unknown = |owner: &&Arc<str>| scene.status(owner) == Status::None;
         let owner = scene.forgotten.iter().find(|owner| left(owner) && unknown(owner))?;

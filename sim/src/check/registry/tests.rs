@@ -13,7 +13,7 @@ use tidings_core::registry::record::{Body, Key, Kind, Record, Stamp};
 use tidings_core::registry::service::Service;
 use tidings_core::{Status, Time};
 
-use super::records::{RecordHistory, Scene};
+use super::records::{RecordHistory, RecordScene};
 use super::*;
 use crate::cluster::Cluster;
 use crate::registry::Registration;
@@ -90,7 +90,7 @@ impl History {
         let view = RegistryView::of(seed(&self.cluster), self.view.iter().cloned());
         let node = self.cluster.host(0).node().unwrap();
         let (issued, forgotten) = (&self.issued, &self.forgotten);
-        let scene = Scene { place: place("n0", 0), node, issued, view: &view, forgotten, lies: false };
+        let scene = RecordScene { place: place("n0", 0), node, issued, view: &view, forgotten, lies: false };
         let found = self.held.changed(&scene, old, new).or_else(|| self.held.forgotten(&scene));
         found.map(|found| found.invariant)
     }
