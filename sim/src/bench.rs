@@ -1,4 +1,4 @@
-//! How fast the simulator is: named scenarios, timed.
+//! Benchmarks of the simulator itself: named, timed scenarios.
 
 use std::time::{Duration, Instant};
 
@@ -9,16 +9,16 @@ use crate::cluster::Cluster;
 use crate::net::HostId;
 use crate::speed::{Speed, growth, processor_time, resident_bytes};
 
-/// How often a crash is looked at, to see whether all know of it.
+/// Interval of polling whether all members have detected a crash.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// The quiet time is told of in so many parts.
+/// Number of progress reports during the quiet time.
 const SLICES: u32 = 50;
 
 /// A cluster that starts converged, and what happens to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// What it is called on the command line.
+    /// Its name on the command line.
     pub name: &'static str,
     /// Hosts when the run begins.
     pub members: usize,
@@ -26,11 +26,11 @@ pub struct Scenario {
     pub quiet: Duration,
     /// Members that crash together after that; the run goes on until all others agree on it.
     pub crash: usize,
-    /// Virtual time they are given for that.
+    /// Virtual time allowed for that agreement.
     pub within: Duration,
 }
 
-/// Every scenario, by the names it has.
+/// All scenarios.
 pub const SCENARIOS: [Scenario; 5] = [
     quiet("quiet-1000", 1_000, 60),
     quiet("quiet-4000", 4_000, 30),
@@ -44,7 +44,7 @@ const fn quiet(name: &'static str, members: usize, seconds: u64) -> Scenario {
     Scenario { name, members, quiet, crash: 0, within }
 }
 
-/// How a scenario went.
+/// The measurements of a scenario.
 #[derive(Clone, Debug)]
 pub struct Measured {
     /// The quiet time.
@@ -60,7 +60,7 @@ pub struct Measured {
 /// How far a scenario has come.
 #[derive(Clone, Copy, Debug)]
 pub enum Progress<'a> {
-    /// The cluster is there; real time it took.
+    /// The cluster was created, in this wall time.
     Made(Duration),
     /// Virtual time that it has reached.
     At(Time),
@@ -77,7 +77,7 @@ impl Scenario {
         SCENARIOS.into_iter().find(|scenario| scenario.name == name)
     }
 
-    /// Runs it, with all invariants checked if asked for.
+    /// Runs the scenario; with `checked`, under all invariants.
     ///
     /// ```
     /// use std::time::Duration;
@@ -97,8 +97,7 @@ impl Scenario {
         self.measure_telling(seed, checked, &mut |_| {})
     }
 
-    /// As [`measure`](Self::measure), telling how far it has come: of 100,000 members the end is long
-    /// in coming.
+    /// As [`measure`](Self::measure), with progress reports: 100,000 members take a long time.
     ///
     /// # Panics
     /// If an invariant is violated.
@@ -145,7 +144,7 @@ impl Scenario {
     }
 }
 
-/// Does something with a cluster and says how fast that went.
+/// Times an operation on a cluster.
 fn timed(cluster: &mut Cluster, before: Option<u64>, what: impl FnOnce(&mut Cluster)) -> Speed {
     let (wall, virtual_start, inputs) = (Instant::now(), cluster.now(), cluster.tally().inputs);
     let processor = processor_time();
@@ -160,8 +159,7 @@ fn timed(cluster: &mut Cluster, before: Option<u64>, what: impl FnOnce(&mut Clus
     }
 }
 
-/// Runs until every living host holds all of these failed and all others alive; `false`: it did
-/// not come to that in time.
+/// Runs until every running host sees the victims as failed and all others as alive; `false` on time-out.
 fn know(
     cluster: &mut Cluster,
     crashed: &[HostId],

@@ -1,4 +1,4 @@
-//! Which build this is. A seed and a build are all that a run follows from.
+//! Identifies this build. Seed and build determine a run.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -9,8 +9,7 @@ use crate::digest::Digest;
 /// Bytes read at a time.
 const PART: u64 = 1 << 20;
 
-/// The version, and a digest of the program that runs: two builds share it only if they are the
-/// same, byte for byte.
+/// The version and a hash of the running executable. Only byte-identical builds share it.
 #[must_use]
 pub fn id() -> &'static str {
     static ID: OnceLock<String> = OnceLock::new();
@@ -21,7 +20,7 @@ pub fn id() -> &'static str {
     })
 }
 
-/// The file this process was started from. Where a newer build has taken its place, Linux still has it.
+/// The executable of this process. Linux still has it after a newer build has replaced the file.
 fn program() -> io::Result<File> {
     File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))
 }

@@ -1,4 +1,4 @@
-//! What nodes put out, kept so that a test can look at it.
+//! Captures the outputs of nodes for tests.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -12,21 +12,21 @@ use crate::rider::Rider;
 use crate::watch::Observation;
 use crate::world::World;
 
-/// A datagram as its sender put it out. The network may lose, damage or repeat it afterwards.
+/// A datagram as sent. The network may drop, corrupt or duplicate it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
     /// When it was sent, in the world's time.
     pub at: Time,
     /// The sender.
     pub from: HostId,
-    /// The address it was sent to, which may be nobody's.
+    /// The destination, which need not belong to a host.
     pub to: SocketAddr,
     /// Its bytes.
     pub payload: Bytes,
 }
 
 impl<R: Rider> World<R> {
-    /// Keeps every datagram that nodes send from now on.
+    /// Captures every datagram that nodes send from now on.
     ///
     /// ```
     /// use std::time::Duration;
@@ -44,8 +44,7 @@ impl<R: Rider> World<R> {
         })
     }
 
-    /// Keeps what `pick` finds in everything that nodes put out from now on: it is told the time, the
-    /// host and the output.
+    /// Calls `pick` with the time, the host and each output from now on, and collects its results.
     pub fn collect<T: 'static>(
         &mut self,
         pick: impl Fn(Time, HostId, &Output) -> Option<T> + Clone + 'static,

@@ -1,4 +1,4 @@
-//! A host's own idea of time.
+//! A host's local clock.
 
 use std::time::Duration;
 
@@ -6,15 +6,14 @@ use tidings_core::Time;
 
 use crate::rng::SeededRng;
 
-/// A clock that never goes back but may be ahead, run at its own rate, or stand still.
+/// A monotonic clock that may be ahead, drift, or stand still.
 ///
-/// The process of a host sees only this clock; the world sees only its own time. Who sets it back makes
-/// it stand still until it has caught up: that is what a process sees whose system promises that time
-/// never goes back (Rust's `Instant` does), and the core refuses time that does. Only the time of day
-/// goes back at once.
+/// A host's process sees only this clock; the world sees only its own time. A clock that is set back stands
+/// still until it has caught up. That is what a process sees of a monotonic clock such as Rust's `Instant`,
+/// and the core rejects time that goes back. Only the time of day goes back at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clock {
-    /// Whether it was ever touched. Until then it shows the world's time, and is asked at every event.
+    /// Whether it was ever changed. Until then it shows the world's time: a fast path, as every event reads it.
     touched: bool,
     /// A moment of the world, and what the clock showed then.
     since: Time,
@@ -23,16 +22,16 @@ pub struct Clock {
     drift_ppm: i64,
     /// Timers fire only at whole multiples of this (by the world's time); zero: exactly.
     grain: Duration,
-    /// Timers are late by up to this; the draw says by how much.
+    /// Maximum timer delay, and the RNG that draws each delay.
     late: Option<(SeededRng, Duration)>,
     stopped: bool,
-    /// What it still has to make up for since it was set back, in its own time.
+    /// Local time still to catch up since it was set back.
     behind: Duration,
     /// By how much it was ever set back.
     set_back: Duration,
 }
 
-/// No clock is worse than this: half or one and a half times the true rate.
+/// Limits the rate to between half and one and a half times the true one.
 pub(crate) const DRIFT_MAX: i64 = 500_000;
 const MILLION: i128 = 1_000_000;
 
@@ -53,7 +52,7 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// What it shows at a moment of the world.
+    /// Converts world time to local time.
     #[must_use]
     #[inline]
     pub fn local(&self, now: Time) -> Time {
@@ -71,13 +70,13 @@ impl Clock {
         self.grain.is_zero() && self.late.is_none() && self.behind <= self.ran(now)
     }
 
-    /// The time of day, from the start of the run, as the host's system tells it.
+    /// The host's wall-clock time, from the start of the run.
     #[must_use]
     pub fn time_of_day(&self, now: Time) -> Duration {
         now.since(Time::ZERO).saturating_sub(self.set_back)
     }
 
-    /// How far it has run since it was touched last.
+    /// Local time elapsed since the last change.
     fn ran(&self, now: Time) -> Duration {
         if self.stopped {
             return Duration::ZERO;
@@ -90,8 +89,7 @@ impl Clock {
         Duration::from_nanos(ran as u64)
     }
 
-    /// When, in the world, it will show `local` and timers set for that moment fire; `None`: it
-    /// stands still.
+    /// The world time at which a timer set for `local` fires; `None` if the clock is stopped.
     #[must_use]
     #[inline]
     pub fn world(&self, local: Time) -> Option<Time> {
@@ -119,13 +117,13 @@ impl Clock {
             at = Time::from_nanos(at.as_nanos().div_ceil(grain).saturating_mul(grain));
         }
         if let Some((draw, most)) = &self.late {
-            // A function of the timer's time alone: however often it is asked for, it stays the same.
+            // Depends only on the timer's deadline, so repeated calls agree.
             at += draw.part(local.as_nanos()).between(Duration::ZERO, *most);
         }
         Some(at)
     }
 
-    /// Goes forward by a jump.
+    /// Jumps forward.
     pub fn jump(&mut self, now: Time, by: Duration) {
         self.settle(now);
         self.shown += by.saturating_sub(self.behind);
@@ -139,7 +137,7 @@ impl Clock {
         self.set_back += by;
     }
 
-    /// Goes on from what it shows, whether it has caught up or not.
+    /// Resumes from the current reading, even if it has not caught up.
     pub fn go_on(&mut self, now: Time) {
         self.settle(now);
         self.behind = Duration::ZERO;
@@ -157,13 +155,13 @@ impl Clock {
         self.grain = grain;
     }
 
-    /// Timers are late from now on, each by a draw of its own up to `most`; or no longer.
+    /// Delays each timer by a random time up to the given one; `None` ends this.
     pub fn delay_timers(&mut self, late: Option<(SeededRng, Duration)>) {
         self.touched = true;
         self.late = late;
     }
 
-    /// Stands still from now on, or goes on.
+    /// Stops or resumes the clock.
     pub fn stop(&mut self, now: Time, stopped: bool) {
         self.settle(now);
         self.stopped = stopped;

@@ -1,4 +1,4 @@
-//! A running cluster, and the words to tell stories with.
+//! A running cluster, with the API for tests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,29 +33,29 @@ const LOOK: Duration = Duration::from_millis(10);
 /// cluster.eventually(secs(30), |c| c.converged());
 /// ```
 ///
-/// Whatever is asked of it happens at the cluster's present moment; time passes only in
-/// [`run`](Self::run) and [`eventually`](Self::eventually). Two clusters with the same plan and
-/// the same story are equal to the last byte; [`digest`](World::digest) tells.
+/// Every call takes effect at the current virtual time; time passes only in [`run`](Self::run) and
+/// [`eventually`](Self::eventually). The same plan and the same calls give the same run, byte for byte, and
+/// so the same [`digest`](World::digest).
 pub struct Cluster<R: Rider = ()> {
     pub(crate) world: World<R>,
     invariants: Vec<Invariant<R>>,
-    /// Partitions and cuts made by the story.
+    /// Partitions and cuts made by the test.
     cuts: Vec<usize>,
-    /// The story's own pauses, by host.
+    /// Pauses made by the test, by host.
     holds: BTreeMap<HostId, Vec<usize>>,
-    /// What it has done, for a script.
+    /// The test's actions, for export as a script.
     pub(crate) story: ActionLog,
-    /// Runs stop at this moment, whatever was asked for.
+    /// Runs never go past this time.
     pub(crate) end: Option<Time>,
 }
 
-/// A check of the whole cluster by name; says what is wrong, if something is.
+/// A named check of the cluster, which returns a description of any violation.
 struct Invariant<R: Rider> {
     name: String,
     check: Box<dyn Check<R>>,
 }
 
-/// A predicate that goes on checking in a fork.
+/// A predicate that can be cloned into a fork.
 trait Check<R: Rider>: FnMut(&Cluster<R>) -> Option<String> {
     fn fork(&self) -> Box<dyn Check<R>>;
 }
@@ -92,10 +92,10 @@ impl<R: Rider> Cluster<R> {
         }
     }
 
-    /// Lets time pass.
+    /// Advances virtual time.
     ///
     /// # Panics
-    /// If a watcher or an invariant finds something wrong: the message says what.
+    /// If a watcher or an invariant finds a violation. The message describes it.
     #[track_caller]
     pub fn run(&mut self, time: Duration) -> &mut Self {
         if let Err(violation) = self.try_run(time) {
@@ -104,11 +104,11 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Lets time pass, until something is found to be wrong. The invariants of
-    /// [`Cluster::invariant`] are asked whenever a node has handled something.
+    /// Advances virtual time, and stops at a violation. The invariants of [`Cluster::invariant`] are checked
+    /// after each input of a node.
     ///
     /// # Errors
-    /// What is wrong.
+    /// The violation.
     pub fn try_run(&mut self, time: Duration) -> Result<(), Violation> {
         let wanted = self.now() + time;
         let until = self.end.map_or(wanted, |end| end.min(wanted));
@@ -130,8 +130,7 @@ impl<R: Rider> Cluster<R> {
         }
     }
 
-    /// A predicate over the whole cluster that must hold at every event from now on; it says what
-    /// is wrong.
+    /// Adds a predicate that is checked at every event from now on. It returns a description of any violation.
     pub fn invariant(
         &mut self,
         name: impl Into<String>,
@@ -153,7 +152,7 @@ impl<R: Rider> Cluster<R> {
         self.invariants = invariants;
     }
 
-    /// Demands something of the cluster as it is now.
+    /// Asserts a condition on the current state.
     ///
     /// # Panics
     /// If it does not hold.
@@ -163,7 +162,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Runs until something holds, looking every 10 ms; returns how long it took.
+    /// Runs until a condition holds, polling every 10 ms; returns how long it took.
     ///
     /// # Panics
     /// If it does not hold in time.
@@ -178,16 +177,16 @@ impl<R: Rider> Cluster<R> {
         self.now().since(start)
     }
 
-    // What happens to hosts.
+    // Host faults.
 
-    /// Ends a host's process without a word; its machine goes on.
+    /// Kills a host's process; its machine stays up.
     pub fn crash(&mut self, host: HostId) -> &mut Self {
         self.story.crashes(self.now(), host);
         self.world.stop(host, true);
         self
     }
 
-    /// Starts a crashed host afresh; it joins through all hosts that run.
+    /// Restarts a crashed host without state; it joins through all running hosts.
     pub fn restart(&mut self, host: HostId) -> &mut Self {
         self.story.restarts(self.now(), host);
         let remembers = self.host(host).disk.remembers();
@@ -203,7 +202,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Stops a host's process; it finds everything when it goes on.
+    /// Pauses a host's process; its inputs queue up until it resumes.
     pub fn freeze(&mut self, host: HostId) -> &mut Self {
         self.hold(host, FaultKind::Freeze { members: Pick::These(vec![host]) })
     }
@@ -239,13 +238,13 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// A trouble begins now and lasts for a while.
+    /// Starts a fault now, for the given time.
     pub fn trouble(&mut self, lasts: Duration, what: FaultKind) -> &mut Self {
         let at = self.now().since(Time::ZERO);
         self.fault(Fault::new(at, lasts, what))
     }
 
-    // What happens to the network.
+    // Network faults.
 
     /// Splits the network: these hosts against the rest.
     pub fn partition(&mut self, side: &[HostId]) -> &mut Self {
@@ -254,7 +253,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Nothing gets from one host to another any more; the way back stays.
+    /// Blocks the link from one host to another, in that direction only.
     pub fn cut(&mut self, from: HostId, to: HostId) -> &mut Self {
         let links = LinkPick { from: Pick::These(vec![from]), to: Pick::These(vec![to]), both: false };
         let cut = self.world.begin(FaultKind::Block { datagrams: true, streams: true, links });
@@ -275,7 +274,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    /// Ends every partition, cut and loss that the story made.
+    /// Ends every partition, cut and loss that the test made.
     pub fn heal(&mut self) -> &mut Self {
         for fault in std::mem::take(&mut self.cuts) {
             self.world.end_fault(fault);
@@ -283,7 +282,7 @@ impl<R: Rider> Cluster<R> {
         self
     }
 
-    // What applications do.
+    // Application actions.
 
     /// All others join through one host.
     pub fn join_all(&mut self, through: HostId) -> &mut Self {
@@ -310,7 +309,7 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UserEvent { name: name.into(), payload, coalesce: false })
     }
 
-    /// A host asks a query.
+    /// A host sends a query.
     pub fn query(&mut self, host: HostId, params: QueryParams) -> Token {
         let (members, name, relay) = (Pick::These(vec![host]), params.name.clone(), params.relay_factor);
         self.story.does(self.now(), Task::Query { members, name, relay, to: None });
@@ -327,7 +326,7 @@ impl<R: Rider> Cluster<R> {
         self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
     }
 
-    /// Plans that a host comes back in a way of its own.
+    /// Crashes a host, and schedules its restart in the given mode.
     pub fn crash_for(&mut self, host: HostId, time: Duration, comes_back: RestartMode) -> &mut Self {
         let members = Pick::These(vec![host]);
         self.trouble(time, FaultKind::Crash { members, comes_back, rolling: false })
@@ -335,13 +334,12 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider + Clone> Cluster<R> {
-    /// A second cluster that goes on from this one's present moment.
+    /// An independent copy of the cluster in its current state.
     ///
-    /// The two have nothing to do with each other from here on. Given the same story they do the
-    /// same, to the last byte; given different ones they show what the difference makes. All is
-    /// copied: nodes, packets under way, clocks, disks, faults, riders, invariants and watchers.
-    /// The members' views, by far the most of it, are shared until they change, so that a fork
-    /// costs what nodes have beside them: some kilobytes each.
+    /// Given the same calls, both behave the same, byte for byte; given different ones, they show the effect
+    /// of the difference. Everything is copied: nodes, packets in flight, clocks, disks, faults, riders,
+    /// invariants and watchers. Member views, by far the largest part, are copy-on-write, so a fork costs a
+    /// few kilobytes per node.
     ///
     /// Invariants and watchers are cloned; what a closure shares through an `Rc` stays shared.
     ///

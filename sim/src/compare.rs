@@ -1,8 +1,7 @@
 //! Two scripts, or two configurations of one, run with the same seeds: distributions side by side.
 //!
-//! Both meet the same random choices wherever their scripts agree (each fault, piece of work and
-//! node draws from a stream of its own), so the difference is taken seed by seed, and is seen
-//! through less noise than two means have.
+//! Both get the same random choices wherever their scripts agree, since each fault, job and node has its own
+//! RNG stream. So differences are paired by seed, which is less noisy than comparing two means.
 
 use std::fmt;
 
@@ -12,7 +11,7 @@ use crate::report::{Alarm, Crash, News, Recording};
 use crate::run::Outcome;
 use crate::script::Script;
 
-/// Bars of a distribution's picture.
+/// Bins of a histogram.
 const BINS: usize = 16;
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -108,7 +107,7 @@ impl Comparison {
     }
 }
 
-/// A figure with as many digits as it deserves.
+/// Formats a figure with a precision that suits its magnitude.
 fn short(value: f64) -> String {
     match value.abs() {
         size if size >= 100.0 => format!("{value:.0}"),

@@ -1,4 +1,4 @@
-//! What a script need not say: keys that have their default are not written.
+//! Serde helpers that omit default values from scripts.
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()

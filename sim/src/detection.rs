@@ -1,4 +1,4 @@
-//! Measures failure detection: how soon all members hold a failed one failed, and how often a healthy one is held so.
+//! Measures failure detection: the time until all members have detected a failure, and false positives.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use crate::host::Machine;
 use crate::net::{HostId, Latency};
 use crate::rng::{Purpose, SeededRng};
 
-/// A failure that is not known to all after this time counts with it.
+/// Detection times are capped at this.
 const WAIT_MAX: Duration = Duration::from_secs(120);
-/// For so long members are blocked again and again, as in Lifeguard's interval experiment.
+/// Duration of the repeated blocking, as in Lifeguard's interval experiment.
 const BLOCKING_TIME: Duration = Duration::from_secs(120);
 
 /// The cluster of a measurement.

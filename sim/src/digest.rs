@@ -1,11 +1,11 @@
-//! The digest of a run: one number that two runs share only if they did the same.
+//! The digest of a run: a hash that only identical runs share.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
 use tidings_core::{Event, MemberEvent, Output, StreamAction, Time, UserEvent};
 
-/// A running digest. Not meant to withstand malice; two histories collide by chance once in 2^64.
+/// A running hash, not cryptographic. Two histories collide by chance once in 2^64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Digest(u64);
 
@@ -28,14 +28,14 @@ impl Digest {
         self.0
     }
 
-    /// Takes in a number.
+    /// Hashes a number.
     pub const fn word(&mut self, word: u64) {
         let product =
             ((self.0 ^ 0xa076_1d64_78bd_642f) as u128).wrapping_mul((word ^ 0xe703_7ed1_a0b4_28db) as u128);
         self.0 = (product >> 64) as u64 ^ product as u64 ^ self.0.rotate_left(23);
     }
 
-    /// Takes in bytes, and how many there are.
+    /// Hashes bytes, and how many there are.
     pub fn bytes(&mut self, bytes: &[u8]) {
         let (words, rest) = bytes.as_chunks();
         for word in words {
@@ -47,7 +47,7 @@ impl Digest {
         self.word(bytes.len() as u64);
     }
 
-    /// Takes in an address.
+    /// Hashes an address.
     pub fn addr(&mut self, addr: SocketAddr) {
         match addr {
             SocketAddr::V4(v4) => self.word(u64::from(v4.ip().to_bits())),
@@ -59,8 +59,7 @@ impl Digest {
         self.word(u64::from(addr.port()));
     }
 
-    /// Takes in what a host did. How the host explains itself is left out, so that to ask for it
-    /// makes no other history.
+    /// Hashes a host's output. Traces are excluded, so that tracing does not change the digest.
     pub(crate) fn output(&mut self, now: Time, host: usize, output: &Output) {
         if matches!(output, Output::Trace(_)) {
             return;
@@ -89,7 +88,7 @@ impl Digest {
         self.word(u64::from(event.coalesce));
     }
 
-    /// Members and what they send to all are what an application hears of often.
+    /// Fast path: member events and user events are the frequent ones.
     fn members(&mut self, news: &MemberEvent) {
         self.bytes(news.kind.as_str().as_bytes());
         self.word(news.members.len() as u64);
@@ -105,7 +104,7 @@ impl Digest {
         }
     }
 
-    /// Takes in the words of a debug form.
+    /// Hashes the `Debug` form.
     fn debug(&mut self, what: &impl std::fmt::Debug) {
         // Writing to a digest cannot fail.
         let _ = write!(self, "{what:?}");

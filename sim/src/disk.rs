@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use tidings_core::{Persist, PersistId};
 
-/// What a host finds again after a restart.
+/// A host's state that survives a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Disk {
     /// The snapshot as it is on the disk.
@@ -15,15 +15,15 @@ pub struct Disk {
     durable: usize,
     registry: Log,
     rider: Log,
-    /// Older copies of the snapshot and both logs, if they were put aside.
+    /// A backup of the snapshot and both logs.
     aside: Option<[Vec<u8>; 3]>,
-    /// What is there is not what the last process left.
+    /// The content differs from what the last process wrote.
     is_other: bool,
     keyring: Vec<Bytes>,
     full: bool,
 }
 
-/// A log whose writer is told when a write has reached the disk.
+/// A log whose writer is notified when a write is durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Log {
     bytes: Vec<u8>,
@@ -31,7 +31,7 @@ struct Log {
     durable: usize,
     /// Writes that have not reached the disk, oldest first, and how long the log is with them.
     pending: VecDeque<(PersistId, usize)>,
-    /// What was there before a replacement that is one of them.
+    /// The content before a pending replacement.
     before: Option<(PersistId, Vec<u8>)>,
 }
 
@@ -60,7 +60,7 @@ impl Log {
     fn tear(&mut self, share: f64) {
         self.pending.clear();
         match self.before.take() {
-            // A file is put in the place of another as a whole, or not at all.
+            // Replacing a file is atomic.
             Some((_, old)) if share < 0.5 => self.bytes = old,
             Some(_) => {}
             None => {
@@ -71,19 +71,18 @@ impl Log {
         self.durable = self.bytes.len();
     }
 
-    /// The process has ended; what it wrote is with the kernel, which goes on.
+    /// The process has ended; the kernel still flushes its writes.
     fn settle(&mut self) {
         self.tear(1.0);
     }
 
-    /// Of nothing but these bytes.
     fn of(bytes: Vec<u8>) -> Self {
         Log { durable: bytes.len(), bytes, ..Log::default() }
     }
 }
 
 impl Disk {
-    /// Does what the node asks for.
+    /// Performs a write of the node.
     ///
     /// # Errors
     /// The disk is full.
@@ -111,7 +110,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Does what the rider asks for.
+    /// Performs a write of the rider.
     ///
     /// # Errors
     /// The disk is full.
@@ -143,28 +142,28 @@ impl Disk {
         &self.registry.bytes
     }
 
-    /// Whether there is anything to go on with.
+    /// Whether there is any state to restore.
     #[must_use]
     pub fn remembers(&self) -> bool {
         !self.snapshot.is_empty() || !self.registry.bytes.is_empty()
     }
 
-    /// Whether what a process is about to find is not what the last one left.
+    /// Whether the content differs from what the last process wrote.
     pub(crate) const fn is_other(&self) -> bool {
         self.is_other
     }
 
-    /// A process has found what is there, or is going to overwrite it.
+    /// Cleared once a process has read the content, or is going to overwrite it.
     pub(crate) const fn set_other(&mut self, other: bool) {
         self.is_other = other;
     }
 
-    /// The node is told that a write of its log has reached the disk.
+    /// Marks a write of the node's log as durable.
     pub(crate) fn synced(&mut self, id: PersistId) {
         self.registry.synced(id);
     }
 
-    /// The rider is told that a write of its log has reached the disk.
+    /// Marks a write of the rider's log as durable.
     pub(crate) fn synced_rider(&mut self, id: PersistId) {
         self.rider.synced(id);
     }
@@ -195,13 +194,13 @@ impl Disk {
         *self = Disk { full: self.full, is_other: true, ..Disk::default() };
     }
 
-    /// Puts the snapshot and the logs aside as they were when they were half as long.
+    /// Backs up the first half of the snapshot and of the logs.
     pub fn put_aside(&mut self) {
         let half = |bytes: &[u8]| bytes[..bytes.len() / 2].to_vec();
         self.aside = Some([half(&self.snapshot), half(&self.registry.bytes), half(&self.rider.bytes)]);
     }
 
-    /// Brings back what was put aside, as from an old backup.
+    /// Restores that backup.
     pub fn bring_back(&mut self) {
         if let Some([snapshot, registry, rider]) = self.aside.take() {
             self.durable = snapshot.len();

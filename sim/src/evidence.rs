@@ -1,8 +1,6 @@
-//! The packets behind a violation: the last that its members sent each other, or in which one of
-//! them hears or tells of another, in words.
+//! The packets behind a violation: the last ones that its members exchanged, or sent or received about each other.
 //!
-//! A run does not pay for it. Once something was found wrong, the same seed is run again with
-//! somebody who writes down.
+//! A normal run does not pay for this. After a violation, the same seed is run again with a recorder.
 
 use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
@@ -56,23 +54,23 @@ struct Stream {
     decoder: StreamDecoder,
 }
 
-/// Writes down the packets that concern some members.
+/// Records the packets that concern some members.
 #[derive(Debug, Default)]
 struct Recorder {
     members: Vec<String>,
     decoder: Decoder,
     streams: HashMap<(HostId, StreamId), Stream>,
     packets: VecDeque<Packet>,
-    /// The violation has been seen: what comes now is too late to matter.
+    /// The violation has occurred; later packets are irrelevant.
     over: bool,
 }
 
-/// What is written down of a run, to be read when it is over.
+/// The recorded packets, read after the run.
 #[derive(Debug)]
 pub(crate) struct Log(Rc<RefCell<Recorder>>);
 
 impl Log {
-    /// Writes down the packets of these members from now on.
+    /// Records the packets of these members from now on.
     pub(crate) fn of(members: &[String], world: &mut World) -> Log {
         let recorder = Recorder { members: members.to_vec(), ..Recorder::default() };
         let log = Rc::new(RefCell::new(recorder));
@@ -95,7 +93,7 @@ impl Recorder {
         if self.over {
             return;
         }
-        // The checker that finds a violation looks first, at the very observation that is written down last.
+        // The checker runs first, so the observation that violates is the last one recorded.
         self.over = !world.violations().is_empty();
         match observed {
             Observation::Output(Output::Datagram { to, payload }) => self.on_sent(world, host, *to, payload),
@@ -196,8 +194,8 @@ impl Recorder {
         }
     }
 
-    /// Keeps a packet if it goes from one of the members to another, or one of them is told of
-    /// another, or tells of it. Of a single member, everything is kept.
+    /// Stores a packet between two of the members, or one that a member sends or receives about another. With
+    /// a single member, stores all its packets.
     fn keep(&mut self, packet: Packet, words: &[String]) {
         let members = &self.members;
         let ends = [&packet.from, &packet.to];
@@ -239,7 +237,7 @@ mod tests {
         names.iter().map(|name| (*name).to_owned()).collect()
     }
 
-    /// What is written down about two members of six while one that was down comes back.
+    /// The packets recorded for two of six members while a crashed one restarts.
     fn story(edit: impl Fn(&mut Config)) -> Vec<String> {
         let mut cluster = Cluster::lan(6).seed(3).configure(|_, config| edit(config)).start();
         cluster.crash(4);

@@ -1,4 +1,4 @@
-//! What a failing story tells, and stories told with many seeds.
+//! Failure reports of tests, and running a test with many seeds.
 
 use std::cell::Cell;
 use std::fmt::Write as _;
@@ -16,14 +16,14 @@ const SEED: &str = "TIDINGS_SIM_SEED";
 const SEEDS: &str = "TIDINGS_SIM_SEEDS";
 
 thread_local! {
-    /// The seed that [`each_seed`] has come to.
+    /// The current seed of [`each_seed`].
     static PRESENT: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-/// Tells a story once with each seed.
+/// Runs a test once per seed.
 ///
-/// When one fails, the message names its seed and how to tell the story with that seed alone: with
-/// `TIDINGS_SIM_SEED=17` in the environment. `TIDINGS_SIM_SEEDS=0..10000` is for the night.
+/// A failure names its seed and how to rerun that seed alone: with `TIDINGS_SIM_SEED=17` in the environment.
+/// `TIDINGS_SIM_SEEDS=0..10000` suits nightly runs.
 ///
 /// ```
 /// use std::time::Duration;
@@ -36,7 +36,7 @@ thread_local! {
 /// ```
 ///
 /// # Panics
-/// If the story does, or one of the variables does not say what it should.
+/// If the test panics, or one of the variables is malformed.
 pub fn each_seed(seeds: Range<u64>, mut story: impl FnMut(u64)) {
     let variable = |name: &str| std::env::var(name).ok();
     let seeds = chosen(seeds, variable(SEED).as_deref(), variable(SEEDS).as_deref());
@@ -47,7 +47,7 @@ pub fn each_seed(seeds: Range<u64>, mut story: impl FnMut(u64)) {
     }
 }
 
-/// The seeds that the environment asks for, else the test's own.
+/// The seeds set in the environment, or else the test's own.
 fn chosen(seeds: Range<u64>, one: Option<&str>, some: Option<&str>) -> Result<Range<u64>, String> {
     if let Some(text) = one {
         let seed: u64 = text.parse().map_err(|_| format!("{SEED}={text}: allowed is a whole number"))?;
@@ -61,7 +61,7 @@ fn chosen(seeds: Range<u64>, one: Option<&str>, some: Option<&str>) -> Result<Ra
     }
 }
 
-/// A story being told with a seed; says so if it ends in a panic.
+/// Prints the seed if the test panics.
 struct Telling {
     seed: u64,
     before: Option<u64>,
@@ -76,7 +76,7 @@ impl Drop for Telling {
     }
 }
 
-/// The command that tells the present test's story again.
+/// The command that reruns the current test.
 fn replay(seed: u64) -> String {
     let here = thread::current();
     let test = here.name().filter(|name| *name != "main").map(|name| format!(" {name} -- --exact"));
@@ -85,7 +85,7 @@ fn replay(seed: u64) -> String {
 }
 
 impl<R: Rider> Cluster<R> {
-    /// Everything one needs to see a failure again.
+    /// A report with everything needed to reproduce a failure.
     pub(crate) fn failure(&self, what: &str, at: Time, members: &[String]) -> String {
         let members = if members.is_empty() { "all".to_owned() } else { members.join(", ") };
         let (script, left_out) = self.script();
@@ -105,7 +105,7 @@ impl<R: Rider> Cluster<R> {
         text
     }
 
-    /// As [`failure`](Self::failure), now, with those who disagree.
+    /// As [`failure`](Self::failure), at the current time and with the members that disagree.
     pub(crate) fn failure_now(&self, what: &str) -> String {
         match self.agreement() {
             Ok(()) => self.failure(&format!("{what}; all hosts agree"), self.now(), &[]),

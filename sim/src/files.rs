@@ -1,4 +1,4 @@
-//! Words for files that cannot be read or written.
+//! Error messages for files that cannot be read or written.
 
 use std::io;
 use std::path::Path;

@@ -1,9 +1,8 @@
-//! A fast hash for tables that are looked up at every event and hold nothing an enemy chose.
+//! A fast hash for tables on the hot path whose keys no attacker chooses.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A table by this hash.
 pub(crate) type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FastHasher>>;
 
 /// Multiplies and folds each word.
@@ -67,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    /// Of 65,536 places, 10,000 balls thrown at random hit 9,300.
+    /// Of 65,536 slots, 10,000 balls thrown at random hit 9,300.
     fn spreads<T: Hash>(key: impl Fn(usize) -> T) {
         let hasher = BuildHasherDefault::<FastHasher>::default();
         for shift in [0, 24, 48] {

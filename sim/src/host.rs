@@ -16,7 +16,7 @@ use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::net::stream::StreamName;
 
-/// What a process takes in, with bytes of its own so that it can wait.
+/// An input of a process. It owns its bytes, so that it can be queued.
 #[derive(Clone, Debug)]
 pub(crate) enum HostInput {
     Datagram {
@@ -57,7 +57,7 @@ pub(crate) enum HostInput {
         token: Token,
         result: Result<(), String>,
     },
-    /// The socket takes nothing any more, or takes datagrams again.
+    /// The socket stops or resumes accepting datagrams.
     Stalled(bool),
     /// The process ends by its own decision.
     Stop,
@@ -74,7 +74,7 @@ pub(crate) enum StreamInput {
 }
 
 impl HostInput {
-    /// As the node takes it; `None`: it is for the rider.
+    /// Converts it for the node; `None` if it is for the rider.
     pub(crate) fn as_input(&self) -> Option<Input<'_>> {
         Some(match self {
             Self::Datagram { from, payload } => Input::Datagram { from: *from, payload },
@@ -129,13 +129,13 @@ impl StreamInput {
 /// What the kernel charges a datagram in a socket's buffer for, beside its bytes.
 const BUFFER_OVERHEAD: usize = 768;
 
-/// How a machine is able to work.
+/// The resource limits of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Machine {
     /// Bytes of received datagrams that may wait (768 bytes of overhead each counted in); more are
     /// dropped. 208 KiB is Linux's default.
     pub socket_buffer: usize,
-    /// Packets a sending task has in hand while the process's I/O is blocked; more are dropped.
+    /// Packets that a sending task buffers while the process's I/O is blocked; more are dropped.
     pub blocked_sends: usize,
     /// Time the processor takes for each input; zero: none.
     pub service: Duration,
@@ -148,8 +148,8 @@ impl Default for Machine {
 }
 
 /// One machine of the cluster.
-// What each event asks for comes first, side by side, and next to the node's own: of thousands of machines,
-// each is out of the processor's cache when its turn comes.
+// The fields that every event reads come first, next to the node's: with thousands of hosts, each access
+// starts with a cache miss.
 #[repr(C)]
 #[derive(Clone, Debug)]
 pub struct Host<R = ()> {
@@ -160,17 +160,17 @@ pub struct Host<R = ()> {
     /// Faults that block its I/O.
     pub(crate) blocked: u32,
     pub(crate) busy_until: Time,
-    /// Messages sent so far in all lives: the index of the next one's luck.
+    /// Messages sent across restarts: the RNG index of the next one.
     pub(crate) sent: u64,
     pub(crate) node: Option<Node>,
     pub(crate) config: Arc<Config>,
-    /// The user's own state machine, if there is one; made anew with each life.
+    /// The user's state machine, recreated at each restart.
     pub(crate) rider: R,
     pub(crate) life: u32,
-    /// Its process found its past on the disk.
+    /// Its process restored state from the disk.
     pub(crate) restored: bool,
     pub(crate) disk: Disk,
-    /// Bytes that its socket's buffer takes at most by each fault that makes it smaller.
+    /// The socket buffer limit in bytes of each fault that lowers it.
     pub(crate) cramped: Vec<usize>,
     pub(crate) resuming: bool,
     inbox: VecDeque<HostInput>,
@@ -182,9 +182,9 @@ pub struct Host<R = ()> {
     pub(crate) accepted: u64,
     pub(crate) events: Vec<(Time, Event)>,
     pub(crate) replies: HashMap<Token, (Time, Result<Reply, CommandError>)>,
-    /// Services whose probes find them ill.
+    /// Services whose health probes fail.
     pub(crate) ill: BTreeSet<String>,
-    /// Probes begun in all lives: the index of the next one's luck.
+    /// Health probes started across restarts: the RNG index of the next one.
     pub(crate) probes: u64,
     /// Datagrams dropped because the socket's buffer was full.
     pub(crate) overflowed: u64,
@@ -192,7 +192,7 @@ pub struct Host<R = ()> {
     pub(crate) eased: Option<Time>,
     /// Until when its clock was wrong last; [`Time::MAX`]: it still is.
     pub(crate) clock_wrong_until: Option<Time>,
-    /// Whether the machine answers at all; without power, not even its kernel says no.
+    /// Without power, the machine does not even refuse connections.
     pub(crate) powered: bool,
 }
 
@@ -271,7 +271,7 @@ impl<R> Host<R> {
         self.life
     }
 
-    /// What its application was told, in order; empty when the cluster does not keep events.
+    /// The events delivered to its application, in order; empty if the cluster does not store events.
     #[must_use]
     pub fn events(&self) -> &[(Time, Event)] {
         &self.events
@@ -289,7 +289,7 @@ impl<R> Host<R> {
         &self.clock
     }
 
-    /// Whether its process is stopped by a fault, or is short of I/O or of time.
+    /// Whether a fault freezes its process, blocks its I/O or slows it.
     #[must_use]
     pub fn is_hampered(&self) -> bool {
         self.frozen > 0 || self.blocked > 0 || self.machine.service > Duration::ZERO
@@ -308,7 +308,7 @@ impl<R> Host<R> {
         self.clock_wrong_until.is_some_and(|until| until >= time)
     }
 
-    /// Whether its process takes in at once whatever reaches it now, and has time for more.
+    /// Whether its process handles an input at once, and is then ready for more.
     pub(crate) fn is_free(&self, now: Time) -> bool {
         self.node.is_some()
             && self.frozen == 0
@@ -329,7 +329,7 @@ impl<R> Host<R> {
             || !self.inbox.is_empty() && self.machine.service > Duration::ZERO
     }
 
-    /// Lets something wait, unless its buffer is full: then it is given back.
+    /// Queues an input, or returns it if the buffer is full.
     pub(crate) fn wait(&mut self, input: HostInput) -> Option<HostInput> {
         if let Some(bytes) = input.buffered() {
             let room = self.cramped.iter().copied().fold(self.machine.socket_buffer, usize::min);
@@ -343,7 +343,7 @@ impl<R> Host<R> {
         None
     }
 
-    /// The next thing that waited and may be handled now.
+    /// The next queued input that may be handled now.
     pub(crate) fn next_waiting(&mut self, now: Time) -> Option<HostInput> {
         if self.frozen > 0 || self.busy_until > now {
             return None;
@@ -357,7 +357,7 @@ impl<R> Host<R> {
         Some(input)
     }
 
-    /// Whether the process is to hear of this: it may have closed the stream while it was under way.
+    /// Whether to deliver a stream event: the process may have closed the stream meanwhile.
     pub(crate) fn hears(&mut self, name: StreamName, event: &StreamInput) -> bool {
         match event {
             StreamInput::Failed(_) => self.streams.remove(&name).is_some(),
@@ -374,7 +374,7 @@ impl<R> Host<R> {
         }
     }
 
-    /// What the process leaves behind when it ends.
+    /// Clears the state of a process that has ended.
     pub(crate) fn clear(&mut self) {
         self.node = None;
         self.inbox.clear();

@@ -1,14 +1,14 @@
 //! A deterministic simulator of whole Tidings clusters.
 //!
-//! It drives the very [`Node`](tidings_core::Node) that the agent runs: a thousand of them in one
-//! thread, in virtual time, on a network that loses, delays, repeats and damages, on machines
-//! that crash, freeze and lose power. One seed tells everything that happens, to the last byte.
+//! It drives the same [`Node`](tidings_core::Node) that the agent runs: a thousand of them in one thread, in
+//! virtual time, on a network that drops, delays, duplicates and corrupts packets, on machines that crash,
+//! freeze and lose power. One RNG seed determines the run, byte for byte.
 //!
-//! # Build a cluster, run it, ask anybody anything
+//! # Building, running and inspecting a cluster
 //!
-//! A [`Plan`] says what a cluster is; [`Plan::start`] makes it. Its nodes know each other from the
-//! first moment, unless it is told that they start [alone](Plan::alone). Time passes only in
-//! [`run`](Cluster::run) and [`eventually`](Cluster::eventually), and costs next to nothing.
+//! A [`Plan`] describes a cluster; [`Plan::start`] creates it. Its nodes start converged, unless they are set
+//! to start [alone](Plan::alone). Time passes only in [`run`](Cluster::run) and
+//! [`eventually`](Cluster::eventually), and costs almost nothing.
 //!
 //! ```
 //! use std::time::Duration;
@@ -32,37 +32,37 @@
 //! assert_eq!(node.view().len(), 5);
 //! ```
 //!
-//! # Break things; demand now, and demand soon
+//! # Fault injection and assertions
 //!
 //! ```
 //! use std::time::Duration;
 //! use tidings_core::{MemberEventKind, Status};
-//! use tidings_sim::{Cluster, Pick, Trouble};
+//! use tidings_sim::{Cluster, FaultKind, Pick};
 //!
 //! let secs = Duration::from_secs;
 //! let mut cluster = Cluster::lan(5).seed(7).start();
 //!
-//! // One host hears nothing for a while, and is missed.
+//! // One host is partitioned, and is declared failed.
 //! cluster.run(secs(5)).partition(&[4]);
 //! cluster.eventually(secs(60), |c| c.status(0, 4) == Some(Status::Failed));
 //!
-//! // Nobody has to do anything for the two sides to find each other again.
+//! // The two sides reconnect without an operator.
 //! cluster.heal();
 //! cluster.eventually(secs(90), |c| c.converged());
 //! cluster.assert(|c| !c.heard(0, MemberEventKind::Join, 4).is_empty());
 //!
-//! // Every fault of a script can be had in a story too.
-//! cluster.trouble(secs(20), Trouble::SlowCpu { members: Pick::Random(1), service: secs(1) / 50, queue_bytes: None });
+//! // Every fault of a script is available in tests too.
+//! cluster.trouble(secs(20), FaultKind::SlowCpu { members: Pick::Random(1), service: secs(1) / 50, queue_bytes: None });
 //! cluster.loss(0.1).run(secs(20)).heal();
 //! cluster.eventually(secs(60), |c| c.converged());
 //! ```
 //!
 //! # In your tests, with many seeds
 //!
-//! [`each_seed`] tells a story once with each seed. A failure names seed, virtual time, the members
-//! that disagree, what each holds of each, the command that tells this one story again
-//! (`TIDINGS_SIM_SEED=17 cargo test NAME`), and the story as a [`Script`], to be shrunk and traced
-//! by the command line. `TIDINGS_SIM_SEEDS=0..10000` in the environment is for the night.
+//! [`each_seed`] runs a test once per seed. A failure reports the seed, the virtual time, the members that
+//! disagree, their views, the command that reproduces it (`TIDINGS_SIM_SEED=17 cargo test NAME`), and the
+//! test as a [`Script`] that the command line can shrink and trace. Set `TIDINGS_SIM_SEEDS=0..10000` for
+//! nightly runs.
 //!
 //! ```
 //! use std::time::Duration;
@@ -83,9 +83,8 @@
 //!
 //! # Invariants: the protocol's and your own
 //!
-//! [`Checks`] hold a run to the invariants that the protocol promises, at every event. Your own
-//! look at the whole cluster whenever a node has handled something ([`Cluster::invariant`]), or at
-//! each packet and decision as it happens ([`Watch`]).
+//! [`Checks`] verifies the protocol's invariants at every event. Your own can inspect the cluster after each
+//! input of a node ([`Cluster::invariant`]), or observe each packet and decision ([`Watch`]).
 //!
 //! ```
 //! use std::time::Duration;
@@ -106,7 +105,7 @@
 //! assert_eq!(wrong.invariant, "most members are alive");
 //! ```
 //!
-//! # Work
+//! # Workloads
 //!
 //! ```
 //! use std::time::Duration;
@@ -122,9 +121,9 @@
 //!
 //! # Scripts
 //!
-//! A run as text: written by hand, drawn from a seed ([`Script::expand`]), recorded from a story
-//! ([`Cluster::script`]), edited, replayed. Each fault draws from a stream of its own, so that one
-//! that is taken away changes nothing about the luck of the others.
+//! A script is a run as text: written by hand, generated from a seed ([`Script::expand`]) or recorded from a
+//! test ([`Cluster::script`]). Each fault has its own RNG stream, so removing one does not change the random
+//! choices of the others.
 //!
 //! ```
 //! use tidings_core::Time;
@@ -145,14 +144,14 @@
 //! assert_eq!(recorded.fault.len(), 3);
 //! assert_eq!(run::run(&recorded, 11).digest, outcome.digest);
 //!
-//! // The cluster as it was at a moment, to be asked anything.
+//! // The cluster at a given time, for inspection.
 //! let (cluster, violation) = run::stop_at(&script, 11, Time::from_nanos(12_500_000_000));
 //! assert_eq!((cluster.hosts().len(), violation), (6, None));
 //! assert!(shrink(&script, 11, 10).is_none(), "nothing fails that could be made smaller");
 //! # Ok::<(), String>(())
 //! ```
 //!
-//! # What else could have happened
+//! # Forking a run
 //!
 //! ```
 //! use std::time::Duration;
@@ -168,19 +167,19 @@
 //!
 //! # Your own state machine
 //!
-//! What an application builds on membership (leaders, shards, replicas) is where the bugs are. A
-//! [`Rider`] is a state machine of yours on each node: it hears the node's events, gives it
-//! commands, and sends messages to its like through the same faults. `examples/rider.rs` finds in
-//! virtual minutes why the first living member makes no leader.
+//! Most bugs are in what an application builds on membership: leaders, shards, replicas. A [`Rider`] is your
+//! state machine on each node. It receives the node's events, issues commands, and sends messages to other
+//! riders through the same faults. `examples/rider.rs` shows in virtual minutes why electing the first live
+//! member is unsafe.
 //!
 //! # The parts
 //!
-//! * [`Plan`] says what a cluster is, [`Cluster`] has the words of a story, [`World`] is the event
-//!   loop below it.
+//! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, [`World`] is the event loop below it.
 //! * [`Fault`] and [`Work`] are what a script plans.
-//! * [`Watch`] sees everything that happens; [`report::Recorder`] makes pictures of it, and
-//!   [`statistics`] sums many runs up.
-//! * [`Queue`] orders what is to happen, [`SeededRng`] makes all random choices.
+//! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many.
+//! * [`Queue`] orders pending events, [`SeededRng`] makes all random choices.
+//!
+//! Modules that are hidden from this documentation are made for the command line, and may change with any version.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
@@ -275,7 +274,7 @@ pub use crate::world::{Disagreement, Start, Tally, Watch, World};
 #[deprecated(note = "it is called `Observation`")]
 pub type Sight<'a> = Observation<'a>;
 
-/// The README's code is tried with the tests.
+/// The README's code runs as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct ReadMe;

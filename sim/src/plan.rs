@@ -1,4 +1,4 @@
-//! What a cluster is before it starts.
+//! The builder of clusters.
 
 use std::time::Duration;
 
@@ -12,13 +12,12 @@ use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
 use crate::world::{Start, World};
 
-/// Above so many hosts, events are not kept unless asked for.
+/// Above this many hosts, events are stored only on request.
 const KEEP_EVENTS_MAX: usize = 2000;
 
-/// What a cluster is to be; [`Plan::start`] makes it.
+/// Describes a cluster; [`Plan::start`] creates it.
 ///
-/// Unless said otherwise its nodes know each other from the first moment, as if they had joined
-/// long ago.
+/// By default the nodes start converged, as if they had joined long ago.
 #[must_use = "a plan does nothing until it is started"]
 pub struct Plan<R: Rider = ()> {
     pub(crate) configs: Vec<Config>,
@@ -34,7 +33,7 @@ pub struct Plan<R: Rider = ()> {
     rider: Box<dyn Fn(HostId) -> R>,
 }
 
-/// The stream that says whom each host knows at first, apart from those of variants.
+/// The RNG stream that selects each host's initial members; distinct from those of variants.
 const KNOWN_STREAM: u64 = u64::MAX - 1;
 
 impl Cluster<()> {
@@ -68,7 +67,7 @@ impl Plan<()> {
         }
     }
 
-    /// Puts a state machine of your own on each host; `make` is called for each life of a host.
+    /// Puts your own state machine on each host; `make` is called at each start of its process.
     pub fn riding<R: Rider>(self, make: impl Fn(HostId) -> R + 'static) -> Plan<R> {
         let Plan {
             configs,
@@ -101,7 +100,7 @@ impl Plan<()> {
 }
 
 impl<R: Rider> Plan<R> {
-    /// The seed of everything random; 1 unless said otherwise.
+    /// Sets the RNG seed; default: 1.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
         self
@@ -113,7 +112,7 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Changes the configuration of each host, told by its number. The hash seed is the cluster's.
+    /// Edits the configuration of each host, given its number. The hash seed is the cluster's.
     pub fn configure(mut self, mut edit: impl FnMut(HostId, &mut Config)) -> Self {
         for (host, config) in self.configs.iter_mut().enumerate() {
             edit(host, config);
@@ -127,7 +126,7 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Puts each host in a zone, told by its number.
+    /// Assigns each host to a zone, given its number.
     pub fn zones(mut self, zone: impl FnMut(HostId) -> u32) -> Self {
         self.zone_of = (0..self.configs.len()).map(zone).collect();
         self
@@ -139,25 +138,24 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// How able the machines are.
+    /// Sets the resource limits of the machines.
     pub fn machine(mut self, machine: Machine) -> Self {
         self.machine = machine;
         self
     }
 
-    /// Whether every host's events are kept to be asked for; by default up to 2,000 hosts.
+    /// Whether to store every host's events for inspection; by default up to 2,000 hosts.
     pub fn keep_events(mut self, keep: bool) -> Self {
         self.keep_events = Some(keep);
         self
     }
 
-    /// Nodes trace their decisions, for those who watch.
+    /// Makes nodes trace their decisions, for watchers.
     pub fn traced(self) -> Self {
         self.configure(|_, config| config.trace = true)
     }
 
-    /// All hosts keep a registry, and have registrations written to their disks before they are
-    /// confirmed.
+    /// Enables the registry on all hosts. Registrations are durable before they are confirmed.
     pub fn registry(self) -> Self {
         self.configure(|_, config| RegistrySettings::default().apply(config))
     }
@@ -168,8 +166,8 @@ impl<R: Rider> Plan<R> {
         self
     }
 
-    /// Each host knows, from the first moment, only this share of the others, drawn by itself; and in any
-    /// case the next one, so that nobody is cut off who could not be found.
+    /// Each host initially knows only this random share of the others, and always the next one, so that all
+    /// are reachable.
     pub(crate) fn knowing(mut self, share: f64) -> Self {
         self.known = Some(share);
         self

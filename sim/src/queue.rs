@@ -1,17 +1,17 @@
-//! The queue of what is to happen: a hierarchical wheel with a sorted front.
+//! The event queue: a hierarchical timing wheel with a sorted front.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Buckets of a level. A bucket of one level covers a whole turn of the level below.
+/// Buckets per level. One bucket covers a full rotation of the level below.
 const BUCKETS: usize = 1 << BUCKET_BITS;
 const BUCKET_BITS: u32 = 10;
 /// Width of a bucket of the lowest level, in nanoseconds and as a shift: 65.5 µs.
 const FINE_BITS: u32 = 16;
-/// Levels: their turns take 67 ms, 69 s and 20 h.
+/// Their rotations take 67 ms, 69 s and 20 h.
 const LEVELS: usize = 3;
 
-/// Emptied buckets whose memory is kept, and the entries for which one of them has room at most.
+/// Maximum number of empty buckets cached for reuse, and their maximum capacity.
 const SPARE_MAX: usize = BUCKETS;
 const SPARE_ENTRIES_MAX: usize = 256;
 
@@ -75,7 +75,7 @@ impl<T> Level<T> {
         std::mem::take(&mut self.buckets[bucket])
     }
 
-    /// The first bucket from `from` on, in this turn, that is not empty.
+    /// The first non-empty bucket at or after `from` in this rotation.
     fn first(&self, from: usize) -> Option<usize> {
         let mut word = from / 64;
         let mut bits = self.full.get(word)? & (u64::MAX << (from % 64));
@@ -89,10 +89,9 @@ impl<T> Level<T> {
 
 /// Events ordered by time, then by the order in which they were pushed.
 ///
-/// Pushing and popping cost a constant number of moves, whatever is pending: an event lies
-/// unsorted in a bucket of the level that tells its time from now, moves down as its time comes
-/// near, and is sorted with the few that share its finest bucket. Nothing may be pushed before
-/// what was popped last.
+/// Push and pop take a constant number of moves, however many events are pending. An event lies unsorted in a
+/// bucket of the level that matches its distance from now, moves down as its time nears, and is sorted with
+/// the few in its finest bucket. Nothing may be pushed before the last popped event.
 ///
 /// ```
 /// let mut queue = tidings_sim::Queue::new();
@@ -154,7 +153,7 @@ impl<T> Queue<T> {
         self.len == 0
     }
 
-    /// Something is to happen at `at` nanoseconds (or now, if that has passed).
+    /// Schedules an event at `at` nanoseconds, or now if that has passed.
     pub fn push(&mut self, at: u64, what: T) {
         let order = self.pushed;
         self.pushed += 1;
@@ -172,7 +171,7 @@ impl<T> Queue<T> {
         if tick <= self.tick {
             return self.fresh.push(Reverse(entry));
         }
-        // The highest bit in which the two differ tells the level whose turn they share.
+        // The highest differing bit gives the level whose rotation they share.
         let level = (63 - (tick ^ self.tick).leading_zeros()) / BUCKET_BITS;
         match self.levels.get_mut(level as usize) {
             Some(wheel) => wheel.push(bucket(tick, level), entry, &mut self.spare),
@@ -235,7 +234,7 @@ impl<T> Queue<T> {
         true
     }
 
-    /// Puts what a bucket held where it belongs now.
+    /// Redistributes the entries of a bucket.
     fn spread(&mut self, mut entries: Vec<Entry<T>>) {
         if entries.iter().all(|entry| entry.at >> FINE_BITS == self.tick) {
             entries.sort_unstable_by_key(|entry| Reverse(entry.rank()));

@@ -1,4 +1,4 @@
-//! A story as a script, so that a test that fails can be handed on: replayed, shrunk, explained.
+//! Exports a test as a script, so that a failure can be replayed, shrunk and explained.
 
 use std::any::TypeId;
 use std::time::Duration;
@@ -14,11 +14,10 @@ use crate::script::{NetSettings, Script, Settings};
 use crate::workload::Work;
 
 impl<R: Rider> Cluster<R> {
-    /// The story so far as a script for the command line, and what the script leaves out.
+    /// The test so far as a script for the command line, and a list of what the script omits.
     ///
-    /// It has the cluster, every fault, and what the words of [`Cluster`] had applications do, each
-    /// at its time. What was asked of the [`World`](crate::World) below it is not recorded. A
-    /// script's hosts have riders of no kind.
+    /// It contains the cluster, every fault, and the application actions made through [`Cluster`], each with
+    /// its time. Direct calls to the [`World`](crate::World) are not recorded. Scripts have no riders.
     ///
     /// ```
     /// use std::time::Duration;
@@ -44,7 +43,7 @@ impl<R: Rider> Cluster<R> {
         let mut fault: Vec<Fault> = self.faults().cloned().collect();
         fault.extend(story.crashes.iter().map(|(_, fault)| fault.clone()));
         for lasts in fault.iter_mut().filter_map(|fault| fault.lasts.as_mut()) {
-            // What was undone at once did happen.
+            // A fault that was undone at once still happened.
             *lasts = (*lasts).max(Duration::from_nanos(1));
         }
         let mut work: Vec<Work> = self.works().cloned().collect();
@@ -85,7 +84,7 @@ impl<R: Rider> Cluster<R> {
         Some(RegistrySettings { members, durable, check_failures: failures, check_losses: losses })
     }
 
-    /// How the configuration differs from the LAN profile; `None`: in ways that scripts cannot say.
+    /// How the configuration differs from the LAN profile; `None`: in ways that scripts cannot express.
     fn settings(&self) -> Option<Settings> {
         let config = self.hosts().first()?.config();
         let lan = Config::lan("n0", address(0));

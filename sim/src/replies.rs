@@ -1,4 +1,4 @@
-//! What applications hear: replies to commands, queries, and the answers to their own.
+//! What applications receive: replies to commands, queries, and query responses.
 
 use std::time::Duration;
 
@@ -50,24 +50,24 @@ impl<R: Rider> Cluster<R> {
     }
 }
 
-/// What has come back for a query.
+/// The acks and responses of a query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answers {
-    /// Who has acknowledged it, by name, in order of arrival.
+    /// The members that acknowledged it, in order of arrival.
     pub acks: Vec<String>,
-    /// Who has answered what, in order of arrival.
+    /// The responses with their senders, in order of arrival.
     pub responses: Vec<(String, Bytes)>,
     /// How long the query was open; `None`: it still is.
     pub done: Option<Duration>,
 }
 
 impl<R: Rider> World<R> {
-    /// Forgets what applications were told until now. What is asked about events counts from here.
+    /// Clears the stored events of all hosts, so that later inspection sees only new ones.
     pub fn forget_events(&mut self) {
         (0..self.hosts().len()).for_each(|host| self.host_mut(host).events.clear());
     }
 
-    /// The queries of a name that a host's application was told.
+    /// The queries of this name that were delivered at a host.
     #[must_use]
     pub fn queries(&self, host: HostId, name: &str) -> Vec<QueryId> {
         let queries = self.host(host).events().iter().filter_map(|(_, event)| match event {
@@ -77,7 +77,7 @@ impl<R: Rider> World<R> {
         queries.collect()
     }
 
-    /// What has come back for a query that a host asked.
+    /// The acks and responses of a query that a host sent.
     #[must_use]
     pub fn answers(&self, host: HostId, query: QueryId) -> Answers {
         let mut answers = Answers::default();

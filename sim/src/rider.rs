@@ -6,18 +6,18 @@ use bytes::Bytes;
 use tidings_core::requests::{RequestEvent, RequestId};
 use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, StreamEvent, Time, Token};
 
-/// Something that happened to a rider.
+/// An input of a rider.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum RiderInput<'a> {
-    /// The process has started; the node may know nobody yet.
+    /// The process has started; the node may not know any member yet.
     Started {
-        /// What riders of this host have kept on its disk; empty at first.
+        /// What earlier riders of this host stored on its disk; empty at first.
         kept: &'a [u8],
     },
     /// The moment of [`Rider::poll_timeout`] has come.
     Timeout,
-    /// The node has news for its application.
+    /// The node delivers an event.
     Event(&'a Event),
     /// A command of the rider was answered.
     Reply {
@@ -26,15 +26,14 @@ pub enum RiderInput<'a> {
         /// The reply, or why the command was refused.
         result: &'a Result<Reply, CommandError>,
     },
-    /// The node has news of a request to another member, or of one: of all that this rider asked, and of those that
-    /// others ask of it.
+    /// An event of a request between members: one that this rider sent, or an incoming one.
     Request {
         /// The request.
         id: RequestId,
         /// What has happened.
         news: &'a RequestEvent,
     },
-    /// A write has reached the disk, and outlives a loss of power; or it failed.
+    /// A write is durable, or has failed.
     Persisted {
         /// As given with the write.
         token: Token,
@@ -48,32 +47,31 @@ pub enum RiderInput<'a> {
         /// Its bytes.
         payload: &'a [u8],
     },
-    /// Something happened to a stream. Whoever is dialled learns the address of the node that the
-    /// dialler rides on.
+    /// A stream event. The accepting side learns the address of the dialler's node.
     Stream {
         /// The stream that this is about.
         id: RiderStream,
-        /// What, as a node is told it.
+        /// The event, as a node would receive it.
         event: StreamEvent<'a>,
     },
 }
 
-/// A stream between two riders, as the one at this end calls it.
+/// The local ID of a stream between two riders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RiderStream {
-    /// Dialled by this rider, under a number of its own that names no other stream of its life.
+    /// Dialled by this rider, with a number that it chooses and never reuses until a restart.
     Dialled(u64),
     /// Dialled by another rider; numbered by the simulator.
     Accepted(u64),
 }
 
-/// Something a rider wants.
+/// An action that a rider requests.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum RiderOutput {
-    /// Have the node do something.
+    /// Send a command to the node.
     Command {
-        /// Found again in the reply. Riders and stories number their tokens apart.
+        /// Returned in the reply. Riders and tests have separate token spaces.
         token: Token,
         /// The command for the node.
         command: Command,
@@ -86,29 +84,29 @@ pub enum RiderOutput {
         /// The bytes to send.
         payload: Bytes,
     },
-    /// Dial the rider of another node, and talk to it: ordered and whole, or broken off. As for a node,
-    /// nothing is heard of a stream any more that has failed or that this end has closed.
+    /// Dial or use a stream to another node's rider. Data arrives complete and in order, or the stream fails.
+    /// As for a node, a stream has no more events once it has failed or this end has closed it.
     Stream {
-        /// Which one. To dial under a number that is in use is a panic.
+        /// The stream. Dialling with a number that is in use panics.
         id: RiderStream,
-        /// What to do, as a node asks for it.
+        /// The action, as a node would request it.
         action: StreamAction,
     },
-    /// Write to the host's disk. Until that is said to be done, a loss of power may leave any part of it;
-    /// of a replacement all or nothing.
+    /// Write to the host's disk. Until the write is confirmed, a power loss may leave any part of it; a
+    /// replacement is atomic.
     Persist {
-        /// Found again in the answer.
+        /// Returned in the confirmation.
         token: Token,
         /// The bytes to write.
         bytes: Bytes,
-        /// In place of all that was kept, not behind it.
+        /// Replace the stored bytes instead of appending.
         replace: bool,
     },
 }
 
-/// A state machine that rides on a node, in the style of the node itself: inputs in, outputs out,
-/// nothing else touched. Each life of a host has a new one, which is handed what the last one kept on the
-/// host's disk: replicated logs and elections can be tested over crashes, torn writes and old backups.
+/// An application's state machine on a node, without I/O like the node itself. Each start of a host creates a
+/// new one, which gets what its predecessor stored on the host's disk. So replicated logs and elections can
+/// be tested against crashes, torn writes and old backups.
 ///
 /// `()` is the rider that does nothing.
 ///
@@ -142,13 +140,13 @@ pub enum RiderOutput {
 /// assert!((0..4).all(|host| cluster.host(host).rider().0 == 4));
 /// ```
 pub trait Rider: Sized + 'static {
-    /// Takes in one thing that happened. `now` is the host's own time, `node` the node as it is.
+    /// Handles one input. `now` is the host's local time.
     fn handle_input(&mut self, now: Time, node: &Node, input: RiderInput<'_>);
 
-    /// The next thing to do.
+    /// Returns the next output.
     fn poll_output(&mut self) -> Option<RiderOutput>;
 
-    /// When to come back, on the host's own clock; `None`: not at all.
+    /// The next deadline in the host's local time, if any.
     fn poll_timeout(&self) -> Option<Time>;
 }
 

@@ -1,12 +1,12 @@
-//! Random numbers that depend on what they are for, and on nothing else.
+//! Independent RNG streams, derived from the seed and a purpose.
 
 use std::time::Duration;
 
-/// What a stream of numbers is drawn for. Streams of different purposes have nothing in common.
+/// What an RNG stream is for. Streams of different purposes are independent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u64)]
 pub enum Purpose {
-    /// The seed of a node, by host and life.
+    /// The seed of a node, by host and restart count.
     Node = 1,
     /// How long a message takes, by sender.
     Latency = 2,
@@ -22,7 +22,7 @@ pub enum Purpose {
     Views = 7,
     /// The members whose settings differ.
     Settings = 8,
-    /// How probes of services fare, by host.
+    /// Results of health probes, by host.
     Checks = 9,
 }
 
@@ -66,7 +66,7 @@ impl SeededRng {
         SeededRng { key: scramble(key ^ index.wrapping_mul(0xd6e8_feb8_6659_fd93)), drawn: 0 }
     }
 
-    /// A stream of its own for one part of what this stream is for.
+    /// An independent substream.
     #[must_use]
     pub const fn part(&self, index: u64) -> Self {
         SeededRng {
@@ -103,7 +103,7 @@ impl SeededRng {
         unit(self.u64())
     }
 
-    /// Whether something of this probability happens.
+    /// Returns `true` with this probability.
     pub fn chance(&mut self, probability: f64) -> bool {
         self.unit() < probability
     }

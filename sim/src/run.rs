@@ -1,4 +1,4 @@
-//! One run of a script: the time of faults, a quiet phase, and what must hold in the end.
+//! One run of a script: the fault phase, a quiet phase, and the final checks.
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
@@ -20,17 +20,17 @@ use crate::speed::{Speed, growth, resident_bytes};
 use crate::watch::Violation;
 use crate::world::Disagreement;
 
-/// Others through whom somebody who is alone joins again.
+/// Number of members through which an isolated host rejoins.
 const CONTACTS: usize = 3;
-/// How long somebody who is still alone waits until it asks again, as agents do.
+/// Interval at which an isolated host retries its join, as agents do.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// How a run went.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// The seed of the run.
     pub seed: u64,
-    /// What was wrong, if something was.
+    /// The violation, if any.
     pub violation: Option<Violation>,
     /// The last packets that concern the members of the violation, a line each.
     pub packets: Vec<String>,
@@ -109,15 +109,13 @@ impl Outcome {
     }
 }
 
-/// Runs a script with a seed. What it leaves to the seed is drawn from it. If something is wrong,
-/// it runs a second time, to write down the packets.
+/// Runs a script, with its random parts drawn from the seed. After a violation it runs again, to record the packets.
 #[must_use]
 pub fn run(script: &Script, seed: u64) -> Outcome {
     run_watched(script, seed, |_| {}, |_| {})
 }
 
-/// Runs a script with a seed and watches one invariant alone: what else is wrong is passed over, as far as
-/// the run can go on. What is found of that invariant.
+/// Runs a script, and returns the violation of one invariant. Others are ignored as long as the run can continue.
 #[cfg(feature = "testing")]
 #[must_use]
 pub fn run_for(script: &Script, seed: u64, invariant: &'static str) -> Option<Violation> {
@@ -128,8 +126,8 @@ pub fn run_for(script: &Script, seed: u64, invariant: &'static str) -> Option<Vi
     run_once(script, seed, watch, |_| {}).violation.filter(|found| found.invariant == invariant)
 }
 
-/// As [`run`], with somebody watching: `before` is handed the cluster before anything happens, to
-/// have its watchers look, and `after` when all is over. The run is the same as without them.
+/// As [`run`], with hooks: `before` gets the cluster before the first event, to attach watchers, and `after`
+/// gets it at the end. The run is the same as without them.
 #[must_use]
 pub fn run_watched(
     script: &Script,
@@ -144,13 +142,13 @@ pub fn run_watched(
     outcome
 }
 
-/// The last packets that concern the members of what is wrong with a seed.
+/// The last packets that concern the members of a violation.
 fn packets_of(script: &Script, seed: u64, violation: &Violation) -> Vec<String> {
     let mut log = None;
     let record = |cluster: &mut Cluster| log = Some(Log::of(&violation.members, &mut cluster.world));
     match run_once(script, seed, record, |_| {}).violation {
         Some(again) if again == *violation => log.map(|log| log.lines()).unwrap_or_default(),
-        // M17 does not hold either; packets of another story would only confuse.
+        // M17 is violated too; packets of a different run would mislead.
         Some(again) => vec![format!("unknown: run again, the seed broke {again}")],
         None => vec!["unknown: run again, the seed broke nothing".into()],
     }
@@ -193,16 +191,15 @@ pub(crate) fn run_once(
     }
 }
 
-/// What is wrong when a run panicked.
+/// Converts a panic into a violation.
 fn broke_down(cluster: &Cluster, panicked: &dyn Any) -> Violation {
     let text = panicked.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panicked.downcast_ref::<&str>().copied()).unwrap_or("without a word");
     Violation { invariant: "panic".into(), at: cluster.now(), members: Vec::new(), what: text.to_owned() }
 }
 
-/// Runs a script with a seed up to a moment, to look at the cluster as it is when all that happens until
-/// then has happened. The cluster can be asked anything, and [forked](Cluster::fork) to see what else could
-/// have happened. The second is what was wrong by then, if something was.
+/// Runs a script up to and including a time. Returns the cluster, to inspect or [fork](Cluster::fork), and
+/// any violation until then.
 #[must_use]
 pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Violation>) {
     let script = script.expand(seed);
@@ -213,12 +210,13 @@ pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Viola
     (cluster, violation.filter(|found| !found.is_end()))
 }
 
-/// Faults, peace, agreement, silence. From the last fault until all agreed, if there was one.
+/// Runs all phases: faults, healing, convergence, quiescence. Returns the time from the last fault, if any,
+/// to convergence.
 fn whole(cluster: &mut Cluster, script: &Script) -> Result<Option<Duration>, Violation> {
     let apart = !script.converged && script.seeds > 1;
     let mut healed = Healed { core: None, lies: script.has_lies(), apart, agreed: None };
     let (start, fault_over) = (cluster.now(), last_fault_over(script));
-    // Among a chosen core only peace brings agreement.
+    // A chosen core can converge only after it is healed.
     let watched = fault_over.filter(|_| script.core.is_none()).unwrap_or(script.time);
     cluster.try_run(watched)?;
     healed.pass(cluster, script.time - watched)?;
@@ -227,7 +225,7 @@ fn whole(cluster: &mut Cluster, script: &Script) -> Result<Option<Duration>, Vio
         None => cluster.end_faults(),
     }
     cluster.end_work();
-    // A leave or a restart that is under way comes to its end.
+    // Lets pending leaves and restarts finish.
     healed.pass(cluster, Duration::from_secs(20))?;
     if script.core.as_ref().is_some_and(|core| matches!(core.others, Fate::Deaf | Fate::Mixed)) {
         healed.pass(cluster, exhaustion(cluster))?;
@@ -246,7 +244,7 @@ fn last_fault_over(script: &Script) -> Option<Duration> {
     script.fault.iter().map(over).max()
 }
 
-/// Packets that are to come again, do so after their fault is over.
+/// How long after their fault replayed packets may arrive.
 fn aftermath(script: &Script) -> Duration {
     let longest = script.fault.iter().map(|fault| match &fault.what {
         FaultKind::Replay { until, .. } => *until,
@@ -255,8 +253,8 @@ fn aftermath(script: &Script) -> Duration {
     longest.max().unwrap_or_default()
 }
 
-/// How long a member that hears nothing goes on accusing those of the core, until it holds all of them
-/// dead: a probe of each at the slowest, and the longest suspicion.
+/// How long a member that receives nothing accuses the core's members before it sees all as dead: the slowest
+/// probe of each, plus the longest suspicion.
 fn exhaustion(cluster: &Cluster) -> Duration {
     let n = cluster.hosts().len();
     let scale = libm::log10(n as f64).max(1.0);
@@ -287,9 +285,9 @@ impl Healed {
         living
     }
 
-    /// As agents that retry their join do: whoever came back, or is alone, asks some others for
-    /// the way in, who have been there longest. (Those who came back may know each other alone.) All
-    /// others must find each other by themselves, if anybody ever told them of each other.
+    /// Retries joins as agents do: each restarted or isolated host joins through some of the oldest members,
+    /// since restarted ones may know only each other. All other hosts that ever knew each other must
+    /// reconnect by themselves.
     fn rejoin(&self, cluster: &mut Cluster) {
         let came_back = |cluster: &Cluster, host| cluster.host(host).life() > 0;
         self.join(cluster, |cluster, host| {
@@ -340,7 +338,7 @@ impl Healed {
                 return Err(self.violation(cluster, &wrong, within));
             }
             if waited >= retry {
-                // When hundreds join at once, those who are asked turn some away.
+                // When hundreds join at once, the contacts reject some.
                 self.join(cluster, has_nobody);
                 retry = waited + RETRY;
             }
@@ -367,20 +365,20 @@ impl Healed {
         Violation { invariant: invariant.into(), at: cluster.now(), members, what }
     }
 
-    /// L2: they stay equal, and nothing happens any more, but what is asked for.
+    /// L2: the views stay equal, and nothing happens unless requested.
     fn silence(&self, cluster: &mut Cluster) -> Result<(), Violation> {
         cluster.try_run(SETTLE)?;
         let living = self.living(cluster);
         if let Err(wrong) = self.agreement_on_members(cluster) {
             return Err(self.violation(cluster, &wrong, SETTLE));
         }
-        // A TTL may have ended a moment ago, and not everybody been told.
+        // A TTL may have just expired, and the update may still be spreading.
         self.agree(cluster, SETTLE)?;
         quiescence::last(cluster, &living, self.lies)
     }
 }
 
-/// When to look for agreement again: comparing all with all costs a good part of a long wait.
+/// The pause before the next convergence check. Comparing all views takes much of a long wait.
 const fn look_again(waited: Duration) -> Duration {
     if waited.as_nanos() < SETTLE.as_nanos() { LOOK } else { Duration::from_secs(5) }
 }

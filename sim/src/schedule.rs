@@ -1,4 +1,4 @@
-//! What is to happen in a world, in the order of virtual time.
+//! The pending events of a world, ordered by virtual time.
 
 use bytes::Bytes;
 use tidings_core::Time;
@@ -9,8 +9,7 @@ use crate::net::stream::Part;
 use crate::queue::Queue;
 use crate::ties::{Cause, Ties};
 
-/// What the simulator does at a moment of virtual time. Hosts, faults and work go by number, in 32 bits:
-/// of these events there are millions.
+/// An event of the simulator. Hosts, faults and jobs are 32-bit numbers, since there are millions of events.
 #[derive(Clone, Debug)]
 pub(crate) enum SimEvent {
     /// A datagram arrives at a machine, for its node or its rider.
@@ -39,11 +38,11 @@ pub(crate) enum SimEvent {
         side: u8,
         part: Box<Part>,
     },
-    /// Something on the way ends a connection.
+    /// The network resets a connection.
     Cut {
         connection: u64,
     },
-    /// A process takes something in, unless its host has begun another life meanwhile.
+    /// A process receives an input, unless its host has restarted meanwhile.
     Input {
         host: u32,
         life: u32,
@@ -53,7 +52,7 @@ pub(crate) enum SimEvent {
     FaultEnds(u32),
     /// A fault that acts over time does its next step.
     FaultStep(u32, u32),
-    /// A host starts again, unless it has begun another life meanwhile, and joins through `contacts`.
+    /// A host restarts and joins through `contacts`, unless it has restarted meanwhile.
     Restart {
         host: u32,
         life: u32,
@@ -68,7 +67,7 @@ pub(crate) enum SimEvent {
 pub(crate) struct Schedule {
     now: Time,
     queue: Queue<SimEvent>,
-    /// Draws the order of events of the same time; absent: they come in the order of their making.
+    /// Shuffles simultaneous events; without it they run in order of creation.
     ties: Option<Ties>,
 }
 

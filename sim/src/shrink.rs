@@ -1,10 +1,9 @@
 //! Shrinking: the smallest script with which a seed still breaks the same invariant.
 //!
-//! What is tried, again and again until nothing helps: to end the faults' time at the violation; to
-//! leave out faults, work and variants, halves first; to leave out the chosen core, zones, delays,
-//! the join storm and single settings; fewer members; fewer lies; faults that strike fewer and are
-//! shorter; work that is done less often; and everything sooner, and at round times. The quiet phase stays as long as
-//! it was, or whoever does not agree at once would break L2 convergence.
+//! These steps repeat until none helps: end the fault phase at the violation; drop faults, work and variants,
+//! halves first; drop the core, zones, delays, the join storm and single settings; use fewer members and
+//! kinds of forgery; shorten faults and reduce their targets; repeat work less often; move everything earlier
+//! and to round times. The quiet phase is never shortened, or slow convergence would violate L2.
 
 mod parts;
 
@@ -29,8 +28,8 @@ pub struct Shrunk {
     pub runs: u32,
 }
 
-/// Takes away faults, work, settings, time and members as long as the named invariant is still
-/// broken, in at most `runs_max` runs. `None`: the seed breaks none.
+/// Removes faults, work, settings, time and members while the same invariant is still violated, in at most
+/// `runs_max` runs. `None` if the seed violates none.
 #[must_use]
 pub fn shrink(script: &Script, seed: u64, runs_max: u32) -> Option<Shrunk> {
     shrink_watched(script, seed, runs_max, |_| {})
@@ -74,7 +73,7 @@ pub fn shrink_watched(
     before: impl Fn(&mut Cluster),
 ) -> Option<Shrunk> {
     let mut best = script.expand(seed);
-    // What is left keeps its luck when others are taken away.
+    // The remaining parts get the same random draws when others are removed.
     best.number_streams();
     let found = run_once(&best, seed, &before, |_| {}).violation?;
     let mut shrinker = Shrinker { seed, before, found, best, tried: HashSet::new(), runs: 1, runs_max };
@@ -153,7 +152,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
         helped
     }
 
-    /// What makes a script remarkable as a whole.
+    /// Removes script-wide options.
     fn plainer(&mut self) -> bool {
         let mut helped = self.attempt(|script| script.core = None);
         helped |= self.attempt(|script| script.shuffle_ties = false);
@@ -166,7 +165,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
         helped
     }
 
-    /// The fewest members, by halves: nearly always, more of them fail as well.
+    /// Bisects the cluster size: larger clusters nearly always fail too.
     fn fewer_members(&mut self) -> bool {
         let all = self.best.members;
         let mut fewest = self.best.most_named().map_or(2, |host| host + 1).max(2);
@@ -196,7 +195,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
         helped
     }
 
-    /// Less time: up to the violation, whose past stays what it was; else less and less.
+    /// Ends the run at the violation, which leaves its history unchanged, or else ever earlier.
     fn less_time(&mut self) -> bool {
         let happened = self.found.at.since(Time::ZERO);
         let ends = Duration::from_secs(happened.as_secs() + 1);
@@ -210,7 +209,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
         helped
     }
 
-    /// The time before anything happens is left out, most of it.
+    /// Removes most of the initial idle time.
     fn sooner(&mut self) -> bool {
         let at =
             self.best.fault.iter().map(|fault| fault.at).chain(self.best.work.iter().map(|work| work.at));

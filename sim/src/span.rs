@@ -19,7 +19,7 @@ const UNITS: [(&str, u64); 6] = [
 /// Reads a duration.
 ///
 /// # Errors
-/// What is wrong with it and what is allowed.
+/// If the text is no duration. The message shows what is allowed.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let wrong = || format!("`{text}` is no duration: a number and one of h, m, s, ms, us, ns, as in `1.5s`");
     let digits = text.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?;
@@ -28,7 +28,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     decimal(number.trim(), *nanos).map(Duration::from_nanos).ok_or_else(wrong)
 }
 
-/// So many units of this size: exactly, which a floating number would not be for long times.
+/// Multiplies a decimal number by a unit exactly; a float would round long times.
 fn decimal(number: &str, size: u64) -> Option<u64> {
     let (whole, part) = number.split_once('.').unwrap_or((number, ""));
     let digits: u128 = format!("{whole}{part}").parse().ok()?;

@@ -11,8 +11,7 @@ pub struct Speed {
     pub virtual_time: Duration,
     /// Real time that passed.
     pub wall_time: Duration,
-    /// Processor time the thread had of it, which is what counts on a machine that others use too;
-    /// `None`: the system does not tell.
+    /// CPU time of the thread, which is what counts on a shared machine; `None` if unavailable.
     pub processor_time: Option<Duration>,
     /// Inputs that nodes were handed: datagrams, what happens to streams, time-outs, commands.
     pub inputs: u64,
@@ -80,7 +79,7 @@ impl fmt::Display for Speed {
     }
 }
 
-/// Memory of this process that is in use now, where the system tells (Linux).
+/// Memory of this process that is in use now, where available (Linux).
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
@@ -89,14 +88,14 @@ pub fn resident_bytes() -> Option<u64> {
     Some(1024 * kib)
 }
 
-/// Processor time of this thread so far, where the system tells (Linux).
+/// Processor time of this thread so far, where available (Linux).
 #[must_use]
 pub fn processor_time() -> Option<Duration> {
     let stat = fs::read_to_string("/proc/thread-self/schedstat").ok()?;
     Some(Duration::from_nanos(stat.split_whitespace().next()?.parse().ok()?))
 }
 
-/// Bytes by which this process has grown since it used `before`; `None`: the system does not tell.
+/// Bytes by which this process has grown since it used `before`; `None` if unavailable.
 #[must_use]
 pub fn growth(before: Option<u64>) -> Option<u64> {
     resident_bytes().zip(before).map(|(after, before)| after.saturating_sub(before))

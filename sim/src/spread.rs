@@ -1,4 +1,4 @@
-//! How news spreads: copies, bytes and time, on a network that loses datagrams.
+//! Measures dissemination on a lossy network: copies, bytes and time.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -16,10 +16,10 @@ use crate::world::World;
 const HEADERS: u64 = 28;
 /// The network between the members, one way.
 const LATENCY: (Duration, Duration) = (Duration::from_micros(200), Duration::from_micros(700));
-/// What is not known after this was missed.
+/// An event that takes longer counts as missed.
 const LATE: Duration = Duration::from_secs(2);
 
-/// What a cluster tells itself, and how it may.
+/// The parameters of a dissemination measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
     /// Members.
@@ -30,15 +30,15 @@ pub struct Spread {
     pub events: usize,
     /// The time between them.
     pub every: Duration,
-    /// The share of the members that crashes, once the events are told.
+    /// The share of the members that crashes after the events.
     pub crash: f64,
-    /// Whether members are told on [rings](tidings_core::config::Gossip::rings).
+    /// Whether members gossip on [rings](tidings_core::config::Gossip::rings).
     pub rings: bool,
     /// The share of members that do not know of rings.
     pub old: f64,
 }
 
-/// How it went.
+/// The results of a measurement.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spreading {
     /// Copies of an event that a member received.
@@ -189,7 +189,6 @@ impl Spread {
     }
 }
 
-/// Who knows of a crash.
 #[derive(Clone, Copy, Debug)]
 struct DetectionTimes {
     /// When the first member declared it.

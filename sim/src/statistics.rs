@@ -1,5 +1,5 @@
-//! Figures over many seeds: how long detection, spread and convergence take, how often somebody is
-//! wrongly declared failed, and what it costs, each with its doubt.
+//! Statistics over many seeds, with confidence intervals: detection, dissemination and convergence times,
+//! false positives and traffic.
 
 use std::fmt;
 
@@ -58,11 +58,10 @@ pub struct Figure {
     pub quantiles: Vec<Bounded>,
 }
 
-/// A number and the bounds it lies between with 95 % confidence. `None`: there are too few samples
-/// to say.
+/// A number with its 95 % confidence interval. `None`: too few samples.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Bounded {
-    /// Of which share of the samples it is the upper end; `None` for a mean.
+    /// The level of the quantile; `None` for a mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<f64>,
     /// The measured value; absent: there were no samples.
@@ -86,8 +85,8 @@ impl Bounded {
 }
 
 impl Statistics {
-    /// Takes in a run. Crashes of members that came back before anybody missed them, and events
-    /// that did not reach everybody within a minute, have no time and do not count.
+    /// Adds a run. Crashes undetected before the restart, and events that did not reach all members within a
+    /// minute, have no time and are not counted.
     pub fn add(&mut self, outcome: &Outcome, recording: &Recording) {
         let [first, full, events, agreement, alarms, datagrams] = &mut self.samples;
         first.extend(recording.crashes.iter().filter_map(|crash| crash.first).map(|time| time.as_secs_f64()));

@@ -1,4 +1,4 @@
-//! Many that join at once.
+//! Join storms.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
 use crate::world::World;
 
-/// The stream that says when each host joins, apart from those of planned work.
+/// The RNG stream of the join times; distinct from those of jobs.
 const MOMENTS: u64 = u64::MAX;
 
 impl<R: Rider> Cluster<R> {

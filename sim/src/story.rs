@@ -1,4 +1,4 @@
-//! What a story has done beside its faults, in the words of a script.
+//! Logs a test's actions other than faults, for export as a script.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::faults::{Fault, FaultKind, Pick, RestartMode};
 use crate::net::HostId;
 use crate::workload::{Task, Work};
 
-/// What a story is, and what it has done by hand.
+/// The setup and actions of a test.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ActionLog {
     /// The hosts started alone, and whether they joined through the first at once.
@@ -17,7 +17,7 @@ pub(crate) struct ActionLog {
     pub(crate) shuffle_ties: bool,
     pub(crate) crashes: Vec<(HostId, Fault)>,
     pub(crate) work: Vec<Work>,
-    /// What scripts have no words for.
+    /// What scripts cannot express.
     pub(crate) beyond: BTreeSet<&'static str>,
 }
 

@@ -1,11 +1,11 @@
-//! Which random stream a part of a script draws from if it does not say so.
+//! Default RNG streams of the parts of a script.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
-/// The stream of the first thing of this kind that happens at `at`. It does not depend on what else
-/// the script has, so that taking one fault away changes nothing about what the others draw.
+/// The stream of the first part of this kind at `at`. It is independent of the rest of the script, so
+/// removing one fault does not change what the others draw.
 pub(crate) fn usual(what: &impl Serialize, at: Duration) -> u64 {
     // FNV-1a: short, and the same for ever. 32 bits are easier to copy than 64.
     let kind = kind(what);
@@ -16,15 +16,15 @@ pub(crate) fn usual(what: &impl Serialize, at: Duration) -> u64 {
     hash >> 32
 }
 
-/// The stream of something whose usual one others may have: the first from there on that is free.
+/// The first free stream from the default one on.
 pub(crate) fn own(usual: u64, taken: &[u64]) -> u64 {
     (usual..).find(|stream| !taken.contains(stream)).unwrap_or(usual)
 }
 
-/// Parts of a script of one sort: the usual stream of each, and what the script says.
+/// The default stream and the configured one, for each part of one kind.
 pub(crate) type Parts<'s> = Vec<(u64, &'s mut Option<u64>)>;
 
-/// Says what went without saying, so that it stays whatever becomes of the others.
+/// Makes default streams explicit, so that changes to other parts cannot move them.
 pub(crate) fn tell(parts: Parts<'_>) {
     let mut taken = Vec::new();
     for (usual, stream) in parts {
@@ -32,7 +32,7 @@ pub(crate) fn tell(parts: Parts<'_>) {
     }
 }
 
-/// Leaves out what goes without saying.
+/// Omits streams that equal their default.
 pub(crate) fn omit(parts: Parts<'_>) {
     let mut taken = Vec::new();
     for (usual, stream) in parts {
@@ -42,7 +42,7 @@ pub(crate) fn omit(parts: Parts<'_>) {
     }
 }
 
-/// The key that says which fault, task or latency it is.
+/// The key that names the kind of a fault, task or latency.
 pub(crate) fn kind(value: &impl Serialize) -> String {
     let value = serde_json::to_value(value).unwrap_or_default();
     value.as_object().and_then(|map| map.keys().next().cloned()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! In which order events of the same time come, where that is left to chance.
+//! Random order of simultaneous events.
 
 use crate::hash::FastMap;
 use crate::rng::SeededRng;
@@ -13,9 +13,8 @@ pub(crate) enum Cause {
     Work(u64),
 }
 
-/// Draws each event's place among those of its time, from what causes it and how much that has
-/// caused before: so nobody's events change their places because another has more of them, or a
-/// fault is taken away that did nothing.
+/// Draws each event's rank among simultaneous ones from its cause and that cause's event count. So ranks do
+/// not change when another cause has more events, or a fault without effect is removed.
 #[derive(Clone, Debug)]
 pub(crate) struct Ties {
     draw: SeededRng,
@@ -27,7 +26,7 @@ impl Ties {
         Ties { draw, caused: FastMap::default() }
     }
 
-    /// The place of the next event of this cause.
+    /// The rank of the next event of this cause.
     pub(crate) fn place(&mut self, cause: Cause) -> u64 {
         let caused = self.caused.entry(cause).or_default();
         *caused += 1;

@@ -1,4 +1,4 @@
-//! What hosts send, on its way through the network.
+//! Carries datagrams and streams through the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ const REJECT_TIME: Duration = Duration::from_micros(500);
 pub(crate) struct Traffic {
     pub(crate) net: Net,
     connections: Connections,
-    /// By the condition that holds them.
+    /// By the link fault that delays them.
     held: BTreeMap<ConditionId, Vec<DelayedDatagram>>,
 }
 
@@ -41,7 +41,7 @@ struct DelayedDatagram {
 #[derive(Debug)]
 pub(crate) struct Loss {
     pub(crate) from: HostId,
-    /// `None`: nobody has the address.
+    /// `None`: no host has the address.
     pub(crate) to: Option<HostId>,
     pub(crate) payload: Bytes,
     pub(crate) why: LostTo,
@@ -96,7 +96,7 @@ impl<R> Carrier<'_, R> {
             return Some(Loss { from, to: None, payload, why: LostTo::NoAddress });
         };
         if net.is_calm() {
-            // The short way, which most go: it arrives, once and as it is.
+            // Fast path: the datagram arrives once, unchanged.
             let number = self.number(from);
             let at = self.schedule.now() + self.traffic.net.base_delay(from, to, number);
             let event = SimEvent::Datagram { from: from as u32, to: to as u32, for_rider, payload };
@@ -111,8 +111,8 @@ impl<R> Carrier<'_, R> {
         self.carry(datagram, Time::ZERO).1
     }
 
-    /// What a condition held goes on its way, and arrives in order; of a core of hosts, only what they
-    /// send each other. Returns what is lost.
+    /// Releases in order the datagrams that a link fault delayed; with `core`, only those between its hosts.
+    /// Returns the losses.
     pub(crate) fn release(&mut self, condition: ConditionId, core: Option<&BTreeSet<HostId>>) -> Vec<Loss> {
         let held = self.traffic.held.remove(&condition).unwrap_or_default();
         let within = |held: &DelayedDatagram| {
@@ -155,14 +155,14 @@ impl<R> Carrier<'_, R> {
         (first, None)
     }
 
-    /// The number of the next message that a host sends: the index of its luck.
+    /// The number of a host's next message, which indexes its random draws.
     fn number(&mut self, from: HostId) -> u64 {
         let host = &mut self.hosts[from];
         host.sent += 1;
         host.sent - 1
     }
 
-    /// Does what a node or a rider wants of one of its streams.
+    /// Performs a stream action of a node or a rider.
     pub(crate) fn stream_action(&mut self, host: HostId, name: StreamName, action: StreamAction) {
         match action {
             StreamAction::Connect { to } => self.connect(host, name, to),
@@ -181,7 +181,7 @@ impl<R> Carrier<'_, R> {
         assert!(!machine.streams.contains_key(&name), "{} dials twice as {name:?}", machine.name());
         let life = machine.life;
         let Some(&target) = self.traffic.net.addresses.get(&to) else {
-            // Nobody has this address: nothing comes back, and the node gives up in its time.
+            // No host has this address: there is no reply, and the node times out.
             return;
         };
         let there = (target, self.hosts[target].life);
@@ -236,7 +236,7 @@ impl<R> Carrier<'_, R> {
         }
         if !passes {
             if end.retry > RETRY_LONGEST && end.done {
-                // Nobody will hear the end of it.
+                // The peer will never receive the close.
                 return self.traffic.connections.close(connection);
             }
             end.waiting = true;
@@ -279,7 +279,7 @@ impl<R> Carrier<'_, R> {
         at
     }
 
-    /// Part of a stream has reached a side: what the process there is told of it.
+    /// Handles a segment that has reached a side; returns the input for the process there.
     pub(crate) fn segment_arrives(
         &mut self,
         connection: u64,
@@ -308,7 +308,7 @@ impl<R> Carrier<'_, R> {
         Some((host, HostInput::Stream { name: name?, event: self.as_heard(peer, part)? }))
     }
 
-    /// What a node is told when this part comes from `peer`.
+    /// The node's input for this segment from `peer`.
     fn as_heard(&self, peer: HostId, part: Part) -> Option<StreamInput> {
         let addr = self.hosts[peer].config.advertise;
         Some(match part {
@@ -323,7 +323,7 @@ impl<R> Carrier<'_, R> {
 
     fn accept(&mut self, connection: u64, host: HostId) -> Option<(HostId, HostInput)> {
         if !self.hosts[host].powered {
-            // The dialler asks again until its node gives up.
+            // The dialler retries until its node times out.
             return None;
         }
         if self.hosts[host].node.is_none() {
@@ -343,12 +343,12 @@ impl<R> Carrier<'_, R> {
         machine.streams.insert(name, (connection, 1));
         found.ends[1].name = Some(name);
         found.ends[1].life = machine.life;
-        // Before anything that the process says at once.
+        // Before any data that the process sends at once.
         self.push_part(connection, 1, Part::Opened);
         Some((host, HostInput::Stream { name, event: StreamInput::Accepted(from) }))
     }
 
-    /// A process has ended: its kernel resets its streams, or nobody hears of them again.
+    /// Drops the streams of an ended process, with a reset by its kernel or silently.
     pub(crate) fn drop_streams(&mut self, host: HostId, tell: bool) {
         for (connection, side) in std::mem::take(&mut self.hosts[host].streams).into_values() {
             if tell {
@@ -359,7 +359,7 @@ impl<R> Carrier<'_, R> {
         }
     }
 
-    /// Something on the way ends a connection: what the processes at its ends are told.
+    /// Resets a connection; returns the inputs for the processes at its ends.
     pub(crate) fn cut(&mut self, connection: u64) -> Vec<(HostId, HostInput)> {
         let Some(found) = self.traffic.connections.get_mut(connection) else { return Vec::new() };
         let ends = found.ends.clone();
@@ -374,7 +374,7 @@ impl<R> Carrier<'_, R> {
         told.collect()
     }
 
-    /// Dials a host in another's name and says these parts, each at its time. Nobody reads the answer.
+    /// Dials a host in another's name, sends each part at its time, and ignores the reply.
     pub(crate) fn forge(&mut self, from: HostId, to: HostId, id: StreamId, parts: [(Time, Part); 3]) {
         let dialler = (from, self.hosts[from].life, StreamName::Node(id));
         let mut connection = Connection::new(dialler, (to, self.hosts[to].life), self.schedule.now());

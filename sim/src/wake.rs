@@ -1,27 +1,24 @@
-//! When hosts want to be woken, and where their packets come from: what the event loop asks at every
-//! event. Packed densely, the slots of ten thousand machines stay in the processor's cache when the
-//! machines themselves do not.
+//! The deadline and source address of each host, which the event loop reads at every event. Packed densely,
+//! the slots of ten thousand hosts stay in the CPU cache when the hosts do not.
 
 use std::net::SocketAddr;
 
 use tidings_core::Time;
 
-/// A host's place among the wake-ups.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WakeSlot {
     /// Where its packets come from.
     pub(crate) addr: SocketAddr,
-    /// When a wake-up of the host is queued that counts; all others are ignored.
-    /// [`Time::MAX`]: none.
+    /// The time of the valid queued wake-up; others are ignored. [`Time::MAX`]: none.
     armed: Time,
-    /// When the host wants to be woken, not before `armed`. [`Time::MAX`]: not at all.
+    /// The host's deadline, not before `armed`. [`Time::MAX`]: none.
     due: Time,
 }
 
 /// What becomes of a queued wake-up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wake {
-    /// Another one took its place.
+    /// Another one replaced it.
     Void,
     /// What it was for has been done. The host is woken at this time instead.
     Later(Time),
@@ -34,7 +31,7 @@ impl WakeSlot {
         WakeSlot { addr, armed: Time::MAX, due: Time::MAX }
     }
 
-    /// The host wants to be woken at `due`; returns whether a wake-up must be queued for that.
+    /// Sets the deadline; returns whether a wake-up must be queued for it.
     pub(crate) fn want(&mut self, due: Time) -> bool {
         self.due = due;
         let sooner = due < self.armed;
@@ -42,7 +39,7 @@ impl WakeSlot {
         sooner
     }
 
-    /// No wake-up that is queued counts any more.
+    /// Invalidates all queued wake-ups.
     pub(crate) const fn disarm(&mut self) {
         (self.armed, self.due) = (Time::MAX, Time::MAX);
     }

@@ -1,4 +1,4 @@
-//! Watching a run: what there is to see, and what may be found.
+//! Observations of a run, and violations of invariants.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tidings_core::{Input, Output, Time};
 use crate::faults::FaultKind;
 use crate::net::{HostId, LostTo};
 
-/// Something to see at a host.
+/// An event at a host, as watchers see it.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Observation<'a> {
@@ -16,44 +16,44 @@ pub enum Observation<'a> {
     Started,
     /// Its process is about to end.
     Stopped,
-    /// Its node is about to be handed this.
+    /// Its node is about to handle this input.
     Input(&'a Input<'a>),
-    /// Its node has put this out.
+    /// Its node has produced this output.
     Output(&'a Output),
-    /// A datagram of its will not reach `to`; `None`: nobody has the address.
+    /// One of its datagrams will not reach `to`; `None`: no host has the address.
     Lost {
         /// The host it was for.
         to: Option<HostId>,
         /// The payload as it was sent.
         payload: &'a [u8],
-        /// What it was lost to.
+        /// The cause of the loss.
         why: LostTo,
     },
     /// A fault begins or ends; host 0 stands for all.
     Fault {
         /// The fault begins; otherwise it ends.
         begins: bool,
-        /// What goes wrong, with those named whom it has picked.
+        /// The fault, with its targets resolved.
         what: &'a FaultKind,
         /// How long it is to last, if it begins and that is known.
         lasts: Option<Duration>,
     },
 }
 
-/// Something that must not be.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The invariant's stable name: `M4 no resurrection`.
     pub invariant: String,
     /// When, in the world's time.
     pub at: Time,
-    /// The members concerned, the one that did wrong first.
+    /// The members involved, the offender first.
     pub members: Vec<String>,
     /// What is wrong, in a sentence.
     pub what: String,
 }
 
-/// What stands for an invariant when a run was only to last until then.
+/// The pseudo-invariant that stops a run at its planned end.
 const END: &str = "the end";
 
 impl Violation {

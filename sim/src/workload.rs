@@ -1,4 +1,4 @@
-//! Work given to the cluster while it runs.
+//! Workloads: what applications do during a run.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::rng::{Purpose, SeededRng};
 use crate::selector::Selector;
 use crate::streams;
 
-/// Something the cluster's applications do, once or again and again.
+/// A task that applications perform once or repeatedly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Work {
@@ -62,7 +62,7 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "is_default")]
         bytes: usize,
     },
-    /// Each of the members asks a query, which everybody answers, or those in `to`.
+    /// Each of the members sends a query to all members, or to those in `to`.
     Query {
         #[serde(default = "one")]
         members: Pick,
@@ -95,14 +95,14 @@ pub enum Task {
         #[serde(default, skip_serializing_if = "is_default")]
         prune: bool,
     },
-    /// Members that do not run start afresh and join.
+    /// Members that are not running start without state and join.
     Start {
         members: Pick,
         #[serde(default = "one")]
         via: Pick,
     },
-    /// For each of the members that run, somebody starts under its name, at another address, and
-    /// joins: two who claim one name.
+    /// For each of the running members, a second host starts with its name at another address and joins: an
+    /// address conflict.
     Double {
         #[serde(default = "one")]
         members: Pick,
@@ -113,10 +113,10 @@ pub enum Task {
     Registry(RegistryTask),
 }
 
-/// After saying good-bye, an application ends; the word needs this long at most.
+/// Time from a leave to the end of the process: the longest that the leave needs to spread.
 pub(crate) const LEAVE_TIME: Duration = Duration::from_secs(15);
 
-/// What a host's application, or whoever runs it, does for a task.
+/// A step of a task, performed by an application or its operator.
 #[derive(Debug)]
 pub(crate) enum Action {
     /// It hands its node a command.
@@ -145,7 +145,7 @@ impl Task {
         }
     }
 
-    /// What is done for it, in this order; `turn` tells its repetitions apart.
+    /// The actions of one repetition of the task, in order.
     pub(crate) fn actions<R>(
         &self,
         turn: u32,
@@ -158,7 +158,7 @@ impl Task {
         let draw = &mut draw;
         match self {
             Self::Event { members, name, bytes } => each(selector.running(members, draw), |host| {
-                // Each is told apart from all others.
+                // Each payload is unique.
                 let mut payload = format!("{turn}/{host}/{}", selector.now).into_bytes();
                 payload.resize((*bytes).max(payload.len()), b'.');
                 let (name, payload) = (name.clone(), Bytes::from(payload));
@@ -222,7 +222,7 @@ struct Job {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Jobs(Vec<Job>);
 
-/// One time that a piece of work is done.
+/// One repetition of a job.
 pub(crate) struct Occurrence {
     pub(crate) what: Task,
     pub(crate) turn: u32,
@@ -232,7 +232,7 @@ pub(crate) struct Occurrence {
 }
 
 impl Jobs {
-    /// Takes a piece of work in; returns its number.
+    /// Adds a job; returns its number.
     pub(crate) fn add(&mut self, work: Work) -> usize {
         let taken: Vec<u64> = self.0.iter().map(|other| other.stream).collect();
         let usual = || streams::own(streams::usual(&work.what, work.at), &taken);
@@ -251,7 +251,7 @@ impl Jobs {
         self.0[number].stream
     }
 
-    /// Forgets all that was not done yet.
+    /// Cancels all pending work.
     pub(crate) fn end(&mut self) {
         for job in &mut self.0 {
             job.done = job.work.times;

@@ -1,7 +1,6 @@
 //! Text within XML, SVG and HTML.
 
-/// Text that cannot be taken for markup, in an element or in a quoted attribute. New lines stay:
-/// a reader of an attribute makes spaces of them.
+/// Escapes text for an element or a quoted attribute. Newlines stay; in attributes, parsers read them as spaces.
 pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {

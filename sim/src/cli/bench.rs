@@ -9,28 +9,28 @@ use super::{Failure, pages, say};
 use crate::bench::{Progress, SCENARIOS, Scenario};
 use crate::speed::Speed;
 
-/// How often a line on the terminal shows that it still runs.
+/// Refresh interval of the progress line.
 const TICK: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub(super) struct Bench {
-    /// What to run; all of it if nothing is named. A quiet cluster, or one of which 1 % (of
-    /// 100,000: one) crash, until all others agree.
+    /// Scenarios to run; default: all. Either a quiet cluster, or 1 % of the members (of 100,000: one) crash
+    /// and the run lasts until all others agree.
     #[arg(value_parser = scenario)]
     scenarios: Vec<Scenario>,
-    /// Members of the cluster, in place of the scenario's own number.
+    /// Override the scenario's cluster size.
     #[arg(long, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: Option<u32>,
     /// Virtual time in which nothing happens, as in `60s`.
     #[arg(long, value_parser = crate::span::parse)]
     quiet: Option<Duration>,
-    /// How often each is run.
+    /// Runs per scenario.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     runs: u16,
-    /// Everything random follows from it.
+    /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// With all invariants checked.
+    /// Check all invariants.
     #[arg(long)]
     checked: bool,
 }
@@ -67,8 +67,8 @@ impl Bench {
         if disagreed { Err(Failure::Found) } else { Ok(()) }
     }
 
-    /// Whether all agreed. Each figure is printed as soon as it is known. Memory is told of the first
-    /// cluster alone: others use again what that gave back.
+    /// Returns whether all members agreed. Prints each figure as soon as it is known. Reports memory for the
+    /// first cluster only, since later ones reuse what it freed.
     fn run_one(&self, scenario: &Scenario, first: bool) -> bool {
         let of = |speed: &Speed| Speed { bytes: speed.bytes.filter(|_| first), ..*speed };
         let Scenario { name, members, crash, within, .. } = scenario;

@@ -18,10 +18,10 @@ use crate::statistics::{self, Statistics};
 pub(super) struct Check {
     /// The script, a TOML file.
     script: PathBuf,
-    /// The seeds, `A..B` (B itself not).
+    /// The seeds, `A..B` (B excluded).
     #[arg(long, default_value = "0..100", value_parser = seeds)]
     seeds: (u64, u64),
-    /// Runs at the same time.
+    /// Number of parallel runs.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: u16,
     /// Begin no run after this time, as in `60s`.
@@ -39,8 +39,8 @@ pub(super) struct Check {
     /// Write the outcomes as JUnit XML to this file (`-`: print them).
     #[arg(long)]
     junit: Option<PathBuf>,
-    /// Write how long detection, spread and agreement took over all seeds, how often somebody was
-    /// wrongly declared failed, and what it cost, as JSON to this file (`-`: print a table).
+    /// Write statistics over all seeds (detection, dissemination and convergence times, false positives,
+    /// traffic) as JSON to this file (`-`: print a table).
     #[arg(long)]
     stats: Option<PathBuf>,
 }
@@ -66,7 +66,7 @@ impl Check {
         let files = self.json.iter().chain(&self.junit).chain(&self.stats);
         let voice = Printer::beside(files.clone())?;
         for path in files.filter(|path| !is_printed(path)) {
-            // Better now than after an hour.
+            // Fail before the long run if the file is not writable.
             write(path, "")?;
         }
         let wall = Instant::now();

@@ -11,18 +11,18 @@ use super::{Failure, Printer, is_printed, read, write};
 use crate::compare::{Comparison, measure};
 use crate::script::Script;
 
-/// Two scripts, or one with two configurations, with the same seeds: distributions side by side,
-/// and their difference seed by seed with its 95 % confidence interval.
+/// Compare two scripts or configurations over the same seeds: distributions side by side, and the paired
+/// difference with its 95 % confidence interval.
 #[derive(Debug, Args)]
 pub(super) struct Compare {
-    /// The one script, a TOML file.
+    /// The first script, a TOML file.
     a: PathBuf,
-    /// The other. They should differ only in what is to be compared, such as `[config]`.
+    /// The second script. It should differ only in what is compared, such as `[config]`.
     b: PathBuf,
-    /// The seeds, `A..B` (B itself not).
+    /// The seeds, `A..B` (B excluded).
     #[arg(long, default_value = "0..50", value_parser = super::check::seeds)]
     seeds: (u64, u64),
-    /// Runs at the same time.
+    /// Number of parallel runs.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: u16,
     /// Write the figures of each run to this file (`-`: print them).
@@ -35,7 +35,7 @@ impl Compare {
         let scripts = [read(&self.a)?, read(&self.b)?];
         let voice = Printer::beside(&self.csv)?;
         if let Some(path) = self.csv.as_ref().filter(|path| !is_printed(path)) {
-            // Better now than after an hour.
+            // Fail before the long run if the file is not writable.
             write(path, "")?;
         }
         let comparison = self.run_all(&scripts);

@@ -10,24 +10,24 @@ use crate::detection::Setup;
 /// How long members are blocked, and how long they run in between, in milliseconds.
 const BLOCKED: [u64; 5] = [512, 2048, 8192, 16_384, 32_768];
 const PAUSES: [u64; 6] = [1, 16, 256, 1024, 4096, 16_384];
-/// One in so many members is blocked.
+/// One in this many members is blocked.
 const SHARES: [usize; 4] = [32, 16, 8, 4];
 
 /// Measure how soon failures are known to all members, or count false positives; with and without fast detection.
 #[derive(Debug, Args)]
 pub(super) struct Detect {
-    /// What happens to members.
+    /// The fault to inject.
     fault: Scenario,
-    /// Members; several numbers with commas between them are measured one after the other.
+    /// Cluster sizes to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "128", value_parser = clap::value_parser!(u32).range(2..=100_000))]
     members: Vec<u32>,
     /// Crashes or power losses for each size.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u16).range(1..))]
     failures: u16,
-    /// The share of packets that is lost beside crashes and power losses, 0 to 0.9.
+    /// Packet loss rate during crashes and power losses, 0 to 0.9.
     #[arg(long, default_value_t = 0.0, value_parser = super::spread::share)]
     loss: f64,
-    /// Everything random follows from it.
+    /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
 }
@@ -36,9 +36,9 @@ pub(super) struct Detect {
 enum Scenario {
     /// A process ends, and its host refuses connections.
     Crash,
-    /// A host falls silent.
+    /// A host stops responding.
     PowerLoss,
-    /// Up to a quarter of the members cannot send or receive, again and again.
+    /// Up to a quarter of the members repeatedly cannot send or receive.
     Blocked,
 }
 

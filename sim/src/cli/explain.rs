@@ -1,4 +1,4 @@
-//! `tidings-sim explain`: why a member holds another suspect, failed, left or alive.
+//! `tidings-sim explain`: why a member sees another as suspect, failed, left or alive.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,22 +8,22 @@ use tidings_core::Time;
 
 use super::{Failure, read, say};
 
-/// Why a member holds another suspect, failed, left or alive: from what it was told last, along
-/// the packets, back to the probe that failed and to what its pings and acks were lost to.
+/// Explain why a member sees another as suspect, failed, left or alive: from the last update it received back
+/// to the failed probe, and to the cause of each lost ping and ack.
 #[derive(Debug, Args)]
 pub(super) struct Explain {
     /// The script, a TOML file.
     script: PathBuf,
-    /// Everything random follows from it.
+    /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// The moment in question, from the start of the run; later than its end: the end.
+    /// Time since the start of the run; capped at its end.
     #[arg(long, value_parser = crate::span::parse)]
     at: Duration,
-    /// Who holds it.
+    /// The member whose view is explained.
     #[arg(long)]
     member: String,
-    /// Of whom.
+    /// The member whose state is explained.
     #[arg(long)]
     about: String,
 }

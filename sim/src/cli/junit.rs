@@ -37,7 +37,7 @@ pub(super) fn write(suite: &str, outcomes: &[Outcome]) -> String {
     xml
 }
 
-/// Text for an attribute, where readers keep new lines only if they are written as numbers.
+/// Escapes an attribute value. Parsers preserve newlines only as character references.
 fn attribute(text: &str) -> String {
     escape(text).replace('\n', "&#10;")
 }

@@ -40,43 +40,42 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Run a script once, all of it or up to a moment.
+    /// Run a script once, to its end or to a given time.
     #[command(visible_alias = "replay")]
     Run {
         /// The script, a TOML file.
         script: PathBuf,
-        /// Everything random follows from it.
+        /// The RNG seed.
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
         /// Run it two times and compare.
         #[arg(long)]
         twice: bool,
-        /// Stop at this moment, as in `12.5s`, and print who holds what of whom.
+        /// Stop at this time, as in `12.5s`, and print each member's view.
         #[arg(long, value_parser = crate::span::parse, conflicts_with_all = ["twice", "json", "report", "csv"])]
         stop_at: Option<Duration>,
         /// Write the outcome as JSON to this file (`-`: print it).
         #[arg(long)]
         json: Option<PathBuf>,
-        /// Write a report with pictures to this file (`-`: print it): HTML that needs nothing else.
+        /// Write a self-contained HTML report with charts to this file (`-`: print it).
         #[arg(long)]
         report: Option<PathBuf>,
-        /// Write the numbers behind the pictures to this directory, a CSV file each.
+        /// Write the data of the charts to this directory, one CSV file each.
         #[arg(long)]
         csv: Option<PathBuf>,
     },
     /// Run a script with many seeds.
     Check(check::Check),
-    /// Print the script that a seed makes of one with a `[random]` part.
+    /// Print a script with its `[random]` part expanded for a seed.
     #[command(alias = "record")]
     Expand {
         /// The script, a TOML file.
         script: PathBuf,
-        /// Everything random follows from it.
+        /// The RNG seed.
         #[arg(long, default_value_t = 1, value_parser = seed, allow_hyphen_values = true)]
         seed: u64,
     },
-    /// Run a published experiment again and compare. Exit status 1: a figure lies outside its band for no
-    /// reason that is stated beside it.
+    /// Reproduce a published experiment. Exit status 1: a figure is outside its band without a stated reason.
     Paper(paper::Paper),
     Spread(spread::Ask),
     Detect(detect::Detect),
@@ -99,7 +98,7 @@ enum Action {
     },
 }
 
-/// What went wrong, as the exit status tells it.
+/// A failure, by exit status.
 enum Failure {
     /// An invariant does not hold, or a figure lies outside its band without a stated reason: 1.
     Found,
@@ -168,20 +167,19 @@ fn read(path: &Path) -> Result<Script, String> {
     Script::decode(&bytes).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Prints lines. Whoever reads may stop before the end, as `head` does.
+/// Prints lines. The reader may close the pipe early, as `head` does.
 fn say(text: impl std::fmt::Display) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
-/// Tells people how it went: on the standard output, unless a document is printed there, which
-/// programs read.
+/// Prints status messages: on standard output, unless a machine-readable document goes there.
 #[derive(Clone, Copy, Debug)]
 struct Printer {
     aside: bool,
 }
 
 impl Printer {
-    /// Beside these files, of which each is to hold something else.
+    /// A printer for a command with these output files, which must be distinct.
     fn beside<'f>(files: impl IntoIterator<Item = &'f PathBuf>) -> Result<Printer, String> {
         let (printed, mut written): (Vec<_>, Vec<_>) = files.into_iter().partition(|path| is_printed(path));
         written.sort();
@@ -222,12 +220,12 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
     fs::write(path, text).map_err(unwritable(path))
 }
 
-/// What a user needs to see and do about a violation.
+/// Describes a violation, and how to reproduce it.
 fn describe(script: &Path, outcome: &Outcome) -> Option<String> {
     let found = outcome.violation.as_ref()?;
     let (script, seed) = (quoted(script), outcome.seed);
     let mut text = format!("violation: {}\n  seed     {seed}", found.invariant);
-    // Two runs that differ do so as a whole, and the trace shows from where on.
+    // Non-determinism concerns the entire run; the trace shows where the runs diverge.
     let (run, trace, packets) = if found.invariant == DIFFERENT {
         (" --twice", format!("--diff {script}"), String::new())
     } else {
@@ -263,14 +261,14 @@ fn run_again(script: &Script, outcome: &mut Outcome) {
     }
 }
 
-/// A path as a shell reads it.
+/// Quotes a path for a shell.
 fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |c: char| c.is_alphanumeric() || "/._-+,:@%".contains(c);
     if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
-/// What a run is to leave behind.
+/// The output files of a run.
 struct Files {
     json: Option<PathBuf>,
     report: Option<PathBuf>,
@@ -278,7 +276,7 @@ struct Files {
 }
 
 impl Files {
-    /// Better told before the run than after it.
+    /// Reports unwritable files before the run.
     fn check(&self) -> Result<(), String> {
         for path in self.json.iter().chain(&self.report).filter(|path| !is_printed(path)) {
             fs::OpenOptions::new().append(true).create(true).open(path).map_err(unwritable(path))?;
@@ -292,7 +290,7 @@ impl Files {
         Ok(())
     }
 
-    /// Runs a script, watching only if somebody wants to see.
+    /// Runs a script. Records it only if a report is requested.
     fn run(&self, path: &Path, script: &Script, seed: u64) -> Result<Outcome, String> {
         if self.report.is_none() && self.csv.is_none() {
             return Ok(run(script, seed));

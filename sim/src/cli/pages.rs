@@ -1,11 +1,10 @@
-//! Larger pages for the heap. Whoever goes through the memory of thousands of nodes waits for the tables that say
-//! where it lies, too; with larger pages these are small.
+//! Huge pages for the heap. Walking the memory of thousands of nodes also waits for page tables; huge pages
+//! make those small.
 
-/// So many members gain by it.
+/// Smallest cluster that benefits.
 const MEMBERS_MIN: usize = 500;
 
-/// Has this process work with larger pages, for a cluster of so many members. It may start anew for that, and so
-/// should be asked before anything is done.
+/// Enables huge pages if the cluster is large enough. May re-execute the process, so call it first.
 pub(super) fn enlarge(members: usize) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if members >= MEMBERS_MIN {
@@ -24,12 +23,11 @@ mod glibc {
 
     const SETTINGS: &str = "GLIBC_TUNABLES";
     const PAGES: &str = "glibc.malloc.hugetlb";
-    /// Says that this process was started anew. The settings alone would not do: where a program has rights that
-    /// its user lacks, the system takes them away.
+    /// Marks a re-executed process. The tunables alone cannot: the system strips them from privileged programs.
     const STARTED_ANEW: &str = "TIDINGS_SIM_STARTED_ANEW";
 
-    /// Starts this process anew with larger pages. Returns if that is not possible, not needed any more, or not
-    /// wanted: who has set them, to `0` as well, is left alone.
+    /// Re-executes this process with huge pages. Returns if that fails, was already done, or the user has set
+    /// the tunable, even to `0`.
     pub(super) fn start_anew() {
         if env::var_os(STARTED_ANEW).is_some() {
             return;
@@ -41,7 +39,7 @@ mod glibc {
         if let Some(name) = args.next() {
             again.arg0(name);
         }
-        // Comes back only if it fails, and then all goes on as it is.
+        // Returns only on failure; the process then continues with normal pages.
         let _error = again.args(args).env(SETTINGS, settings).env(STARTED_ANEW, "1").exec();
     }
 

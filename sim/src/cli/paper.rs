@@ -29,21 +29,21 @@ pub(super) struct Paper {
     /// runs, some seven hours of processor time; see --times and --runs.
     #[arg(long)]
     reduced: bool,
-    /// Members tell each other what is new on rings, as they do by default, and not at random as the paper's agents:
-    /// the same tables of `lifeguard`, to be read beside the others; nothing is judged.
+    /// Gossip on rings, as Tidings does by default, instead of at random as in the paper. Prints the same
+    /// tables of `lifeguard` for comparison, without verdicts.
     #[arg(long)]
     rings: bool,
-    /// Runs of each combination; as many as the paper's unless said otherwise.
+    /// Runs per combination; default: as in the paper.
     #[arg(long, conflicts_with = "reduced", value_parser = clap::value_parser!(u16).range(1..=10_000))]
     times: Option<u16>,
     /// The first seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Runs at the same time; as many as there are processors unless said otherwise.
+    /// Parallel runs; default: the number of processors.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Keep Lifeguard's runs in this file, a line each, and do not do again those found in it: a
-    /// grid that was stopped goes on where it was. Begin a new file for another build.
+    /// Store Lifeguard's runs in this file, one per line, and skip those already in it, so that an
+    /// interrupted grid resumes. Use a new file for another build.
     #[arg(long)]
     runs: Option<PathBuf>,
     /// Write the tables as JSON to this file (`-`: print them).
@@ -59,7 +59,7 @@ impl Paper {
         let files = self.json.iter().chain(&self.csv);
         let voice = Printer::beside(files.clone())?;
         for path in files.filter(|path| !is_printed(path)) {
-            // Better now than after hours.
+            // Fail before the long run if the file is not writable.
             write(path, "")?;
         }
         let tables = self.tables()?;

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use super::{Failure, say};
 use crate::registry::scenario::{Measured, Scenario, Story};
 
-/// Measure how services spread in a large cluster that has known of many for long.
+/// Measure how service changes spread in a large cluster with many registered services.
 #[derive(Debug, Args)]
 pub(super) struct Registry {
     #[command(subcommand)]
@@ -18,7 +18,7 @@ pub(super) struct Registry {
     /// Instances in all, each with a check that has a TTL.
     #[arg(long, global = true, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     services: u32,
-    /// Everything random follows from it.
+    /// The RNG seed.
     #[arg(long, global = true, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
 }
@@ -28,14 +28,14 @@ enum Ask {
     /// Instances change one after the other. Exit status 1: 99.9 % of the hosts did not know within
     /// three seconds.
     Spread {
-        /// How many.
+        /// Number of changes.
         #[arg(long, default_value_t = 10)]
         changes: u32,
     },
     /// Some hosts are cut off, instances change on both sides, the network heals.
     Partition {
-        /// How many hosts are cut off; 100, or half of them if there are fewer than 200. Half of 10,000
-        /// is much more work than services are: each side comes to hold the other dead.
+        /// Hosts to cut off; default: 100, or half if there are fewer than 200. Half of 10,000 costs far more
+        /// than the services do: each side declares the other dead.
         #[arg(long)]
         hosts: Option<u32>,
         /// How long it lasts, as in `8s`.
@@ -90,7 +90,7 @@ impl Registry {
 }
 
 impl Registry {
-    /// As many hosts as were asked for: some, but not all.
+    /// Validates the requested number of hosts: at least one, and not all.
     fn some_hosts(&self, asked: Option<u32>) -> Result<usize, Failure> {
         let hosts = asked.unwrap_or((self.members / 2).min(100));
         if (1..self.members).contains(&hosts) {

@@ -1,4 +1,4 @@
-//! `tidings-sim spread`: what it costs to tell everybody, and how long it takes.
+//! `tidings-sim spread`: cost and latency of dissemination.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use clap::Args;
 use super::{Failure, say};
 use crate::spread::{Spread, Spreading};
 
-/// Measure how events, and the news of crashes, reach all members.
+/// Measure how events and failure updates reach all members.
 #[derive(Debug, Args)]
 pub(super) struct Ask {
-    /// Members; several numbers with commas between them are measured one after the other.
+    /// Cluster sizes to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "100", value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: Vec<u32>,
     /// The share of datagrams that is lost, 0 to 0.9.
@@ -25,10 +25,10 @@ pub(super) struct Ask {
     /// The share of the members that crashes afterwards, 0 to 0.9.
     #[arg(long, default_value_t = 0.0, value_parser = share)]
     crash: f64,
-    /// The share of members that do not know of rings, 0 to 1; 1 tells as Serf does.
+    /// Share of members without ring support, 0 to 1; 1 gossips as Serf does.
     #[arg(long, default_value_t = 0.0, value_parser = part)]
     old: f64,
-    /// Everything random follows from it.
+    /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
 }

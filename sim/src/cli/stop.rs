@@ -9,10 +9,10 @@ use super::{Failure, read, say};
 use crate::cluster::Cluster;
 use crate::run::stop_at;
 
-/// Members of whom each difference is told; of more than these, how many there are.
+/// Differences are listed up to this number, and only counted beyond.
 const TOLD_MAX: usize = 40;
 
-/// Prints the cluster at a moment. What is wrong by then is a failure.
+/// Prints the cluster's state at a given time. Fails if a violation occurred by then.
 pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> {
     let script = read(path)?;
     let (cluster, violation) = stop_at(&script, seed, Time::ZERO + at);

@@ -1,4 +1,4 @@
-//! `tidings-sim trace`: what happens in a run and why, a line each; and where two runs part.
+//! `tidings-sim trace`: the events of a run with their causes, and where two runs diverge.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::ops::ControlFlow;
@@ -11,30 +11,29 @@ use super::{Failure, read, say};
 use crate::files::unreadable;
 use crate::trace::{Divergence, Filter, Line, Source, diff, trace};
 
-/// What happens in a run, quiet phase and all, a line each; or where it parts from another.
+/// Print the events of a run, including its quiet phase, or show where it diverges from another.
 ///
-/// Datagrams and streams are shown only if they are asked for (`--message`, `--kind sent`). What is
-/// asked for in several ways has to be so in each: `--kind lost --message suspect` shows the
-/// suspicions that were lost.
+/// Datagrams and streams are shown only on request (`--message`, `--kind sent`). A line must match all
+/// filters: `--kind lost --message suspect` shows the suspicions that were lost.
 ///
-/// With `--diff` or `--diff-seed`, everything is compared that happens in two runs; exit status 1:
-/// they differ. A trace that was written is compared with what the same options show of a run.
+/// `--diff` and `--diff-seed` compare all events of two runs; exit status 1: they differ. A saved trace is
+/// compared with what the same options show of a run.
 #[derive(Debug, Args)]
 pub(super) struct TraceArgs {
     /// The script, a TOML file; with `--diff` also a trace that was written with `--json`.
     script: PathBuf,
-    /// Everything random follows from it.
+    /// The RNG seed.
     #[arg(long, default_value_t = 1, value_parser = super::seed, allow_hyphen_values = true)]
     seed: u64,
-    /// Only what happens at, or is about, this member. May be given again.
+    /// Only what happens at, or is about, this member. Repeatable.
     #[arg(long)]
     member: Vec<String>,
     /// Only this sort of line: `state`, `suspicion`, `probe-ended`, `member-failed`, `fault`,
-    /// `sent`, `received`, `lost`. May be given again.
+    /// `sent`, `received`, `lost`. Repeatable.
     #[arg(long)]
     kind: Vec<String>,
     /// Of datagrams, only those with this kind of message: `ping`, `ack`, `suspect`, `user-event`,
-    /// `any`. May be given again.
+    /// `any`. Repeatable.
     #[arg(long)]
     message: Vec<String>,
     /// Only what this invariant is about: `M7`, `R3`, `L2`.
@@ -56,7 +55,7 @@ pub(super) struct TraceArgs {
     /// The other run's seed; without `--diff`, of the same script.
     #[arg(long, value_name = "SEED", value_parser = super::seed, allow_hyphen_values = true)]
     diff_seed: Option<u64>,
-    /// Lines shown before and after the place where they part.
+    /// Lines shown before and after the first difference.
     #[arg(long, default_value_t = 5)]
     context: usize,
 }
@@ -95,7 +94,7 @@ impl TraceArgs {
         let other = self.diff.as_ref().unwrap_or(&self.script);
         let left = source(&self.script, self.seed)?;
         let right = source(other, self.diff_seed.unwrap_or(self.seed))?;
-        // What a file was not asked to hold, a run must not show either.
+        // A run must be filtered in the same way as the saved trace.
         let alike = matches!(left, Source::File(_)) == matches!(right, Source::File(_));
         let filter = if alike { filter.with_everything() } else { filter };
         let (lines, parted) = diff(&left, &right, &filter, self.context)?;

@@ -1,4 +1,4 @@
-//! Messages with all that they say, in words, for people who read packets.
+//! Human-readable descriptions of messages.
 
 use std::fmt::Write as _;
 
@@ -26,7 +26,7 @@ pub(crate) fn in_full(message: Result<Message<'_>, Refusal>) -> String {
     }
 }
 
-/// The message of a stream; of a full state, only what it says of `members`.
+/// Describes a stream message; of a full state, only the entries of `members`.
 pub(crate) fn frame_in_full(frame: &Frame, members: &[String]) -> String {
     match frame.message() {
         Ok(StreamMessage::Ping(ping)) => format!("ping {} to {}", ping.seq, ping.node),
@@ -90,7 +90,7 @@ fn user(bytes: &[u8]) -> String {
             format!("{kind} of {} to query {} of time {}", answer.from, answer.id, answer.ltime)
         }),
         SerfType::Relay => serf::Relay::decode(body).map(|relay| {
-            // Nobody passes on what is to be passed on; bytes may say so without end.
+            // No member relays a relay, but forged bytes may nest them without limit.
             let nested = relay.inner.first() == Some(&first);
             let inner = if nested { "unreadable (nested)".into() } else { user(relay.inner) };
             format!("pass on to {}: {inner}", relay.dest_name)
@@ -104,7 +104,7 @@ fn user(bytes: &[u8]) -> String {
     text.unwrap_or_else(|error| format!("unreadable ({}: {error})", kind.as_str()))
 }
 
-/// What somebody has, lacks or has given; of many updates, the first.
+/// Describes a digest message, with the first few of its updates.
 fn about_updates(body: &[u8]) -> String {
     let listed = |ids: Ids<'_>| {
         let more = if ids.iter().len() > IDS_MAX { " ..." } else { "" };

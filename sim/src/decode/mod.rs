@@ -1,4 +1,4 @@
-//! Packets as the nodes read them that get them, for whoever watches a run.
+//! Decodes packets for observers, as their receivers do.
 
 mod describe;
 mod said;
@@ -21,7 +21,7 @@ pub(crate) use self::said::{AgedUpdate, RingContent};
 pub(crate) struct Decoder(Opener);
 
 impl Decoder {
-    /// Hands on each message of a datagram as a node with this configuration reads it.
+    /// Calls back with each message of a datagram, as a node with this configuration decodes it.
     pub(crate) fn read(
         &mut self,
         config: &Config,
@@ -32,7 +32,7 @@ impl Decoder {
         self.0.open(payload, config, &keyring, |message| each(message.and_then(Message::decode)));
     }
 
-    /// Hands on the bytes of each message of a datagram that a node with this configuration can open.
+    /// Calls back with the bytes of each message that a node with this configuration can unwrap.
     pub(crate) fn open(&mut self, config: &Config, payload: &[u8], mut each: impl FnMut(&[u8])) {
         let Ok(keyring) = Keyring::new(&config.security.keys) else { return };
         self.0.open(payload, config, &keyring, |message| message.into_iter().for_each(&mut each));
@@ -50,17 +50,16 @@ impl Decoder {
     }
 }
 
-/// Reads what one end of a stream hears.
+/// Decodes what one end of a stream receives.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamDecoder(FrameDecoder);
 
 impl StreamDecoder {
-    /// For this end of the stream.
     pub(crate) fn new(side: Side) -> Self {
         StreamDecoder(FrameDecoder::new(side))
     }
 
-    /// Takes the next bytes in; returns a message that they complete for a node with this configuration.
+    /// Consumes bytes; returns the frame that they complete for a node with this configuration.
     pub(crate) fn feed(&mut self, config: &Config, bytes: &[u8]) -> Option<Result<Frame, StreamRefusal>> {
         let keyring = Keyring::new(&config.security.keys).ok()?;
         self.0.feed(bytes, config, &keyring).transpose()
@@ -80,9 +79,9 @@ const SERF: [&str; 10] = [
     "key-response",
     "relay",
 ];
-/// What members on rings say of updates.
+/// Kinds of digest messages on the rings.
 const DIGESTS: [&str; 3] = ["have", "want", "given"];
-/// What members that keep a registry tell each other.
+/// The kind of all registry messages.
 const REGISTRY: &str = "registry";
 /// Kinds of messages below the Serf layer, and of what cannot be read.
 const SWIM: [&str; 8] = ["ping", "indirect-ping", "ack", "nack", "suspect", "alive", "dead", "unreadable"];
@@ -119,12 +118,11 @@ pub(crate) enum Decoded {
         from: String,
     },
     Serf(&'static str),
-    /// Somebody has, lacks or has given this many updates.
+    /// The sender advertises, requests or resends this many updates.
     Digest(&'static str, usize),
     Unreadable,
 }
 
-/// What a message about updates says; `None`: it is no such message.
 pub(crate) fn digest_in<'a>(message: &Message<'a>) -> Option<Digest<'a>> {
     match message {
         Message::User([digest::TYPE, body @ ..]) => Digest::decode(body).ok(),
@@ -132,7 +130,7 @@ pub(crate) fn digest_in<'a>(message: &Message<'a>) -> Option<Digest<'a>> {
     }
 }
 
-/// Whether a message only says how old the others are.
+/// Whether a message only carries the ages of the others.
 pub(crate) fn is_ages(message: &Message<'_>) -> bool {
     matches!(digest_in(message), Some(Digest::Ages(_)))
 }

@@ -1,4 +1,4 @@
-//! What members on the rings say of updates in a datagram.
+//! The ring updates and digests in a datagram.
 
 use std::collections::VecDeque;
 
@@ -10,27 +10,25 @@ use tidings_core::wire::serf_message::SerfType;
 use super::digest_in;
 use crate::hash::FastHasher;
 
-/// An update whose age stands before it.
+/// An update that is preceded by its age.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AgedUpdate {
     /// The hash of its bytes.
     pub(crate) id: u64,
     /// The hash of the member's name that SWIM makes a claim about.
     pub(crate) about: Option<u64>,
-    /// Members that have passed it on.
+    /// Members that have forwarded it.
     pub(crate) hops: u8,
     /// It is a change of the registry.
     pub(crate) is_change: bool,
     pub(crate) is_suspicion: bool,
 }
 
-/// What a datagram says of updates.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RingContent {
     ages: VecDeque<u8>,
-    /// The updates in it.
     pub(crate) told: SmallVec<[AgedUpdate; 4]>,
-    /// They were asked for.
+    /// The updates are resent on request.
     pub(crate) given: bool,
     /// IDs of updates that the sender has.
     pub(crate) named: Vec<u64>,
@@ -39,7 +37,7 @@ pub(crate) struct RingContent {
 }
 
 impl RingContent {
-    /// The next message of a datagram of `sender`, as it is and as it is read.
+    /// Adds the next message of a datagram from `sender`, raw and decoded.
     pub(crate) fn listen(&mut self, sender: &str, bytes: &[u8], message: &Message<'_>) {
         let digest = digest_in(message);
         self.any |= digest.is_some();
@@ -77,8 +75,8 @@ const fn subject<'a>(message: &Message<'a>) -> Option<&'a str> {
     }
 }
 
-/// Whether a member says something of itself: it is the first to say it, though an answer to an accusation is as old
-/// as that one.
+/// Whether the message is about its sender. The sender is then the originator, although a refutation inherits
+/// the age of the accusation.
 fn is_own(message: &Message<'_>, sender: &str) -> bool {
     match message {
         Message::Alive(alive) => alive.node == sender,

@@ -1,4 +1,4 @@
-//! From what a member decided last, back to where it all began.
+//! Follows a member's last decision back to its cause.
 
 use tidings_core::{ProbeResult, State, Time};
 
@@ -59,14 +59,14 @@ fn what(chronicle: &MemberHistory, change: &Change) -> String {
     }
 }
 
-/// Whether a member was declared failed because a suspicion ran out here; confirmations it had.
+/// The number of confirmations, if the member was declared failed because a suspicion timed out here.
 fn ran_out(chronicle: &MemberHistory, change: &Change) -> Option<u32> {
     let ChangeKind::State { after: State::Dead, .. } = change.what else { return None };
     let over = chronicle.overs.iter().find(|(at, host, _)| *at == change.at && *host == change.host);
     over.map(|(_, _, confirmations)| *confirmations)
 }
 
-/// The last change at a host before a place that fits.
+/// The last matching change at a host before an index.
 fn before(
     chronicle: &MemberHistory,
     place: usize,
@@ -79,7 +79,7 @@ fn before(
         .rposition(|change| change.host == host && change.at <= not_after && fits(&change.what))
 }
 
-/// The change at the sender that agrees with what it sent: where the news came from.
+/// The change at the sender that matches what it sent: the source of the update.
 fn at_teller(chronicle: &MemberHistory, place: usize, teller: HostId, sent: Time) -> Option<usize> {
     let told = &chronicle.changes[place].what;
     let find = |fits: &dyn Fn(&ChangeKind) -> bool| before(chronicle, place, teller, sent, fits);
@@ -147,7 +147,7 @@ fn by_stream(
         return None;
     };
     let next = at_teller(chronicle, place, peer, change.at).or_else(|| {
-        // What the peer holds failed is only suspect to those who did not see it happen.
+        // A member that is failed in the peer's state only becomes suspect at the receiver.
         before(chronicle, place, peer, change.at, |what| matches!(what, ChangeKind::State { .. }))
     });
     let held = next.map(|next| &chronicle.changes[next]);

@@ -1,5 +1,5 @@
-//! Why a member holds another suspect, failed, left or alive: the causal chain, from what it
-//! decided last back to the probe that failed or to what the other said itself.
+//! Why a member sees another as suspect, failed, left or alive: the causal chain from its last decision back
+//! to the failed probe, or to the other member's own announcement.
 //!
 //! ```
 //! use std::time::Duration;
@@ -35,10 +35,10 @@ use record::{Change, ChangeKind, MemberHistory};
 /// The invariant that stops a run at the moment in question.
 const THERE: &str = "there";
 
-/// Why one member holds another in its state.
+/// Why one member sees another in its current state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// What is held, in a sentence.
+    /// The state, in a sentence.
     pub headline: String,
     /// From effect to cause.
     pub steps: Vec<Step>,
@@ -51,7 +51,7 @@ pub struct Step {
     pub at: Time,
     /// The name of the member at which it happened.
     pub member: String,
-    /// What the member decided or was told, in a sentence.
+    /// What the member decided or received, in a sentence.
     pub what: String,
     /// The packets behind it, and what became of them.
     pub details: Vec<String>,
@@ -70,8 +70,7 @@ impl fmt::Display for Explanation {
     }
 }
 
-/// Why `member` holds `about` what it holds it to be at a moment of a run; later than its end: at
-/// its end.
+/// Explains the state of `about` in the view of `member` at a time, capped at the end of the run.
 ///
 /// # Errors
 /// There is no such member, or its process does not run then.
@@ -127,7 +126,7 @@ pub fn explain(
     Ok(Explanation { headline, steps: chain::walk(&chronicle, last) })
 }
 
-/// A state in the words of people.
+/// The display name of a state.
 const fn word(state: State) -> &'static str {
     match state {
         State::Alive => "alive",
@@ -139,7 +138,7 @@ const fn word(state: State) -> &'static str {
 }
 
 impl Change {
-    /// Whether it changes what its host holds.
+    /// Whether it changes its host's view.
     const fn is_own_view(&self) -> bool {
         matches!(self.what, ChangeKind::Started { .. } | ChangeKind::Stopped | ChangeKind::State { .. })
     }

@@ -1,4 +1,4 @@
-//! The story of a probe: which packets it took, and what became of them.
+//! The packets of a probe, and what became of them.
 
 use tidings_core::Time;
 
@@ -50,10 +50,10 @@ pub(super) fn story(chronicle: &MemberHistory, probe: &Probe) -> Vec<String> {
     story
 }
 
-/// A host that was asked for an indirect probe.
+/// A host that received an indirect probe request.
 struct Helper {
     host: HostId,
-    /// Number of the ping it sent in its turn; `None`: it sent none.
+    /// Sequence number of its own ping, if it sent one.
     seq: Option<u32>,
 }
 
@@ -64,7 +64,7 @@ fn helpers(chronicle: &MemberHistory, probe: &Probe) -> Vec<Helper> {
     };
     let helper = |packet: &Packet| {
         let host = packet.to?;
-        // It pings at the moment it is asked.
+        // It pings as soon as the request arrives.
         let pings = |ping: &&Packet| ping.from == host && packet.fate == PacketFate::Read(ping.at);
         let seq = chronicle.packets.iter().filter(pings).find_map(|ping| number(chronicle, ping));
         Some(Helper { host, seq })
@@ -80,7 +80,7 @@ fn number(chronicle: &MemberHistory, packet: &Packet) -> Option<u32> {
     })
 }
 
-/// What a packet is for a probe; `None`: nothing.
+/// The role of a packet in a probe, if any.
 fn role(
     chronicle: &MemberHistory,
     probe: &Probe,

@@ -1,4 +1,4 @@
-//! What has to be remembered of a run to explain what is held of one member.
+//! Records what is needed to explain one member's state.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -22,14 +22,14 @@ pub(super) struct MemberHistory {
     pub(super) probes: Vec<Probe>,
     pub(super) packets: Vec<Packet>,
     pub(super) tries: Vec<StreamTry>,
-    /// Suspicions that ran out: when, where, and confirmations.
+    /// Suspicions that timed out: time, host and confirmations.
     pub(super) overs: Vec<(Time, HostId, u32)>,
-    /// The host that bore each name last.
+    /// The host that had each name last.
     names: BTreeMap<String, HostId>,
     decoder: Decoder,
     /// Packets that have not arrived, by sender, receiver and contents.
     underway: HashMap<(HostId, Option<HostId>, u64), VecDeque<usize>>,
-    /// The packet that a host is handling, of those that are remembered.
+    /// The recorded packet that a host is handling.
     in_hand: Option<usize>,
 }
 
@@ -59,7 +59,7 @@ pub(super) enum ChangeKind {
     Suspicion {
         from: String,
     },
-    /// The member defended itself.
+    /// The member refuted an accusation.
     Refuted {
         from: String,
         accusation: State,
@@ -73,7 +73,7 @@ pub(super) enum Origin {
     /// The host itself: a timer, or its start.
     Own,
     Command,
-    /// A packet from a host, by its place in [`MemberHistory::packets`] if it was seen when it was sent.
+    /// A packet from a host, by its index in [`MemberHistory::packets`] if it was seen when it was sent.
     Packet(Option<HostId>, Option<usize>),
     Stream(Option<HostId>),
 }
@@ -144,7 +144,7 @@ impl MemberHistory {
         MemberHistory { about: about.to_owned(), ..MemberHistory::default() }
     }
 
-    /// The host that bore a name last.
+    /// The host that had a name last.
     pub(super) fn host(&self, name: &str) -> Result<HostId, String> {
         self.names.get(name).copied().ok_or_else(|| {
             let known: Vec<_> = self.names.keys().map(String::as_str).take(10).collect();
@@ -214,7 +214,7 @@ impl MemberHistory {
         }
     }
 
-    /// Whether a host probes the member by this number.
+    /// Whether a host probes the member with this sequence number.
     fn is_probe(&self, host: Option<HostId>, seq: u32) -> bool {
         let recent = self.probes.iter().rev().take(4 * self.names.len());
         recent.into_iter().any(|probe| Some(probe.host) == host && probe.seq == seq)

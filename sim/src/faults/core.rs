@@ -1,7 +1,7 @@
-//! The liveness mode: peace for a chosen core, while the others stay dead or cut off for good.
+//! Liveness mode: faults end for a chosen core of hosts, while the others stay dead or cut off.
 //!
-//! A fault that always heals hides the livelock that a permanent one would cause. So the last phase
-//! of a run may be told to heal some hosts only.
+//! A fault that always heals hides the livelock that a permanent one would cause. So the last phase of a run
+//! can heal only some hosts.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,12 +20,12 @@ const DEAD_SHARE: f64 = 0.3;
 pub struct Core {
     /// The hosts between which everything works from then on.
     pub members: Pick,
-    /// What the others are from then on.
+    /// What happens to the other hosts.
     #[serde(default)]
     pub others: Fate,
 }
 
-/// What becomes of those outside the core, for good.
+/// The permanent fault of the hosts outside the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fate {
@@ -33,9 +33,9 @@ pub enum Fate {
     Dead,
     /// Nothing passes between them and the core.
     CutOff,
-    /// They hear nothing of the core, which hears them.
+    /// They can send to the core, but receive nothing from it.
     Deaf,
-    /// The core hears nothing of them, who hear it.
+    /// They receive from the core, but cannot send to it.
     Mute,
     /// Some die; the rest, together, are cut off, deaf or mute.
     #[default]
@@ -55,7 +55,7 @@ impl Core {
         (core, others)
     }
 
-    /// The troubles that part these others from the core for good.
+    /// The faults that permanently separate the others from the core.
     pub(crate) fn partings(&self, core: &[HostId], mut others: Vec<HostId>, seed: u64) -> Vec<FaultKind> {
         let mut draw = Self::draw(seed).part(1);
         let mut dead = Vec::new();

@@ -9,13 +9,13 @@ use crate::net::HostId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CrashPoint {
-    /// It has begun to tell somebody its whole state, as whoever joins does, too.
+    /// It has begun to send its full state, as in a join.
     State,
-    /// It has just contradicted an accusation.
+    /// It has just refuted an accusation.
     Refutation,
-    /// It has told others that it is going to leave, and not yet that it has.
+    /// It has sent its leave intent, but not yet that it has left.
     Leave,
-    /// It hears a user event: one that nobody survives who applies it.
+    /// It receives a user event: a poison message.
     Event,
 }
 
@@ -23,10 +23,10 @@ pub enum CrashPoint {
 pub use self::CrashPoint as Moment;
 
 impl CrashPoint {
-    /// All there are.
+    /// All variants.
     pub const ALL: [CrashPoint; 4] = [Self::State, Self::Refutation, Self::Leave, Self::Event];
 
-    /// Whether it has come for the member of this name.
+    /// Whether this output of the named member reaches the crash point.
     pub(super) fn has_come(self, name: &str, output: &Output) -> bool {
         let decision = if let Output::Trace(trace) = output { Some(&trace.decision) } else { None };
         match self {
@@ -40,12 +40,12 @@ impl CrashPoint {
     }
 }
 
-/// A host whose process is to end, or to freeze, at a moment.
+/// A host whose process will end or freeze at a crash point.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Doomed {
     pub(super) host: HostId,
     pub(super) moment: CrashPoint,
     pub(super) fault: usize,
-    /// The host's place among those that the fault strikes.
+    /// The host's index among the fault's targets.
     pub(super) place: u32,
 }

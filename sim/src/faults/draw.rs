@@ -17,9 +17,9 @@ pub enum Group {
     Delay,
     /// Links that are clogged or carry only streams or only datagrams; streams that are slow or reset.
     Links,
-    /// The network falls apart.
+    /// Network partitions.
     Partitions,
-    /// Processes that end, and come back in some way.
+    /// Crashes and restarts.
     Process,
     /// Processes that stand still, cannot reach the network, or are slow.
     Slowness,
@@ -27,14 +27,14 @@ pub enum Group {
     Clocks,
     /// Full disks.
     Resources,
-    /// Packets that are damaged or cut off.
+    /// Corrupted or truncated packets.
     Damage,
-    /// Hosts that lie.
+    /// Hosts that forge messages.
     Hostile,
 }
 
 impl Group {
-    /// All there are.
+    /// All variants.
     pub const ALL: [Group; 10] = [
         Self::Packets,
         Self::Delay,
@@ -65,7 +65,7 @@ impl Group {
         }
     }
 
-    /// Whether its packets may say what nobody ever said.
+    /// Whether its packets may contain claims that no node made.
     #[must_use]
     pub const fn lies(self) -> bool {
         matches!(self, Self::Damage | Self::Hostile)

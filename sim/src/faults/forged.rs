@@ -1,34 +1,34 @@
-//! What hosts can lie about.
+//! The kinds of forged messages.
 
 use serde::{Deserialize, Serialize};
 
-/// What a hostile host says of others.
+/// What a hostile host claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ForgedMessage {
     /// A member is alive: at a higher incarnation, at another address, with other tags.
     Alive,
-    /// Somebody is alive who never was.
+    /// A member that never existed is alive.
     Phantom,
     /// A member is suspect.
     Suspect,
     /// A member is dead.
     Dead,
-    /// A member has left, by its own word.
+    /// A member has announced that it left.
     Left,
     /// A member intends to join, or to leave.
     Intent,
-    /// An event that nobody sent.
+    /// An event that no member sent.
     Event,
-    /// The ack of a ping that somebody else was sent.
+    /// An ack of a ping that went to another member.
     Ack,
-    /// A whole state, in which everybody is what nobody is.
+    /// A full state with false entries.
     State,
     /// A state that claims to have more members, or bytes, than there can be.
     Counts,
-    /// That somebody is dead, under a key or a label that nobody has.
+    /// A member is dead, under an unknown key or label.
     Foreign,
-    /// Bytes.
+    /// Random bytes.
     Garbage,
 }
 
@@ -36,7 +36,7 @@ pub enum ForgedMessage {
 pub use self::ForgedMessage as Lie;
 
 impl ForgedMessage {
-    /// All there are.
+    /// All variants.
     pub const ALL: [ForgedMessage; 12] = [
         Self::Alive,
         Self::Phantom,
@@ -53,7 +53,7 @@ impl ForgedMessage {
     ];
 }
 
-/// All of them: what a script means that names none.
+/// The default in scripts.
 pub(super) fn all() -> Vec<ForgedMessage> {
     ForgedMessage::ALL.to_vec()
 }

@@ -1,4 +1,4 @@
-//! Hosts that lie: what they forge is sealed as an honest packet is, and says what is not so.
+//! Hostile hosts: they forge messages, and seal them like genuine packets.
 
 use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -18,22 +18,22 @@ use crate::net::stream::Part;
 use crate::net::{HostId, Parcel, Transport};
 use crate::rng::SeededRng;
 
-/// Part of a fault's stream: what the liars say.
+/// RNG substream for the content of forgeries.
 const LIES: u64 = 1 << 33;
-/// Forged packets are numbered from here, so that the sender's own keep their luck.
+/// Forged packets are numbered from here, so that genuine ones get the same random draws.
 const FORGED: u64 = 1 << 63;
-/// Members that never were.
+/// Number of invented members.
 const PHANTOMS: u64 = 20;
 const GARBAGE_MAX: usize = 300;
-/// Members whom one forged state is about: each claim goes around the whole cluster, and so does its
-/// refutation, so that a lie about everybody costs a run the square of the cluster's size.
+/// Maximum entries in a forged state. Each claim and its refutation reach all members, so forging every entry
+/// would cost time quadratic in the cluster size.
 const STATE_MAX: usize = 100;
-/// Ends of what is believed, and of the range.
+/// Edges of the accepted range, and of the type.
 const ENDS: [u64; 4] = [1 << 63, 3 << 62, u64::MAX - 1, u64::MAX];
 /// The number of a forged stream, which no node reaches by counting its own.
 const FORGED_STREAM: u64 = u64::MAX >> 1;
 
-/// The member that a lie is about, as the liar knows it.
+/// The subject of a forgery, as the forger knows it.
 struct Victim {
     name: String,
     addr: SocketAddr,
@@ -45,7 +45,7 @@ impl Victim {
         self.member.as_ref().map_or(&[], |member| &member.identity().meta)
     }
 
-    /// An incarnation that others may believe: the one they hold, a higher one, or one at an end.
+    /// A plausible incarnation: the current one, a higher one, or an edge value.
     fn incarnation(&self, luck: &mut SeededRng) -> u32 {
         let held = self.member.as_ref().map_or(0, Member::incarnation);
         match luck.below(12) {
@@ -57,7 +57,7 @@ impl Victim {
     }
 }
 
-/// A time near the one the liar's clock shows, far ahead of it, or at an end.
+/// A time near the forger's clock, far ahead of it, or an edge value.
 fn ltime(now: LamportTime, luck: &mut SeededRng) -> LamportTime {
     LamportTime(match luck.below(12) {
         0..8 => now.0.saturating_add(luck.below(4)),
@@ -68,7 +68,7 @@ fn ltime(now: LamportTime, luck: &mut SeededRng) -> LamportTime {
 }
 
 impl<R> Injector<'_, R> {
-    /// A hostile host tells one other host its next lie.
+    /// Sends a hostile host's next forgery to one other host.
     pub(super) fn lie(&mut self, liar: HostId, step: u32, lies: &[ForgedMessage]) {
         if self.hosts[liar].node.is_none() || self.hosts[liar].is_hampered() || lies.is_empty() {
             return;
@@ -94,7 +94,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// The message of a lie, type byte first.
+    /// Encodes a forged message, type byte first.
     fn forged(&self, lie: ForgedMessage, liar: HostId, luck: &mut SeededRng) -> Vec<u8> {
         let victim = self.victim(liar, lie, luck);
         let (node, from) = (victim.name.as_str(), self.hosts[luck.index(self.hosts.len())].name());
@@ -163,7 +163,7 @@ impl<R> Injector<'_, R> {
         self.hosts[at].node()?.view().get(name).cloned()
     }
 
-    /// A datagram as an honest node on the liar's host would close it, or one of another cluster.
+    /// Seals a datagram as the forger's node would, or as a node of another cluster.
     fn sealed(&self, liar: HostId, lie: ForgedMessage, message: &[u8], luck: &mut SeededRng) -> Bytes {
         let mut config = Cow::Borrowed(self.hosts[liar].config());
         if lie == ForgedMessage::Foreign {
@@ -193,7 +193,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// Dials a host and pushes a state at it; what it answers, nobody reads.
+    /// Dials a host, pushes a forged state, and ignores the reply.
     fn forge_state(&mut self, liar: HostId, to: HostId, lie: ForgedMessage, luck: &mut SeededRng) {
         if !self.net.passes(liar, to, Transport::Stream) || self.net.held_by(liar, to).is_some() {
             return;

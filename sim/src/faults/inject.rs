@@ -1,4 +1,4 @@
-//! Faults begin, go on, and end.
+//! Fault injection: starts, steps and ends faults.
 //!
 //! An [`Injector`] changes machines and the network itself. Whatever reaches a node or the schedule it
 //! leaves to the world, as [`Effect`]s in their order.
@@ -19,31 +19,31 @@ use crate::net::stream::Part;
 use crate::net::{ConditionId, HostId, Latency, LinkFault, Links, Net};
 use crate::rng::SeededRng;
 
-/// Part of a fault's stream: what its conditions do.
+/// RNG substream for link faults.
 const PACKETS: u64 = 1;
-/// Part of it: how late timers are, by host.
+/// RNG substream for timer delays, by host.
 const TIMERS: u64 = 1 << 34;
 
-/// What a fault has the world do.
+/// An action that the world performs for a fault.
 #[derive(Debug)]
 pub(crate) enum Effect {
     /// A process ends. `powered`: its machine goes on, and resets its streams.
     Stop { host: HostId, powered: bool },
-    /// A process takes something in.
+    /// A process receives an input.
     Input(HostId, HostInput),
     /// What a process sent while it was blocked goes out.
     Flush(HostId),
-    /// A process handles what has waited.
+    /// A process handles its queued inputs.
     Resume(HostId),
-    /// A host's wake-ups are set anew.
+    /// A host's wake-ups are rescheduled.
     Rearm(HostId),
     /// A host that does not run starts again, and joins through `contacts`.
     Restart { host: HostId, contacts: Vec<HostId> },
     /// The open streams of a host are reset.
     ResetStreams(HostId),
-    /// A condition of the network is over, and what it held goes on its way.
+    /// A link fault ends, and releases the packets that it delayed.
     Lift(ConditionId),
-    /// What a condition held goes on its way between these hosts, though it is not over.
+    /// A link fault continues, but releases the delayed packets between these hosts.
     Release(ConditionId, Rc<BTreeSet<HostId>>),
     /// A forged datagram arrives after this time.
     Datagram { from: HostId, to: HostId, after: Duration, payload: Bytes },
@@ -53,7 +53,7 @@ pub(crate) enum Effect {
     Step(Duration, u32),
 }
 
-/// A fault at work.
+/// Applies one fault.
 pub(crate) struct Injector<'a, R> {
     pub(super) faults: &'a mut Faults,
     pub(super) number: usize,
@@ -88,7 +88,7 @@ impl<'a, R> Injector<'a, R> {
         self.faults.draw(self.number)
     }
 
-    /// The hosts that the fault picks; the same each time it is asked.
+    /// The fault's targets; the same on every call.
     pub(super) fn pick(&self, pick: &Pick) -> Vec<HostId> {
         pick.of(self.hosts.len(), self.net, &mut self.faults.picks(self.number))
     }
@@ -139,7 +139,7 @@ impl<'a, R> Injector<'a, R> {
         }
     }
 
-    /// Faults that make machines worse without ending their processes.
+    /// Applies faults that degrade machines without ending their processes.
     fn hamper(&mut self, trouble: &FaultKind) {
         let now = self.now;
         let (FaultKind::Freeze { members }
@@ -263,14 +263,13 @@ impl<'a, R> Injector<'a, R> {
         self.effects.push(Effect::Step(after, step));
     }
 
-    /// What the fault did is undone.
     pub(crate) fn undo_all(&mut self) {
         for undo in std::mem::take(&mut self.planned().undo) {
             self.undo(undo);
         }
     }
 
-    /// What the fault did to these hosts is undone; to the others it goes on doing what it does now.
+    /// Undoes the fault for these hosts; for the others its current effect stays.
     pub(crate) fn undo_within(&mut self, core: &Rc<BTreeSet<HostId>>) {
         self.planned().over = true;
         for undo in std::mem::take(&mut self.planned().undo) {

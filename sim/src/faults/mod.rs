@@ -1,7 +1,6 @@
 //! Faults: what goes wrong, where, from when to when.
 //!
-//! Each fault draws from a stream of its own, so that taking one away changes nothing about what
-//! the others do by themselves.
+//! Each fault has its own RNG stream, so removing one does not change the random choices of the others.
 
 mod core;
 mod crash_point;
@@ -51,7 +50,7 @@ pub struct Fault {
     /// Number of its random stream; absent: one that follows from its kind and `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
-    /// The trouble that the fault makes.
+    /// The kind of fault, with its parameters.
     #[serde(rename = "do")]
     pub what: FaultKind,
 }
@@ -64,20 +63,20 @@ impl Fault {
     }
 }
 
-/// How a process that ended comes back.
+/// How a crashed process restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestartMode {
-    /// With what is on its disk (which needs `snapshot` in the configuration), else afresh.
+    /// With the state on its disk, if `snapshot` is configured; otherwise without state.
     #[default]
     WithState,
     /// With an empty disk.
     Afresh,
     /// With the snapshot as it was half of the fault's time before.
     OldState,
-    /// Afresh, at another address.
+    /// Without state, at another address.
     NewAddress,
-    /// Afresh, at the same address under another name.
+    /// Without state, at the same address under another name.
     NewName,
     /// Never.
     Never,
@@ -150,7 +149,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// A share of the datagrams is cut off.
+    /// A share of the datagrams is truncated.
     Truncate {
         rate: f64,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -201,7 +200,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         links: LinkPick,
     },
-    /// On each link streams carry this many bytes a second, while datagrams pass as ever.
+    /// Limits streams to this many bytes a second on each link. Datagrams are unaffected.
     SlowStreams {
         bytes_per_second: u64,
         #[serde(default, skip_serializing_if = "is_default")]
@@ -226,7 +225,7 @@ pub enum FaultKind {
         #[serde(default = "a_tenth")]
         rate: f64,
     },
-    /// The network falls apart.
+    /// The network is partitioned.
     Partition { shape: Shape },
     /// As a partition, but it comes and goes every `every`.
     Flap {
@@ -234,8 +233,8 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         every: Duration,
     },
-    /// As a partition, but it heals in so many stages, spread evenly over the fault's time: after each
-    /// of them as many more members see each other again.
+    /// A partition that heals in `stages`, evenly spaced over the fault's time. Each stage reconnects the
+    /// same number of members.
     Mend { shape: Shape, stages: u32 },
     /// Processes end; they come back when the fault ends. `rolling`: one after the other, spread
     /// over the fault's time.
@@ -246,14 +245,14 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "is_default")]
         rolling: bool,
     },
-    /// Each of these processes ends as soon as its moment comes, and comes back when the fault ends.
+    /// Each of these processes ends at the crash point, and restarts when the fault ends.
     CrashAt {
         members: Pick,
         moment: CrashPoint,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
         comes_back: RestartMode,
     },
-    /// Machines lose their power: unflushed writes tear, and nobody resets their streams.
+    /// Machines lose power: unflushed writes tear, and their streams are not reset.
     PowerLoss {
         members: Pick,
         #[serde(default, rename = "return", skip_serializing_if = "is_default")]
@@ -272,8 +271,7 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         off: Duration,
     },
-    /// As pauses, but each of the processes has its own: how long it freezes and how long it runs is
-    /// drawn anew each time, with these means.
+    /// As pauses, but independent for each process, with random durations that have these means.
     Naps {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -281,10 +279,9 @@ pub enum FaultKind {
         #[serde(with = "crate::span")]
         off: Duration,
     },
-    /// Each of these processes freezes as soon as its moment comes, until the fault ends.
+    /// Each of these processes freezes at the crash point, until the fault ends.
     FreezeAt { members: Pick, moment: CrashPoint },
-    /// Each input takes this much time. `queue_bytes`: so much of what is received may wait, and more is
-    /// lost.
+    /// Each input takes this much time. Received data beyond `queue_bytes` of backlog is dropped.
     SlowCpu {
         members: Pick,
         #[serde(with = "crate::span")]
@@ -323,8 +320,8 @@ pub enum FaultKind {
     Suspend { members: Pick },
     /// Disks are full.
     FullDisk { members: Pick },
-    /// Hosts lie: every `every`, each of them sends a forgery to some other host, beside what its
-    /// node sends in good faith.
+    /// Each of these hosts sends a forged message to another host at the interval `every`, in addition to its
+    /// node's genuine traffic.
     Hostile {
         members: Pick,
         #[serde(with = "crate::span")]

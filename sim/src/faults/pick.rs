@@ -1,4 +1,4 @@
-//! Whom a fault concerns.
+//! Selects the hosts and links that a fault affects.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,9 +18,9 @@ pub enum Pick {
     /// Every host.
     #[default]
     All,
-    /// These.
+    /// The listed hosts.
     These(Vec<HostId>),
-    /// So many, drawn by the fault.
+    /// This many hosts, at random.
     Random(usize),
     /// This share of all (at least one), drawn by the fault.
     Share(f64),
@@ -95,17 +95,17 @@ impl Serialize for Pick {
     }
 }
 
-/// Some of the links: from some hosts to others, both ways unless said otherwise.
+/// The links from some hosts to others; by default in both directions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LinkPick {
-    /// The hosts whose packets are concerned.
+    /// The senders.
     #[serde(default, skip_serializing_if = "is_default")]
     pub from: Pick,
-    /// The hosts to which these packets go.
+    /// The receivers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub to: Pick,
-    /// Packets on the way back are concerned, too.
+    /// The reverse direction is affected too.
     #[serde(default = "super::yes", skip_serializing_if = "is_yes")]
     pub both: bool,
 }

@@ -1,4 +1,4 @@
-//! All faults of a run: which are planned, which are under way, and how each is undone.
+//! All faults of a run: which are scheduled, which are active, and how each is undone.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::net::{ConditionId, HostId, Net};
 use crate::rng::{Purpose, SeededRng};
 use crate::streams;
 
-/// Part of a fault's stream: whom it strikes.
+/// RNG substream that selects a fault's targets.
 const PICKS: u64 = 0;
 
 /// What is undone when a fault ends.
@@ -57,7 +57,7 @@ pub(super) struct Planned {
     /// The random stream it draws from.
     stream: u64,
     pub(super) undo: Vec<Undo>,
-    /// The same trouble with those named whom it picked when it began.
+    /// The fault with its targets resolved when it began.
     struck: FaultKind,
     begun: bool,
     pub(super) over: bool,
@@ -70,11 +70,10 @@ pub(super) struct Planned {
 pub(crate) struct Faults {
     seed: u64,
     pub(super) planned: Vec<Planned>,
-    /// How many are under way.
     active: usize,
-    /// Hosts whose processes are to end, or to freeze, at some moment.
+    /// Hosts whose processes wait for a crash point.
     doomed: Vec<Doomed>,
-    /// When all end that do not say how long they last, if that is known.
+    /// When faults without a duration end, if known.
     pub(super) end: Option<Time>,
 }
 
@@ -83,7 +82,7 @@ impl Faults {
         Faults { seed, planned: Vec::new(), active: 0, doomed: Vec::new(), end: None }
     }
 
-    /// Takes a fault in; returns its number.
+    /// Adds a fault; returns its number.
     pub(crate) fn add(&mut self, fault: Fault) -> usize {
         let taken: Vec<u64> = self.planned.iter().map(|other| other.stream).collect();
         let usual = || streams::own(streams::usual(&fault.what, fault.at), &taken);
@@ -93,7 +92,7 @@ impl Faults {
         taken.len()
     }
 
-    /// Faults that do not say how long they last end at this time.
+    /// Sets when faults without a duration end.
     pub(crate) const fn end_by(&mut self, end: Time) {
         self.end = Some(end);
     }
@@ -102,7 +101,6 @@ impl Faults {
         self.planned.len()
     }
 
-    /// Whether none is under way.
     pub(crate) const fn are_over(&self) -> bool {
         self.active == 0
     }
@@ -112,7 +110,7 @@ impl Faults {
         self.planned.iter().map(|planned| &planned.fault)
     }
 
-    /// Those under way, with those named whom they have picked.
+    /// The active faults, with their targets resolved.
     pub(crate) fn under_way(&self) -> impl Iterator<Item = &FaultKind> {
         let planned = self.planned.iter().filter(|planned| planned.begun && !planned.over);
         planned.map(|planned| &planned.struck)
@@ -127,13 +125,12 @@ impl Faults {
         SeededRng::of(self.seed, Purpose::Fault, self.planned[number].stream)
     }
 
-    /// The part of it that says whom the fault strikes.
+    /// The substream that selects the fault's targets.
     pub(super) fn picks(&self, number: usize) -> SeededRng {
         self.draw(number).part(PICKS)
     }
 
-    /// A fault begins among `n` hosts, unless it is over already: what it does, with those named whom it
-    /// strikes, and how long it is to last.
+    /// Starts a fault among `n` hosts, unless it has ended. Returns it with resolved targets, and its duration.
     pub(crate) fn begin(
         &mut self,
         number: usize,
@@ -151,7 +148,7 @@ impl Faults {
         Some((planned.struck.clone(), planned.fault.lasts))
     }
 
-    /// A fault ends, or will never begin, unless it is over already: what it did.
+    /// Ends or cancels a fault, unless it has ended. Returns what it did.
     pub(crate) fn end(&mut self, number: usize, now: Time) -> Option<FaultKind> {
         let planned = &mut self.planned[number];
         if planned.over {
@@ -167,18 +164,18 @@ impl Faults {
         Some(planned.struck.clone())
     }
 
-    /// These hosts' processes will end or freeze, each when its moment comes.
+    /// Arms a crash point for these hosts.
     pub(super) fn doom(&mut self, fault: usize, hosts: &[HostId], moment: CrashPoint) {
         let doomed = hosts.iter().zip(0..).map(|(host, place)| Doomed { host: *host, moment, fault, place });
         self.doomed.extend(doomed);
     }
 
-    /// Whether a fault waits for something that a host puts out.
+    /// Whether any crash point is armed.
     pub(crate) const fn awaits_outputs(&self) -> bool {
         !self.doomed.is_empty()
     }
 
-    /// Whether this output is the moment at which a fault strikes the host: the fault, and its step.
+    /// The fault and its step, if this output reaches a crash point of the host.
     pub(crate) fn strike(&mut self, host: HostId, name: &str, output: &Output) -> Option<(usize, u32)> {
         let due = |doomed: &Doomed| doomed.host == host && doomed.moment.has_come(name, output);
         let place = self.doomed.iter().position(due)?;
@@ -186,7 +183,7 @@ impl Faults {
         Some((fault, place))
     }
 
-    /// What another fault that is under way still does, if one does such a thing: the latest of them.
+    /// The latest matching effect of another active fault.
     pub(super) fn still<T>(&self, of: impl Fn(&Undo) -> Option<T>) -> Option<T> {
         let under_way = self.planned.iter().rev().filter(|planned| !planned.over);
         under_way.flat_map(|planned| &planned.undo).find_map(of)

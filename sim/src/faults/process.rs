@@ -1,4 +1,4 @@
-//! Processes that end, and how they come back.
+//! Crashes and restarts.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use super::inject::{Effect, Injector};
 use super::plan::Undo;
 use crate::net::HostId;
 
-/// Others whom a host that comes back asks for the way into the cluster.
+/// Number of members through which a restarted host joins.
 const CONTACTS: usize = 3;
-/// Part of a fault's stream: whom a host asks.
+/// RNG substream that selects them.
 const CONTACT_PICKS: u64 = 1 << 32;
 
 impl<R> Injector<'_, R> {
@@ -38,7 +38,7 @@ impl<R> Injector<'_, R> {
         self.effects.iter().any(|effect| matches!(effect, Effect::Stop { host, .. } if *host == of))
     }
 
-    /// A host whose fault is over comes back, if it is to.
+    /// Restarts a host after its fault, if the mode allows.
     pub(super) fn bring_back(&mut self, host: HostId, comes_back: RestartMode, contacts: Vec<HostId>) {
         let machine = &mut self.hosts[host];
         if machine.node.is_some() {

@@ -1,4 +1,4 @@
-//! The shapes in which a network falls apart.
+//! Shapes of network partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::Pick;
 use crate::net::{HostId, Links, Net};
 use crate::rng::SeededRng;
 
-/// How a network falls apart.
+/// The shape of a partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Shape {
@@ -24,7 +24,7 @@ pub enum Shape {
     UniformAssignment,
     /// These members against the rest.
     Apart(Pick),
-    /// The first side hears nothing of the second, which hears everything.
+    /// The first side receives nothing from the second, which receives everything.
     OneWay(Pick),
     /// Two random halves, and one member that sees both.
     Bridge,

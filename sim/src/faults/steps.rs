@@ -10,10 +10,10 @@ use super::{FaultKind, Pick, Shape};
 use crate::net::condition::Change;
 use crate::net::{HostId, Latency, Links};
 
-/// Parts of a fault's stream: how long naps take, and who sees others again first.
+/// RNG substreams for the durations of naps, and for the order of reconnection.
 const NAPS: u64 = 1 << 35;
 const MENDED: u64 = 1 << 36;
-/// Over how long something is spread that ends nobody knows when.
+/// Assumed duration of a fault whose end is unknown.
 const USUAL: Duration = Duration::from_secs(30);
 
 impl<R> Injector<'_, R> {
@@ -97,13 +97,13 @@ impl<R> Injector<'_, R> {
         self.step_later(over / (2 * count).max(1), step + 1);
     }
 
-    /// A host's process stands still until this fault ends, or says otherwise.
+    /// Freezes a host's process until this fault ends or resumes it.
     fn freeze(&mut self, host: HostId) {
         self.hosts[host].frozen += 1;
         self.planned().undo.push(Undo::Thaw(host));
     }
 
-    /// Each of the members begins awake, in a turn of its own.
+    /// Each member starts awake, with a step of its own.
     pub(super) fn start_naps(&mut self, members: &Pick) {
         let hosts = self.pick(members);
         let count = hosts.len() as u32;
@@ -113,8 +113,7 @@ impl<R> Injector<'_, R> {
         }
     }
 
-    /// One of the members falls asleep, or wakes up: steps go around among them, and so it does one in
-    /// its even turns and the other in its odd ones.
+    /// Freezes or resumes one member. Steps go round robin, and each member alternates between the two.
     fn nap(&mut self, hosts: &[HostId], (on, off): (Duration, Duration), step: u32) {
         let count = hosts.len() as u32;
         let host = hosts[(step % count) as usize];
@@ -133,7 +132,7 @@ impl<R> Injector<'_, R> {
         self.step_later(time.delay(luck), step + count);
     }
 
-    /// The network is apart, but for those who see each other again at this stage.
+    /// Partitions the network, except for the members reconnected by this stage.
     fn mend(&mut self, shape: &Shape, (stage, stages): (u32, u32), lasts: Duration) {
         self.undo_all();
         let n = self.hosts.len();

@@ -1,4 +1,4 @@
-//! Whom a fault strikes, by number: what a script leaves to chance tells nobody who froze.
+//! Resolves a fault's targets to host numbers: a random pick in a script does not show which hosts it hit.
 
 use super::{FaultKind, LinkPick, Pick, Shape};
 use crate::net::{HostId, Links, Net};
@@ -51,10 +51,10 @@ impl FaultKind {
         }
     }
 
-    /// The members that it is about, where whoever is picked is named; empty: all of them.
+    /// The affected members, once targets are resolved; empty means all.
     #[must_use]
     pub fn members(&self) -> Vec<HostId> {
-        // A partition concerns both sides, and a lie whoever hears it.
+        // A partition affects both sides, and a forgery any receiver.
         if let Self::Partition { .. } | Self::Flap { .. } | Self::Mend { .. } | Self::Hostile { .. } = self {
             return Vec::new();
         }
@@ -67,14 +67,13 @@ impl FaultKind {
         named.collect::<Option<Vec<_>>>().unwrap_or_default().concat()
     }
 
-    /// What it does at this moment among `n` hosts, in the words of a script that leaves nobody to chance:
-    /// `picks` says whom chance picks.
+    /// This fault among `n` hosts, with random picks replaced by hosts drawn from `picks`.
     pub(super) fn struck(&self, n: usize, net: &Net, picks: &mut SeededRng) -> FaultKind {
         let mut trouble = self.clone();
         if let Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } = &mut trouble
         {
             match shape.links(n, net, picks) {
-                // Two sides are told by one of them.
+                // One side is enough to describe two.
                 Links::Across(side) if !side.is_empty() && side.values().all(|group| *group == 1) => {
                     *shape = Shape::Apart(Pick::These(side.into_keys().collect()));
                 }

@@ -1,4 +1,4 @@
-//! Faults in a line of text, with the words that scripts use.
+//! Formats faults in one line, with the names that scripts use.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ fn setting(key: &str, value: &Value) -> String {
     match (key, value) {
         ("members", value) => plain(value),
         ("links", links) => {
-            // What goes without saying is left out.
+            // Defaults are omitted.
             let end = |key| links.get(key).map_or_else(|| "all".into(), plain);
             let arrow = if links["both"] == Value::Bool(false) { "→" } else { "↔" };
             format!("{} {arrow} {}", end("from"), end("to"))
@@ -50,7 +50,7 @@ fn plain(value: &Value) -> String {
     }
 }
 
-/// Runs of members that are told; of more, how many members are in them.
+/// Ranges of members that are listed; further members are only counted.
 const RUNS_MAX: usize = 20;
 
 /// Members by number; three or more in a row become a range.

@@ -1,4 +1,4 @@
-//! Conditions: what is wrong with some links while a fault lasts.
+//! Link faults: what happens to packets on some links while a fault lasts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,11 +9,11 @@ use tidings_core::wire::message::MessageType;
 use super::{Arrival, Arrivals, Contents, Damage, HEADER_BYTES, HostId, LostTo, Parcel, Transport};
 use crate::rng::{SeededRng, unit};
 
-/// Names a condition in force.
+/// Identifies an active link fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConditionId(pub u64);
 
-/// The links a condition is about.
+/// The links that a fault affects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Links {
     /// Every link.
@@ -63,14 +63,14 @@ impl Links {
 /// What is done to the parcels on the links.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
-    /// Nothing passes. Streams find it out by waiting.
+    /// Nothing passes. Streams notice only by time-out.
     Block {
         /// Datagrams are blocked.
         datagrams: bool,
         /// Streams are blocked.
         streams: bool,
     },
-    /// What is sent waits until the condition is lifted, then arrives in order.
+    /// Packets wait until the fault is lifted, then arrive in order.
     Hold,
     /// A share of the datagrams is lost; of the parts of streams, the same share is late by a
     /// retransmission.
@@ -92,7 +92,7 @@ pub enum Change {
     Replay(f64, Duration, Duration),
     /// A share has a bit flipped.
     Corrupt(f64),
-    /// A share is cut off somewhere.
+    /// A share is truncated at a random length.
     Truncate(f64),
     /// Every message takes longer, by this distribution.
     Delay(super::Latency),
@@ -120,9 +120,9 @@ pub enum Change {
 pub enum Sort {
     /// Those with a message of this type.
     With(MessageType),
-    /// Packets of gossip: news, and nothing that belongs to a probe.
+    /// Gossip packets: updates, and no probe messages.
     News,
-    /// Those in which a member on rings says which updates it has, lacks or has given.
+    /// Packets in which a member on rings advertises, requests or resends updates.
     Digest,
 }
 
@@ -158,7 +158,7 @@ pub type Condition = LinkFault;
 const RETRANSMIT: Duration = Duration::from_millis(200);
 
 impl LinkFault {
-    /// A change to these links, with a stream of numbers of its own.
+    /// A change to these links, with its own RNG stream.
     #[must_use]
     pub fn new(links: Links, change: Change, draw: SeededRng) -> Self {
         LinkFault { links, change, draw, seen: 0, bursts: BTreeSet::new(), busy_until: BTreeMap::new() }
@@ -181,7 +181,7 @@ impl LinkFault {
         matches!(self.change, Change::Drop(_))
     }
 
-    /// What a parcel that it lets no copy of through is lost to.
+    /// The cause to report when this fault drops a parcel.
     pub(super) const fn loses_by(&self) -> LostTo {
         match self.change {
             Change::Block { .. } => LostTo::Cut,
@@ -194,7 +194,7 @@ impl LinkFault {
         }
     }
 
-    /// What this condition makes of the copies under way; none left: the parcel is lost.
+    /// Applies this fault to the copies in flight. If none is left, the parcel is lost.
     pub(super) fn apply(&mut self, now: Time, parcel: &Parcel<'_>, copies: &mut Arrivals) {
         if !self.links.contain(parcel.from, parcel.to) {
             return;

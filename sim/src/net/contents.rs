@@ -10,7 +10,7 @@ use tidings_core::wire::packet::{Opener, unwrap};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contents(u32);
 
-/// Stands for what members on rings say of updates: no type has this number.
+/// The bit for digests; no message type has this number.
 const DIGEST: u32 = 1 << 31;
 
 /// Types of which a packet of gossip has none.
@@ -41,7 +41,7 @@ impl Contents {
         if let [kind, digest::TYPE, body @ ..] = message
             && *kind == MessageType::User as u8
         {
-            // Ages stand before all that is told on the rings, and are no sort of their own.
+            // Ages precede all updates on the rings, and do not count as digests.
             self.0 |= if let Ok(Digest::Ages(_)) = Digest::decode(body) { 0 } else { DIGEST };
             return;
         }
@@ -54,13 +54,13 @@ impl Contents {
         (kind as u32) < u32::BITS && self.0 >> kind as u32 & 1 == 1
     }
 
-    /// Whether somebody says which updates it has, lacks or has given.
+    /// Whether it advertises, requests or resends updates.
     #[must_use]
     pub const fn have_digest(self) -> bool {
         self.0 & DIGEST != 0
     }
 
-    /// Whether it is a packet of gossip: news, and nothing that belongs to a probe.
+    /// Whether it is a gossip packet: updates, and no probe messages.
     #[must_use]
     pub fn are_news(self) -> bool {
         self.0 != 0 && !PROBES.iter().any(|kind| self.have(*kind))

@@ -1,4 +1,4 @@
-//! How long a message is under way.
+//! Latency distributions.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use crate::rng::unit;
 
 /// A distribution of one-way delays.
 ///
-/// All are drawn from one uniform number, so that a slower link is slower for every message: two
-/// runs that differ in it meet the same luck.
+/// Each maps one uniform number to a delay, so a slower link is slower for every message: two runs that
+/// differ only in latency get the same random draws.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Latency {
@@ -53,7 +53,7 @@ pub enum Latency {
 
 /// The heaviest tail there is.
 pub(crate) const SHAPE_MIN: f64 = 0.01;
-/// No message is under way for longer; a heavy tail has to end somewhere.
+/// Caps all delays, including heavy tails.
 const LONGEST: Duration = Duration::from_secs(3600);
 
 impl Latency {

@@ -1,4 +1,4 @@
-//! What datagrams are lost to.
+//! Causes of packet loss.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub enum LostTo {
     Burst,
     /// A partition, or a link that is blocked.
     Cut,
-    /// A link that carries too little.
+    /// The queue of a rate-limited link was full.
     LinkQueue,
     /// It was larger than the link takes.
     Mtu,
@@ -20,11 +20,11 @@ pub enum LostTo {
     DropType,
     /// A fault that drops the n-th datagram.
     DropNth,
-    /// The I/O of the sending process is blocked, and it keeps no more packets.
+    /// The sender's I/O is blocked, and its buffer is full.
     BlockedSender,
     /// The receiver's socket buffer was full.
     SocketBuffer,
-    /// Nobody has the address.
+    /// No host has the address.
     NoAddress,
     /// The receiver's process does not run.
     NoProcess,

@@ -1,7 +1,7 @@
 //! The network: what becomes of a packet that a host sends.
 //!
-//! A packet's fate is a function of the sender, of how many it has sent before, and of the
-//! conditions in force. No number is drawn for one packet that another could have had.
+//! A packet's fate depends only on its sender, on how many that has sent before, and on the active link
+//! faults. No packet consumes a random number that another could have had.
 
 pub mod condition;
 mod contents;
@@ -42,7 +42,7 @@ pub fn address(host: HostId) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::from(0x0a00_0001 + host as u32), 7946))
 }
 
-/// What travels.
+/// How a message travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
     /// A datagram: it may be lost.
@@ -116,7 +116,7 @@ pub struct Net {
     /// The addresses that each name resolves to.
     pub names: HashMap<String, Vec<IpAddr>>,
     conditions: Vec<(ConditionId, LinkFault)>,
-    /// Hosts between which no condition is in force.
+    /// Hosts between which no link fault applies.
     spared: BTreeSet<HostId>,
     next_condition: u64,
     seed: u64,
@@ -124,9 +124,9 @@ pub struct Net {
     pub datagrams: u64,
     /// Bytes of these datagrams, without headers.
     pub datagram_bytes: u64,
-    /// Datagrams that did not arrive because of the network's conditions.
+    /// Datagrams dropped by link faults.
     pub lost: u64,
-    /// What the last of them was lost to.
+    /// The cause of the last of these losses.
     lost_to: LostTo,
     /// Blocked links refuse new connections instead of dropping them.
     pub(crate) rejects: bool,
@@ -160,7 +160,7 @@ impl Net {
         self.zone_of.get(host).copied().unwrap_or(0)
     }
 
-    /// Puts a condition in force.
+    /// Activates a link fault.
     pub fn impose(&mut self, condition: LinkFault) -> ConditionId {
         let id = ConditionId(self.next_condition);
         self.next_condition += 1;
@@ -168,24 +168,24 @@ impl Net {
         id
     }
 
-    /// Ends a condition; returns it.
+    /// Ends a link fault, and returns it.
     pub fn lift(&mut self, id: ConditionId) -> Option<LinkFault> {
         let place = self.conditions.iter().position(|(known, _)| *known == id)?;
         Some(self.conditions.remove(place).1)
     }
 
-    /// Ends all conditions.
+    /// Ends all link faults.
     pub fn heal(&mut self) {
         self.conditions.clear();
     }
 
-    /// Whether no condition is in force.
+    /// Whether no link fault is active.
     #[must_use]
     pub fn is_calm(&self) -> bool {
         self.conditions.is_empty()
     }
 
-    /// From now on no condition, of now or later, concerns the links between these hosts.
+    /// Exempts the links between these hosts from current and future faults.
     pub fn spare(&mut self, hosts: &BTreeSet<HostId>) {
         self.spared.clone_from(hosts);
     }
@@ -201,7 +201,7 @@ impl Net {
             || self.conditions.iter().all(|(_, condition)| !condition.blocks(from, to, carriage))
     }
 
-    /// When a parcel must wait for its link to be released (a clog), which condition holds it.
+    /// The link fault that clogs this link, if any.
     #[must_use]
     pub fn held_by(&self, from: HostId, to: HostId) -> Option<ConditionId> {
         if self.is_spared(from, to) {
@@ -211,19 +211,19 @@ impl Net {
         self.conditions.iter().find(holds).map(|(id, _)| *id)
     }
 
-    /// Whether a condition in force wants to know what datagrams carry.
+    /// Whether an active link fault needs the contents of datagrams.
     #[must_use]
     pub fn looks_inside(&self) -> bool {
         self.conditions.iter().any(|(_, condition)| condition.looks_inside())
     }
 
-    /// What a datagram carries as a host with this configuration reads it, if a condition wants to know.
+    /// The contents of a datagram as a host with this configuration decodes them, if a link fault needs them.
     pub(crate) fn contents(&self, payload: &[u8], config: &Config) -> Contents {
         if self.looks_inside() { Contents::of(payload, config) } else { Contents::default() }
     }
 
-    /// Decides what becomes of a parcel sent at `now`: which copies of it arrive, and when. None of a
-    /// part of a stream: the stream ends there.
+    /// Decides which copies of a parcel sent at `now` arrive, and when. If none of a stream segment does, the
+    /// stream ends there.
     pub fn carry(&mut self, now: Time, parcel: &Parcel<'_>) -> Arrivals {
         let base = self.base_delay(parcel.from, parcel.to, parcel.number);
         let mut copies: Arrivals = smallvec::smallvec![Arrival { delay: base, damage: Damage::None }];
@@ -241,13 +241,13 @@ impl Net {
         copies
     }
 
-    /// What the last parcel of which no copy arrived was lost to.
+    /// The cause of the last lost parcel.
     #[must_use]
     pub const fn lost_to(&self) -> LostTo {
         self.lost_to
     }
 
-    /// How long a host's message of this number takes where no condition concerns it.
+    /// The delay of a host's message of this number, without link faults.
     pub(crate) fn base_delay(&self, from: HostId, to: HostId, number: u64) -> Duration {
         let latency = if self.zones.is_empty() {
             &self.latency

@@ -1,4 +1,4 @@
-//! Streams: two ends, what waits to be sent at each, and the order that is kept whatever happens.
+//! Streams: two ends, each with a send queue, and delivery in order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub(crate) const RETRY_LONGEST: Duration = Duration::from_secs(8);
 /// A part of a stream, as one end sends it to the other.
 #[derive(Clone, Debug)]
 pub(crate) enum Part {
-    /// The dialler asks for a connection.
+    /// The dialler requests a connection.
     Open,
     /// The other end has accepted.
     Opened,
@@ -25,7 +25,7 @@ pub(crate) enum Part {
     Data(Bytes),
     /// This end will send nothing more.
     End,
-    /// The other process is gone, or something on the way ended the stream.
+    /// The other process has ended, or the network reset the stream.
     Reset,
 }
 
@@ -38,7 +38,7 @@ impl Part {
     }
 }
 
-/// What a process calls one of its streams.
+/// A process's ID for one of its streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum StreamName {
     Node(StreamId),
@@ -104,12 +104,12 @@ impl Connections {
         self.open.get_mut(&number)
     }
 
-    /// Which host is at a side of a connection; nobody's number once it is forgotten.
+    /// The host at one side of a connection; an invalid number once the connection is removed.
     pub(crate) fn host(&self, number: u64, side: u8) -> u32 {
         self.open.get(&number).map_or(u32::MAX, |connection| connection.ends[usize::from(side)].host as u32)
     }
 
-    /// Forgets a connection of which both ends are done and nothing is under way.
+    /// Removes a connection once both ends are done and nothing is in flight.
     pub(crate) fn close(&mut self, number: u64) {
         self.open.remove(&number);
     }

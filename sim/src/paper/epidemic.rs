@@ -1,5 +1,5 @@
-//! Rumour mongering after Demers et al. 1987 and plain push gossip: the tables that show whether
-//! random choices and rounds are made as the theory has them.
+//! Rumour mongering after Demers et al. 1987, and plain push gossip. The tables show whether random choices
+//! and rounds match the theory.
 
 use super::Scale;
 use super::pool::Pool;
@@ -10,25 +10,25 @@ use crate::rng::{Purpose, SeededRng};
 /// Sites of the published rumour tables.
 const SITES: usize = 1000;
 
-/// How a rumour is told, and when a site stops.
+/// How a rumour spreads, and when a site stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rumour {
-    /// Tell; stop after so many in a row who knew already.
+    /// Push; stop after this many consecutive receivers that already knew.
     Push(u32),
-    /// Be asked; stop after so many cycles in which nobody who asked needed it.
+    /// Pull; stop after this many cycles in which no requester needed it.
     Pull(u32),
-    /// Tell; stop with a chance of one in so many after each telling.
+    /// Push; after each one, stop with a chance of one in this many.
     BlindCoin(u32),
 }
 
 /// What became of one rumour.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Spread {
-    /// Share of the sites that never heard of it.
+    /// Share of the sites that never received it.
     pub residue: f64,
     /// Updates sent, for each site.
     pub traffic: f64,
-    /// Mean cycles until a site that heard of it did.
+    /// Mean cycles until receipt, over the sites that received it.
     pub mean: f64,
     /// Cycles until the last did.
     pub last: f64,
@@ -70,7 +70,7 @@ pub fn spread(rumour: Rumour, seed: u64) -> Spread {
     }
 }
 
-/// Somebody else than `site`, uniformly.
+/// A uniformly random site other than `site`.
 fn other(site: usize, n: usize, draw: &mut SeededRng) -> usize {
     let choice = draw.index(n - 1);
     choice + usize::from(choice >= site)
@@ -86,7 +86,7 @@ impl Rumours {
         for site in std::mem::take(&mut self.hot) {
             let to = other(site, SITES, draw);
             self.sent += 1;
-            // All tell at the same time: who was told twice in this cycle needed it both times.
+            // Pushes are simultaneous: a site that gets two in this cycle needed both.
             let needed = self.heard[to].is_none_or(|heard| heard == cycle);
             if self.heard[to].is_none() {
                 self.heard[to] = Some(cycle);
@@ -130,7 +130,7 @@ impl Rumours {
 
 /// Rounds of push gossip until half, 90 %, 99 % and all know; `None`: never.
 ///
-/// Each round everybody who knows tells three others, until they have sent
+/// Each round every informed member sends to three others, until they have sent
 /// `4 * ceil(log10(n + 1))` copies each.
 #[must_use]
 pub fn gossip(n: usize, loss: f64, seed: u64) -> [Option<f64>; 4] {
@@ -187,7 +187,7 @@ const PULL: [Figures; 3] = [
 const COIN: [Figures; 5] =
     [(0.96, 0.04, None), (0.20, 1.6, None), (0.060, 2.8, None), (0.021, 3.9, None), (0.008, 4.9, None)];
 
-/// A way of telling, its published figures by `k`, and the rumour for a `k`.
+/// A variant, its published figures by `k`, and the rumour for a `k`.
 type Kind = (&'static str, &'static [Figures], fn(u32) -> Rumour);
 
 /// Why the mean delays of push are not as published.

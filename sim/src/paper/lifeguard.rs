@@ -1,4 +1,4 @@
-//! Lifeguard's two experiments: how soon failures are found, and how many are found that are none.
+//! Lifeguard's two experiments: detection latency and false positives.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const QUIET: Duration = Duration::from_secs(15);
 /// From the start of the run; a threshold run ends at the latest then, an interval run at the
 /// earliest.
 const LENGTH: Duration = Duration::from_secs(120);
-/// How often a threshold run looks whether all is well again.
+/// Interval at which a threshold run polls for recovery.
 const LOOK: Duration = Duration::from_secs(1);
 /// Lifeguard's K: confirmations that bring the suspicion time-out to its lower bound.
 const CONFIRMATIONS: u32 = 3;
@@ -27,7 +27,7 @@ const HIGHEST_SCORE: u32 = 8;
 
 /// What the agents ran on, as far as it shows while they are blocked or catch up.
 ///
-/// A socket's buffer has what memberlist got from Linux: it asks for 2 MiB, is granted
+/// A socket's buffer has what memberlist got from Linux: it requests 2 MiB, is granted
 /// `rmem_max` (212,992 bytes), which the kernel doubles for its own book-keeping.
 ///
 /// A packet takes 100 microseconds of processor time. That is measured, not fitted: Serf 0.8.2,
@@ -78,11 +78,10 @@ impl Setup {
     /// prompt gossip, coordinates, Serf's reconnects. Packets are not compressed, for speed; only
     /// absolute bytes depend on it.
     ///
-    /// There are no periodic exchanges of full state. The paper's agents were started for each run, and
-    /// memberlist's first exchange comes 90 to 120 s after the start of an agent among 128: after all
-    /// latencies, and in the last quarter of an interval run. A cluster that has always been there
-    /// has 1.4 in a second, and since each side of one suspects whom the other does, they confirm
-    /// suspicions that nobody else has had yet.
+    /// There is no periodic push/pull. The paper's agents were started for each run, and among 128 agents
+    /// memberlist's first push/pull comes after 90 to 120 s: after all latencies, and in the last quarter of
+    /// an interval run. A long-running cluster has 1.4 a second, and since each side adopts the other's
+    /// suspicions, they confirm suspicions that no other member has raised yet.
     fn configure(&self, config: &mut Config) {
         config.probe.nacks = self.probe;
         config.awareness.max = if self.probe { HIGHEST_SCORE + 1 } else { 1 };
@@ -113,7 +112,7 @@ pub struct Anomaly {
     pub members: usize,
     /// How long they are blocked.
     pub lasts: Duration,
-    /// How long they are well again before the next time; `None`: there is no next time.
+    /// The healthy time between repetitions; `None`: no repetition.
     pub pause: Option<Duration>,
     /// Seed of everything random in the run.
     pub seed: u64,
@@ -143,7 +142,7 @@ pub fn run(setup: &Setup, anomaly: &Anomaly) -> Outcome {
     run_told(setup, Dissemination::AtRandom, anomaly)
 }
 
-/// As [`run`], with either way of telling.
+/// As [`run`], for either dissemination mode.
 pub(super) fn run_told(setup: &Setup, told: Dissemination, anomaly: &Anomaly) -> Outcome {
     let mut cluster = setup.plan(anomaly.seed).configure(|_, config| told.configure(config)).start();
     let mut draw = SeededRng::of(anomaly.seed, Purpose::Work, 0);

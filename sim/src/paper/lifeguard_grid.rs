@@ -83,13 +83,13 @@ fn grid(members: &[usize], lasts: &[u64], pauses: &[Option<u64>], times: u64, se
     runs
 }
 
-/// Runs everything, in mixed order so that the time left can be told from the time spent.
+/// Runs everything in shuffled order, so that the time spent predicts the time left.
 #[must_use]
 pub fn ran(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec<Ran> {
     ran_told(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
-/// As [`ran`], with either way of telling.
+/// As [`ran`], for either dissemination mode.
 pub(super) fn ran_told(
     told: Dissemination,
     scale: Scale,

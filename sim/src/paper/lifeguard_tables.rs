@@ -26,7 +26,7 @@ pub fn tables(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> 
     tables_told(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
-/// The same tables with either way of telling. Only the papers' way is judged.
+/// The same tables for either dissemination mode. Only the papers' mode gets verdicts.
 #[must_use]
 pub fn tables_told(
     told: Dissemination,
@@ -168,7 +168,7 @@ fn by_pause(ran: &Ran, anomalies: &[Anomaly], which: impl Fn(Duration) -> bool) 
     runs.map(|(run, _)| run.false_positives as f64).collect()
 }
 
-/// In a pause up to this long a released member does not get through what has waited for it.
+/// In a pause up to this long, a released member cannot clear its backlog.
 const SHORT_PAUSE: Duration = Duration::from_millis(4);
 
 /// Why LHA-Suspicion leaves more false positives than published.
@@ -181,7 +181,7 @@ const SHORT_PAUSES: &str = "nearly all are of pauses of 1 and 4 ms. At the 100 u
 const FEW_RUNS: &str = "48 runs of one size of anomaly leave a doubt of 16 points, and the published figure within \
                         it; to know it to 5 points takes some 500";
 
-/// Why LHA-Suspicion has more to say than published.
+/// Why LHA-Suspicion sends more than published.
 const NO_EXCHANGES: &str = "the paper's agents exchange full states for the first time in the last quarter of such a run, \
                             ours in none of it, so that suspicions are confirmed and over later; with such exchanges \
                             both would send 117 % of SWIM's messages";

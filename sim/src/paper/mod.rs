@@ -22,13 +22,13 @@ pub use pool::Pool;
 pub use record::Record;
 pub use table::{Band, Row, Table};
 
-/// How members tell each other what is new.
+/// How members choose gossip targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dissemination {
     /// Members drawn at random, as in the papers.
     AtRandom,
-    /// The next ones on rings, as members do by default; nobody is declared dead by who has
-    /// [not heard](tidings_core::config::Suspicion::hearing) for a while.
+    /// Successors on rings, the default. A member declares no other dead until it has been
+    /// [receiving](tidings_core::config::Suspicion::hearing) for a while.
     OnRings,
 }
 

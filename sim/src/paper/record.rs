@@ -1,4 +1,4 @@
-//! Runs that are done, a line each in a file: what took hours is not done twice.
+//! A file of completed runs, one per line, so that hours of work are not repeated.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};

@@ -1,4 +1,4 @@
-//! Figures from samples, with the doubt that comes with them.
+//! Estimates from samples, with confidence intervals.
 
 /// A figure and the bounds it lies between with 95 % confidence.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -12,7 +12,7 @@ pub struct Estimate {
 }
 
 impl Estimate {
-    /// A figure without doubt, such as a count.
+    /// An exact figure, such as a count.
     #[must_use]
     pub const fn exact(value: f64) -> Self {
         Estimate { value, low: value, high: value }
@@ -61,7 +61,7 @@ pub fn quantile(sorted: &[f64], share: f64) -> Estimate {
     Estimate { value: at(rank.round()), low: at((rank - half).round()), high: at((rank + half).round()) }
 }
 
-/// The ratio of the means of two samples, in percent; the doubt of both is added up.
+/// The ratio of the means of two samples, in percent, with the errors of both combined.
 #[must_use]
 pub fn percent_of(ours: &[f64], base: &[f64]) -> Estimate {
     let (ours, base) = (mean(ours), mean(base));
@@ -72,8 +72,8 @@ pub fn percent_of(ours: &[f64], base: &[f64]) -> Estimate {
     Estimate { value, low: (value - half).max(0.0), high: value + half }
 }
 
-/// The ratio of two paired sums, in percent: both configurations met the same anomalies, so the
-/// doubt is that of the runs' differences.
+/// The ratio of two paired sums, in percent. Both configurations met the same anomalies, so the error is that
+/// of the differences between runs.
 ///
 /// # Panics
 /// If the samples are not pairs.

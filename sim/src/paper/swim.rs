@@ -22,7 +22,7 @@ const ACK_TIMEOUT: Duration = Duration::from_millis(500);
 const LOAD_PERIODS: u32 = 40;
 /// Updates in one message.
 const UPDATES: usize = 6;
-/// How often in a period it is looked whether there is something to multicast.
+/// Polls per period for reports to multicast.
 pub(super) const STEPS: u32 = 20;
 /// Runs are given up after so many periods.
 const PERIODS_MAX: u32 = 60;
@@ -36,9 +36,9 @@ pub fn lambda(members: usize) -> u32 {
 /// The paper's three forms of SWIM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// Failures are told to all by multicast.
+    /// Failures are multicast to all members.
     Basic,
-    /// Failures are told on pings and acks.
+    /// Failures are piggybacked on pings and acks.
     Inf,
     /// Members are suspected first.
     InfSusp,
@@ -99,7 +99,7 @@ pub(super) struct Report {
     incarnation: Incarnation,
 }
 
-/// The reports not yet told.
+/// The reports not yet multicast.
 pub(super) type Reports = Rc<RefCell<Vec<Report>>>;
 
 /// Collects what members report from now on.
@@ -119,8 +119,8 @@ pub(super) fn reports(cluster: &mut Cluster) -> Reports {
     reports
 }
 
-/// Tells all running members what was reported: the Basic variant's multicast, which each misses
-/// with this chance.
+/// The Basic variant's multicast: sends the reports to all running members, each of which misses one with the
+/// chance `loss`.
 pub(super) fn multicast(cluster: &mut Cluster, reports: &Reports, loss: f64, draw: &mut SeededRng) {
     for Report { at, of, incarnation } in reports.take() {
         let (from, sender) = (cluster.host(at).name().to_owned(), cluster.host(at).addr());
@@ -176,17 +176,17 @@ pub fn load(members: usize, seed: u64) -> Load {
 pub struct Crash {
     /// From the crash until the first member noticed.
     pub first: f64,
-    /// From then on until each other member heard of it.
+    /// From then until each other member received the update.
     pub heard: Vec<f64>,
 }
 
-/// Crashes one member at a random moment and watches the news spread.
+/// Crashes one member at a random time, and measures the dissemination.
 #[must_use]
 pub fn crash(members: usize, variant: Variant, seed: u64) -> Crash {
     crash_told(members, variant, Dissemination::AtRandom, seed)
 }
 
-/// As [`crash`], with either way of telling.
+/// As [`crash`], for either dissemination mode.
 pub(super) fn crash_told(members: usize, variant: Variant, told: Dissemination, seed: u64) -> Crash {
     let plan = plan(members, variant, seed).configure(|_, config| told.configure(config));
     let mut cluster = plan.traced().start();

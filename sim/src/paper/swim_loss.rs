@@ -41,11 +41,11 @@ const ALL_REFUTE: &str = "members are wrongly suspected some 60 times in a run o
                           9 periods that they have; with 3 periods 16.8 members would still be left. The paper does \
                           not say what kept 5 of its 17 from it";
 
-/// One run in which this share of the packets and multicasts is lost: how large the group is in the
-/// end, in the eyes of the process that has been in it for longest.
+/// One run with this loss rate for packets and multicasts. Returns the final group size in the view of the
+/// oldest member.
 ///
-/// A process that hears it was declared failed ends, and nobody comes back. Newcomers exchange
-/// state with all who are there, as the paper's coordinator told all of them.
+/// A process ends when it learns that it was declared failed, and never restarts. New members exchange state
+/// with all others, since the paper's coordinator notified all of them.
 #[must_use]
 pub fn group_in_the_end(variant: Variant, loss: f64, seed: u64) -> usize {
     let plan = Cluster::lan(MEMBERS).seed(seed).alone();

@@ -79,11 +79,11 @@ fn detection_table(seeds: &[u64], pool: &Pool) -> Table {
     table
 }
 
-/// Why small groups hear sooner than published.
+/// Why updates reach small groups sooner than published.
 const SOONER: &str = "the one that finds out tells its next target in the same moment and does not wait for its \
                       next period; Bailey's own curve has half of the group at ln(N - 1) / 2 = 0.80 periods";
 
-/// Periods until each member has heard of a crash, of all runs, the shortest first.
+/// Periods until each member learned of a crash, over all runs, in ascending order.
 fn receipts(what: &str, told: Dissemination, members: usize, seeds: &[u64], pool: &Pool) -> Vec<f64> {
     let runs = pool.map(what, seeds, |seed| crash_told(members, Variant::Inf, told, *seed).heard);
     let mut times: Vec<f64> = runs.into_iter().flatten().collect();

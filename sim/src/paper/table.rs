@@ -50,7 +50,7 @@ pub struct Stated {
     pub because: &'static str,
 }
 
-/// What is to be said of a figure.
+/// How a figure compares with its band.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Within the published band.
@@ -171,7 +171,7 @@ pub struct Table {
     pub title: String,
     /// The figures.
     pub rows: Vec<Row>,
-    /// What else there is to say, a line each.
+    /// Footnotes, one line each.
     pub notes: Vec<String>,
 }
 
@@ -182,7 +182,7 @@ impl Table {
         Table { title: title.into(), rows: Vec::new(), notes: Vec::new() }
     }
 
-    /// The figures of which this is to be said.
+    /// The figures with this verdict.
     pub fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Row> {
         self.rows.iter().filter(move |row| row.verdict() == verdict)
     }
@@ -266,7 +266,7 @@ impl Table {
     }
 }
 
-/// A number with as many decimals as it deserves.
+/// Formats a number with a precision that suits its magnitude.
 fn short(value: f64) -> String {
     match value.abs() {
         _ if !value.is_finite() => "-".into(),

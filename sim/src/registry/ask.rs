@@ -1,4 +1,4 @@
-//! What there is to ask of the registries of a cluster.
+//! Inspects the registries of a cluster.
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
@@ -21,8 +21,7 @@ pub struct Instance {
 }
 
 impl<R: Rider> World<R> {
-    /// What a host's readers look things up in, as it is now. It is made afresh, at the cost of all
-    /// that the host knows.
+    /// A host's current catalog. Each call rebuilds it from all the host's records.
     #[must_use]
     pub fn catalog(&self, at: HostId) -> Catalog {
         let mut catalog = Catalog::new(1);
@@ -44,20 +43,20 @@ impl<R: Rider> World<R> {
         seen.collect()
     }
 
-    /// How another host's instance of a service fares as one host sees it; `None`: it sees none.
+    /// The health of another host's instance as one host sees it; `None` if it sees no instance.
     #[must_use]
     pub fn health(&self, at: HostId, of: HostId, service: &str) -> Option<Health> {
         let name = self.host(of).name();
         self.instances(at, service).into_iter().find(|seen| seen.node == name).map(|seen| seen.health)
     }
 
-    /// Whether all running hosts that keep a registry see a host's instance of a service fare so.
+    /// Whether all running hosts with a registry see this health for a host's instance.
     #[must_use]
     pub fn all_hold_health(&self, of: HostId, service: &str, health: Option<Health>) -> bool {
         self.registrars().into_iter().all(|at| self.health(at, of, service) == health)
     }
 
-    /// Whether all running hosts that keep a registry see the service on these hosts and on no other.
+    /// Whether all running hosts with a registry see the service on exactly these hosts.
     #[must_use]
     pub fn all_see(&self, service: &str, on: &[HostId]) -> bool {
         let mut expected: Vec<&str> = on.iter().map(|host| self.host(*host).name()).collect();
@@ -68,15 +67,14 @@ impl<R: Rider> World<R> {
         })
     }
 
-    /// The running hosts that keep a registry.
+    /// The running hosts with a registry.
     #[must_use]
     pub fn registrars(&self) -> Vec<HostId> {
         let keeps = |host: &HostId| self.host(*host).config.registry.enabled;
         self.living().into_iter().filter(keeps).collect()
     }
 
-    /// Whether these hosts, as far as they run and keep a registry, hold the same records of all
-    /// members that are here.
+    /// Checks that those of these hosts that run a registry have the same records of all present members.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -120,7 +118,6 @@ fn is_here(view: &View, owner: &str) -> bool {
     view.get(owner).is_some_and(|member| member.status() == Status::Alive)
 }
 
-/// What is held of a key, in words.
 fn said(record: Option<&Record>) -> String {
     record.map_or_else(|| "nothing".into(), |record| format!("{} {:?}", record.stamp(), record.body()))
 }

@@ -1,4 +1,4 @@
-//! What agents would do for checks: probes that take their time, find something, or never end.
+//! Simulated health probes: they take time, and pass, fail or hang.
 
 use std::time::Duration;
 
@@ -12,17 +12,16 @@ use crate::rng::{Purpose, SeededRng};
 /// A probe that ends takes at most this part of its time-out.
 const QUICK: f64 = 0.5;
 
-/// How probes fare, in shares of them, 0.0 to 1.0.
+/// Error rates of health probes, 0.0 to 1.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CheckLuck {
-    /// Those that find an instance ill that is not.
+    /// The share of probes that fail although the instance is healthy.
     pub failures: f64,
     /// The share of probes that never end.
     pub losses: f64,
 }
 
-/// What becomes of a probe that a host's agent begins: after how long its node is told what; `None`: it
-/// never ends.
+/// The duration and result of a health probe; `None` if it hangs.
 pub(crate) fn probe<R>(
     (seed, luck): (u64, CheckLuck),
     number: HostId,

@@ -1,5 +1,4 @@
-//! The registry in simulated clusters: who keeps one, what is registered, how checks fare, and what
-//! there is to ask.
+//! The registry in simulated clusters: settings, registrations, health checks and inspection.
 //!
 //! ```
 //! use std::time::Duration;

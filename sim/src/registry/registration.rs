@@ -37,8 +37,7 @@ impl Registration {
         self
     }
 
-    /// It has to be [refreshed](crate::Cluster::refresh) within this time, again and again, and is passing
-    /// until then.
+    /// Adds a TTL check, which passes as long as it is [refreshed](crate::Cluster::refresh) within this time.
     #[must_use]
     pub fn ttl(self, ttl: Duration) -> Self {
         self.checked("ttl", Probe::Ttl(ttl))
@@ -52,7 +51,7 @@ impl Registration {
         self.checked("probe", Probe::Run { interval, timeout, action: action.into() })
     }
 
-    /// It goes when it has been critical for so long. It must have a check already.
+    /// Deregisters the instance after it has been critical for this long. It must already have a check.
     #[must_use]
     pub fn deregister_after(mut self, time: Duration) -> Self {
         if let Some(check) = &mut self.check {
@@ -61,7 +60,7 @@ impl Registration {
         self
     }
 
-    /// It has meta data of so many bytes.
+    /// Adds this many bytes of metadata.
     #[must_use]
     pub(super) fn filled(mut self, bytes: usize) -> Self {
         if bytes > 0 {
@@ -99,7 +98,7 @@ impl Registration {
     }
 }
 
-/// The request by which an application says how its instance with a TTL fares.
+/// The command that reports the status of an instance's TTL check.
 pub(super) fn report(service: &str, status: Health) -> RegistryCommand {
     let (check, output) = (check_id("ttl", service).as_str().into(), format!("it says {status}"));
     RegistryCommand::Report { check, status, output }

@@ -1,5 +1,4 @@
-//! Services at scale: thousands of hosts that know of a hundred thousand instances, and how long
-//! they take to know of what is new.
+//! Services at scale: how long changes take to reach thousands of hosts with a hundred thousand instances.
 //!
 //! Every host starts with its share of the instances, registered long ago and known to all; each has a
 //! check with a TTL.
@@ -16,21 +15,20 @@ use crate::cluster::Cluster;
 use crate::net::HostId;
 use crate::speed::resident_bytes;
 
-/// How often it is looked who knows.
 const LOOK: Duration = Duration::from_millis(10);
 /// The TTL of what does not expire in a scenario.
 const LONG: Duration = Duration::from_secs(24 * 60 * 60);
-/// When what is to expire does.
+/// The TTL of checks that are meant to expire.
 const SHORT: Duration = Duration::from_secs(5);
-/// Everything that is new must be known after this.
+/// Time limit for a change to reach all hosts.
 const WITHIN: Duration = Duration::from_secs(600);
 
 /// What happens to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Story {
-    /// Instances are registered anew, one a second.
+    /// Instances are registered again, one a second.
     Spread {
-        /// Instances that are registered anew.
+        /// Instances that are registered again.
         changes: usize,
     },
     /// Some hosts are cut off for a time; so many instances on either side change meanwhile.
@@ -65,11 +63,11 @@ pub struct Scenario {
     pub story: Story,
 }
 
-/// How it went.
+/// The measurements of a scenario.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// From each change, healing or return until this share of the hosts knew: half, 99 %, 99.9 %, all.
-    /// Of several the longest.
+    /// Time from a change, heal or restart until half, 99 %, 99.9 % and all of the hosts knew; the maximum if
+    /// there are several.
     pub known: [(f64, Option<Duration>); 4],
     /// Virtual time in all.
     pub virtual_time: Duration,
@@ -155,20 +153,20 @@ impl Run {
         self.memory = self.memory.max(resident_bytes());
     }
 
-    /// Registers an instance of a host anew.
+    /// Registers an instance of a host again.
     fn change(&mut self, host: HostId, nth: usize, turn: usize) {
         let service = name(nth % self.per_host);
         self.cluster.register(host, Registration::of(&service).port(20_000 + turn as i64).ttl(LONG));
     }
 
-    /// The hosts whose turn it is, far from each other.
+    /// Selects evenly spaced hosts.
     fn some(&self, count: usize) -> Vec<HostId> {
         let n = self.cluster.hosts().len();
         let shift = self.seed as usize;
         (0..count).map(|nth| (shift + nth * (n / 2 + 1).max(1) + nth * n / count.max(1)) % n).collect()
     }
 
-    /// What each host says of itself now.
+    /// The current records of all owners.
     fn said(&self) -> Trie<Record> {
         let mut said = Trie::new();
         for host in self.cluster.living() {
@@ -187,7 +185,7 @@ impl Run {
         said
     }
 
-    /// Runs until all know what each host says of itself now; notes how long each share of the hosts took.
+    /// Runs until all hosts have the owners' current records; notes how long each share of them took.
     fn until_known(&mut self) {
         let start = self.cluster.now();
         let said = self.said();
@@ -275,13 +273,12 @@ fn name(nth: usize) -> String {
     format!("service-{nth}")
 }
 
-/// Whether somebody who holds this knows what was said, or what was said later.
+/// Whether `held` is this version of the record, or a later one.
 fn is_known(said: &Record, held: Option<&Record>) -> bool {
     held.is_some_and(|held| held.stamp() >= said.stamp())
 }
 
-/// Something of what was said that somebody who holds these does not know. The last one in the order
-/// in which members tell each other all: when it is known, much else is.
+/// The last record, in sync order, that `held` lacks: once that is known, most others are.
 fn last_unknown(said: &Trie<Record>, held: &Trie<Record>) -> Option<Record> {
     let mut last = None;
     said.diff(held, |said, held| {
@@ -322,8 +319,8 @@ mod tests {
 
     #[test]
     fn restarts_by_the_dozen_lose_nothing_and_are_over_soon() {
-        // Of those that come back, some learn from others that have just come back, and were told of
-        // hundreds of records before they heard that the owners are there.
+        // Some restarted hosts sync with others that have just restarted, and that received hundreds of
+        // records before they learned of the owners.
         assert!(all_know(&measure(Story::Storm { hosts: 15 })) < Duration::from_secs(6));
     }
 }

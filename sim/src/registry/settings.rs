@@ -1,4 +1,4 @@
-//! Who keeps a registry, and how.
+//! The registry settings of a script.
 
 use serde::{Deserialize, Serialize};
 use tidings_core::Config;
@@ -6,17 +6,17 @@ use tidings_core::Config;
 use super::checks::CheckLuck;
 use crate::faults::Pick;
 
-/// A script's `[registry]`: absent, nobody keeps one.
+/// A script's `[registry]`. Without it, no member has a registry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RegistrySettings {
-    /// The members that keep one.
+    /// The members with a registry.
     #[serde(default)]
     pub members: Pick,
     /// Registrations are written to the disk before they are confirmed.
     #[serde(default = "yes")]
     pub durable: bool,
-    /// The share of probes that find an instance ill, 0.0 to 1.0.
+    /// The share of health probes that fail, 0.0 to 1.0.
     #[serde(default)]
     pub check_failures: f64,
     /// The share of probes that never end, 0.0 to 1.0.
@@ -35,7 +35,7 @@ const fn yes() -> bool {
 }
 
 impl RegistrySettings {
-    /// Sets up a member that keeps one.
+    /// Enables the registry in a member's configuration.
     pub(crate) fn apply(&self, config: &mut Config) {
         config.registry.enabled = true;
         config.registry.durable = self.durable;

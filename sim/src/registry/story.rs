@@ -1,4 +1,4 @@
-//! Words of a story about services.
+//! The service API for tests.
 
 use tidings_core::Token;
 use tidings_core::registry::check::Health;
@@ -13,7 +13,7 @@ use crate::rider::Rider;
 use crate::workload::Task;
 
 impl<R: Rider> Cluster<R> {
-    /// Registers an instance at a host, in place of one of the same service.
+    /// Registers an instance at a host, replacing any of the same service.
     pub fn register(&mut self, host: HostId, what: Registration) -> Token {
         self.story.beyond.insert("what was registered");
         self.world.ask_registry(host, what.command())
@@ -27,7 +27,7 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, RegistryCommand::Deregister(service.into()))
     }
 
-    /// Says how a host's instance with a TTL fares.
+    /// Reports the status of an instance's TTL check.
     pub fn refresh(&mut self, host: HostId, service: &str, status: Health) -> Token {
         let members = Pick::These(vec![host]);
         let task = RegistryTask::Refresh { members, service: service.into(), status: status.into() };
@@ -35,8 +35,8 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, report(service, status))
     }
 
-    /// No traffic is wanted for a host's instance (`None`: for the whole host), for this reason;
-    /// without one, it is wanted again.
+    /// Puts a host's instance (`None`: the host) into maintenance for this reason. Without a reason, ends the
+    /// maintenance.
     pub fn maintain(&mut self, host: HostId, service: Option<&str>, reason: Option<&str>) -> Token {
         let task = RegistryTask::Maintain {
             members: Pick::These(vec![host]),
@@ -48,7 +48,7 @@ impl<R: Rider> Cluster<R> {
         self.world.ask_registry(host, RegistryCommand::Maintain { service, reason })
     }
 
-    /// Probes of a host's instance find it ill from now on, or well again.
+    /// Sets whether the health probes of a host's instance fail.
     pub fn sicken(&mut self, host: HostId, service: &str, ill: bool) -> &mut Self {
         self.story.beyond.insert("which instances are ill");
         let known = &mut self.world.host_mut(host).ill;

@@ -1,4 +1,4 @@
-//! What applications have the registry do, in scripts.
+//! Registry tasks in scripts.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::selector::Selector;
 
 /// Services that random work is about.
 const SERVICES: [&str; 4] = ["web", "db", "cache", "mail"];
-/// Nodes that are no agents, which random work is about.
+/// External nodes in random workloads.
 const EXTERNAL: [&str; 3] = ["printer", "router", "badge-reader"];
 
 fn one() -> Pick {
@@ -32,7 +32,7 @@ const fn yes() -> bool {
     true
 }
 
-/// How an instance with a TTL is said to fare.
+/// The status reported for a TTL check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "the names are the core's")]
@@ -62,13 +62,13 @@ impl From<Health> for Fares {
     }
 }
 
-/// Something applications have the registry do. Members that keep none refuse it.
+/// A registry operation of an application. Members without a registry reject it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "the fields are explained with their variant")]
 pub enum RegistryTask {
-    /// Each of the members registers an instance of a service, whose port tells the turns apart:
-    /// with a TTL, or probed at an interval, or without a check.
+    /// Each of the members registers an instance: with a TTL, probed at an interval, or without a check. Its
+    /// port differs in each repetition.
     Register {
         #[serde(default = "one")]
         members: Pick,
@@ -97,8 +97,7 @@ pub enum RegistryTask {
         #[serde(default = "passing")]
         status: Fares,
     },
-    /// Each of the members wants no traffic for its instance, or (without a service) for all of it; or
-    /// wants it again.
+    /// Each of the members starts or ends maintenance of its instance, or of its node if no service is given.
     Maintain {
         #[serde(default = "one")]
         members: Pick,
@@ -107,7 +106,7 @@ pub enum RegistryTask {
         #[serde(default = "yes")]
         on: bool,
     },
-    /// Each of the members speaks for a node that is no agent, or takes back what it said.
+    /// Each of the members registers or deregisters an external node.
     External {
         #[serde(default = "one")]
         members: Pick,
@@ -115,8 +114,8 @@ pub enum RegistryTask {
         #[serde(default)]
         erase: bool,
     },
-    /// Each of the members writes to its catalog that another one runs an instance of a service, or no
-    /// longer does: it is for that one to decide.
+    /// Each of the members registers or deregisters an instance of another member in the catalog. That member
+    /// decides the write.
     Catalog {
         #[serde(default = "one")]
         members: Pick,
@@ -127,7 +126,7 @@ pub enum RegistryTask {
         #[serde(default)]
         erase: bool,
     },
-    /// Each of the members says something new of itself.
+    /// Each of the members changes its node's description.
     Describe {
         #[serde(default = "one")]
         members: Pick,
@@ -147,7 +146,6 @@ impl RegistryTask {
         }
     }
 
-    /// The members that do it, to be changed.
     pub(crate) const fn members_mut(&mut self) -> &mut Pick {
         match self {
             Self::Register { members, .. }
@@ -160,7 +158,7 @@ impl RegistryTask {
         }
     }
 
-    /// What is asked of whose node; `turn` tells the repetitions of the task apart.
+    /// The commands, each with its host, for one repetition of the task.
     pub(crate) fn commands<R>(
         &self,
         turn: u32,
@@ -171,7 +169,7 @@ impl RegistryTask {
         hosts.filter_map(|host| Some((host, self.command(turn, selector, host, draw)?))).collect()
     }
 
-    /// What is asked of a host's node; `None`: nothing.
+    /// The command for one host, if any.
     fn command<R>(
         &self,
         turn: u32,

@@ -8,13 +8,13 @@ use crate::net::HostId;
 use crate::rider::Rider;
 
 impl<R: Rider> Cluster<R> {
-    /// Every running host has had these registered for long, told by its number, and everybody knows:
-    /// nothing has to be spread, and all share the memory. TTLs begin now.
+    /// Preloads the registrations of every running host, given its number, at all members. Nothing is
+    /// gossiped, and all share the memory. TTLs start now.
     ///
     /// For a cluster that has just been started with [`Plan::registry`](crate::Plan::registry).
     ///
     /// # Panics
-    /// If a host keeps no registry, or refuses one of these.
+    /// If a host has no registry, or rejects a registration.
     pub fn have_registered(&mut self, mut what: impl FnMut(HostId) -> Vec<Registration>) -> &mut Self {
         self.story.beyond.insert("what was registered long ago");
         let living = self.living();

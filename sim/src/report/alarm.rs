@@ -1,9 +1,8 @@
-//! What a failure event is worth: how the member it is about really was.
+//! Classifies failure events by the member's real condition.
 //!
-//! A member is declared failed because a probe of it failed. From the moment that probe began, its
-//! suspicion runs, and the member has until the end of it to defend itself. So a failure event is
-//! judged by that whole time: it is false, and counts as FP, if the member ran all the while, was
-//! not hampered, and could be reached.
+//! A member is declared failed because a probe failed and it did not refute the suspicion in time. So the
+//! event is judged by the entire time since that probe began: it is a false positive (FP) if the member was
+//! running, unhampered and reachable throughout.
 
 use std::collections::BTreeMap;
 
@@ -14,18 +13,18 @@ use crate::net::{HostId, Transport};
 use crate::rider::Rider;
 use crate::world::World;
 
-/// What a failure event is about.
+/// The class of a failure event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Alarm {
-    /// The process did not run at some time since it was probed: as it should be.
+    /// A true positive: the process was down at some time since it was probed.
     True,
     /// A fault froze, blocked or slowed it at some time since it was probed.
     Anomalous,
     /// A partition, or a link that is blocked or held, was in between.
     CutOff,
-    /// It was well: FP in the Lifeguard paper's count; told by a member that was not well itself.
+    /// The member was healthy (FP in the Lifeguard paper), and the reporting member was not.
     False,
-    /// As `False`, told by a member that was well itself: FP−.
+    /// As `False`, but reported by a healthy member: FP−.
     FalseByHealthy,
 }
 
@@ -34,7 +33,7 @@ impl Alarm {
     pub const ALL: [Alarm; 5] =
         [Alarm::True, Alarm::CutOff, Alarm::Anomalous, Alarm::False, Alarm::FalseByHealthy];
 
-    /// In words.
+    /// Its display name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -53,14 +52,14 @@ impl Alarm {
     }
 }
 
-/// A member's application was told that another has failed.
+/// A failure event that was delivered to an application.
 #[derive(Clone, Debug)]
 pub struct FailureEvent {
-    /// When the application was told.
+    /// The time of delivery.
     pub at: Time,
-    /// The member whose application was told.
+    /// The member that delivered it.
     pub by: String,
-    /// The member that is said to have failed.
+    /// The member reported as failed.
     pub about: String,
     /// When the probe began on which it rests.
     pub since: Time,
@@ -68,16 +67,16 @@ pub struct FailureEvent {
     pub alarm: Alarm,
 }
 
-/// Remembers what failure events have to be judged by.
+/// Tracks what is needed to classify failure events.
 #[derive(Debug, Default)]
 pub(super) struct Judge {
     /// When each host's last probe began.
     probing: Vec<Time>,
-    /// When the probe began that first accused a life of a member at an incarnation.
+    /// Start of the probe that first accused a member's process at an incarnation.
     accused: BTreeMap<(HostId, Incarnation), Time>,
-    /// When each host's present life began, if it is not the first.
+    /// When each host last restarted.
     began: Vec<Option<Time>>,
-    /// When somebody who probed the host was last found to be cut off from it.
+    /// When a prober was last found to be cut off from the host.
     cut: Vec<Option<Time>>,
 }
 
@@ -128,8 +127,7 @@ impl Judge {
         }
     }
 
-    /// What it is worth that `by` is told a member at this incarnation has failed, and since when
-    /// that was brewing.
+    /// Classifies a failure event at `by`, and returns the start of the probe behind it.
     pub(super) fn judge<R: Rider>(
         &self,
         world: &World<R>,
@@ -170,7 +168,7 @@ pub(super) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
         })
 }
 
-/// The entry of a host, which a list has from now on.
+/// A host's entry; grows the list if needed.
 pub(super) fn entry<T: Default + Clone>(list: &mut Vec<T>, place: usize) -> &mut T {
     if list.len() <= place {
         list.resize(place + 1, T::default());

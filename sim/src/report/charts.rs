@@ -1,4 +1,4 @@
-//! The pictures of a run.
+//! The charts of a run.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const CRASHES_MAX: usize = 8;
 const BINS: f64 = 24.0;
 
 impl Recording {
-    /// Seconds since the watching began.
+    /// Seconds since the recording began.
     pub(super) fn at(&self, time: Time) -> f64 {
         time.since(self.from).as_secs_f64()
     }

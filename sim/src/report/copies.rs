@@ -1,4 +1,4 @@
-//! Copies of updates on the rings: how many come to members that know already, and over how many the last one hears.
+//! Counts redundant copies of ring updates, and the hops to the last member.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -13,28 +13,28 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// How long an update is followed: nobody keeps it for longer.
+/// How long an update is tracked: no member stores it longer.
 const FOLLOWED: Duration = Duration::from_secs(9);
 
-/// What became of the updates that were told on the rings.
+/// Statistics of the updates sent on the rings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Copies {
-    /// Copies that brought news to a member.
+    /// Copies that were new to their receiver.
     pub news: u64,
     /// Copies that came to a member that had the update.
     pub surplus: u64,
-    /// By the number of members over which the last one heard of an update: how many updates.
+    /// Number of updates, indexed by the hops to their last receiver.
     pub hops: Vec<u64>,
 }
 
 impl Copies {
-    /// Copies for each member and update beside the one that was news.
+    /// Redundant copies per member and update.
     #[must_use]
     pub fn surplus_each(&self) -> f64 {
         self.surplus as f64 / self.news.max(1) as f64
     }
 
-    /// Over how many members the last one heard, in half of all updates at most; `None`: there were none.
+    /// The median hops to the last receiver; `None` without updates.
     #[must_use]
     pub fn hops_median(&self) -> Option<usize> {
         let all: u64 = self.hops.iter().sum();
@@ -52,7 +52,7 @@ pub(super) struct Following {
     decoder: Decoder,
     done: Copies,
     updates: FastMap<u64, Update>,
-    /// In the order in which they were heard of first.
+    /// In order of first receipt.
     order: VecDeque<(Time, u64)>,
 }
 
@@ -60,12 +60,12 @@ pub(super) struct Following {
 struct Update {
     /// The hosts that have it, a bit each.
     known: Vec<u64>,
-    /// Over how many members the last of them heard.
+    /// Hops to the last of them.
     hops: usize,
 }
 
 impl Update {
-    /// A host has it; whether that is new.
+    /// Marks it as received by a host; returns whether it was new there.
     fn reach(&mut self, host: HostId) -> bool {
         self.known.resize(self.known.len().max(host / 64 + 1), 0);
         let (word, bit) = (&mut self.known[host / 64], 1 << (host % 64));
@@ -96,7 +96,7 @@ impl Following {
                 said.listen(&sender, bytes, &message);
             }
         });
-        // Changes of the registry may be told again, and are not followed.
+        // Registry changes may be resent, and are not tracked.
         said.told.retain(|told| !told.is_change);
         if said.told.is_empty() {
             return;
@@ -129,7 +129,6 @@ impl Following {
         self.done.hops[hops] += 1;
     }
 
-    /// What was seen, when all is over.
     pub(super) fn finish(mut self) -> Copies {
         while !self.order.is_empty() {
             self.end_first();

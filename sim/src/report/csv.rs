@@ -1,4 +1,4 @@
-//! The numbers behind the pictures, one file for each (RFC 4180).
+//! The data of the charts, one file each (RFC 4180).
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -68,7 +68,7 @@ fn convergence(recording: &Recording) -> String {
     table(&["series", "seconds", "share"], estimates.chain(measured))
 }
 
-/// Each piece of news: when it came up, and how long it took to reach shares of the members.
+/// Each update: when it originated, and how long it took to reach shares of the members.
 fn news(recording: &Recording) -> String {
     let columns = ["news", "name", "first_seconds", "population", "reached", "t50", "t90", "t99", "t100"];
     let row = |item: &Item| {

@@ -1,4 +1,4 @@
-//! How crashes are found.
+//! Records the detection of crashes.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::world::World;
 /// Failure events listed; more are counted only.
 const LISTED_MAX: usize = 20_000;
 
-/// A process that ended without a word.
+/// A process that ended without leaving.
 #[derive(Clone, Debug)]
 pub struct Crash {
     /// The name of the member.
@@ -22,7 +22,7 @@ pub struct Crash {
     pub at: Time,
     /// Until another member declared it failed.
     pub first: Option<Duration>,
-    /// Until nobody held it alive any more that ran then and was not hampered.
+    /// Time until no running, unhampered member saw it as alive.
     pub full: Option<Duration>,
     /// Time until the process ran again.
     pub back: Option<Duration>,
@@ -89,7 +89,7 @@ impl Detection {
         let open = self.crashes.iter_mut().rev().filter(|crash| crash.full.is_none() && crash.back.is_none());
         for crash in open.filter(|crash| crash.member == member) {
             crash.first = crash.first.or(Some(took(crash)));
-            // A member that came back with nothing never heard of it.
+            // A member that restarted without state never knew it.
             let waits = |host: HostId| {
                 let machine = &world.hosts()[host];
                 let held = machine.node().and_then(|node| node.members().get(member)).map(Member::state);
@@ -99,7 +99,7 @@ impl Detection {
             };
             match (crash.awaited..world.hosts().len()).find(|host| waits(*host)) {
                 Some(host) => crash.awaited = host,
-                // Somebody before may be fit again.
+                // An earlier host may have recovered.
                 None if (0..crash.awaited).any(waits) => {}
                 None => crash.full = Some(took(crash)),
             }

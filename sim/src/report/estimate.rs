@@ -1,4 +1,4 @@
-//! The estimate that the original publishes for its own convergence.
+//! The convergence estimate that Serf publishes.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const ENOUGH: f64 = 0.9999;
 pub struct Estimate {
     /// Members of the cluster.
     pub members: usize,
-    /// Others told in each round.
+    /// Gossip targets per round.
     pub fanout: usize,
     /// Length of a round.
     pub interval: Duration,
@@ -23,7 +23,7 @@ pub struct Estimate {
 }
 
 impl Estimate {
-    /// The share of the members that know of it after `rounds`, which need not be whole.
+    /// The share of the members that know of it after `rounds`, which may be fractional.
     #[must_use]
     pub fn infected(&self, rounds: f64) -> f64 {
         let n = self.members as f64;

@@ -4,7 +4,7 @@ use std::fmt::{Display, Write as _};
 
 use crate::xml::escape;
 
-/// The elements of a picture so far. Places and sizes are in the units of its `viewBox`.
+/// The elements of a chart. Positions and sizes are in the units of its `viewBox`.
 #[derive(Debug, Default)]
 pub(super) struct Svg(pub(super) String);
 

@@ -1,7 +1,7 @@
-//! Reports of runs: pictures for people, numbers for programs.
+//! Reports of runs: charts and their data.
 //!
-//! A [`Recorder`] watches a cluster and changes nothing about it. What it has seen becomes a
-//! [`Report`]: one file of HTML that needs nothing else, and a CSV file for each of its pictures.
+//! A [`Recorder`] observes a cluster without affecting it. The result is a [`Report`]: one self-contained
+//! HTML file, and a CSV file per chart.
 //!
 //! ```
 //! use tidings_sim::{Report, Script};
@@ -15,7 +15,7 @@
 //! # Ok::<(), String>(())
 //! ```
 //!
-//! In a story, attach a recorder to the cluster (its nodes must be
+//! In a test, attach a recorder to the cluster (its nodes must be
 //! [traced](crate::Plan::traced)):
 //!
 //! ```
@@ -68,20 +68,20 @@ use crate::run::Outcome;
 use crate::script::Script;
 use crate::watch::Violation;
 
-/// A run, ready to be looked at.
+/// The report of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// What the run is about; may be empty.
     pub name: String,
     /// The seed of the run.
     pub seed: u64,
-    /// The command that does it again; empty: there is none.
+    /// The command that reproduces it; may be empty.
     pub command: String,
-    /// What was wrong, if something was.
+    /// The violation, if any.
     pub violation: Option<Violation>,
     /// Digest of everything that happened.
     pub digest: Digest,
-    /// From the last fault until all agreed, if that was asked for.
+    /// Time from the last fault to convergence, if measured.
     pub healed_after: Option<Duration>,
     /// Inputs that nodes were handed.
     pub events: u64,
@@ -92,8 +92,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Runs a script with a seed, watching. `path` is the script's, for the command that does it
-    /// again.
+    /// Runs and records a script. `path` appears in the command that reproduces the run.
     #[must_use]
     pub fn run(script: &Script, seed: u64, path: &str) -> (Report, Outcome) {
         let (outcome, recording) = run_recorded(script, seed);
@@ -117,13 +116,13 @@ impl Report {
         if self.name.is_empty() { "A run of a cluster" } else { &self.name }
     }
 
-    /// The report as one file of HTML that needs nothing else.
+    /// The report as a self-contained HTML file.
     #[must_use]
     pub fn html(&self) -> String {
         page::page(self)
     }
 
-    /// The numbers behind the pictures: file names and contents.
+    /// The data of the charts: file names and contents.
     #[must_use]
     pub fn csv(&self) -> Vec<(&'static str, String)> {
         csv::files(&self.recording)
@@ -152,7 +151,7 @@ impl Report {
 }
 
 impl Recorder {
-    /// Ends the watching of a story and makes its report.
+    /// Ends the recording of a test, and creates its report.
     ///
     /// # Panics
     /// If nothing was watched.

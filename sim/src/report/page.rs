@@ -1,4 +1,4 @@
-//! The report as one file of HTML that needs nothing else.
+//! The report as a self-contained HTML file.
 
 use std::fmt::Write as _;
 use std::time::Duration;

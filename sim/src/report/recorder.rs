@@ -1,4 +1,4 @@
-//! The one who watches a run and keeps what a report needs.
+//! Records what a report needs from a run.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -53,12 +53,12 @@ pub struct FaultSpan {
     pub to: Option<Time>,
 }
 
-/// What was seen of a run.
+/// The recorded data of a run.
 #[derive(Clone, Debug)]
 pub struct Recording {
     /// The number of hosts.
     pub members: usize,
-    /// When the watching began and ended.
+    /// When the recording began.
     pub from: Time,
     /// When it ended, as `from` in the time of the world.
     pub to: Time,
@@ -70,27 +70,27 @@ pub struct Recording {
     pub loss: f64,
     /// Steps of equal length.
     pub samples: Vec<Sample>,
-    /// News and how they spread; those that do not fit are in [`Recording::items_left_out`].
+    /// Updates and how they spread; [`Recording::items_left_out`] counts those over the limit.
     pub items: Vec<Item>,
-    /// News that were not followed.
+    /// Updates that were not tracked.
     pub items_left_out: u64,
-    /// How news spread on average, sort by sort.
+    /// The mean dissemination curve of each kind of update.
     pub curves: Vec<(News, Curve)>,
-    /// Copies of updates that were told on the rings.
+    /// Copies of updates sent on the rings.
     pub copies: Copies,
-    /// Processes that ended without a word.
+    /// Processes that ended without leaving.
     pub crashes: Vec<Crash>,
-    /// Failure events told to applications (the first 20,000).
+    /// Failure events delivered to applications (the first 20,000).
     pub failures: Vec<FailureEvent>,
     /// All of them, by kind as in [`Alarm::ALL`](super::Alarm::ALL).
     pub failure_counts: [u64; 5],
-    /// Members that defended themselves.
+    /// Refutations by members.
     pub refuted: u64,
-    /// Members of whom somebody held something other than alive, or who were hampered.
+    /// Members that were hampered, or not alive in some view.
     pub rows: Vec<Row>,
-    /// More members than there is room for had something to show.
+    /// The limit on rows was exceeded.
     pub rows_left_out: bool,
-    /// Only a part of the members was asked what they hold.
+    /// Only a sample of the members' views was tracked.
     pub holders_sampled: bool,
     /// Faults as they happened.
     pub faults: Vec<FaultSpan>,
@@ -136,7 +136,7 @@ impl Recorder {
         });
     }
 
-    /// Ends the watching.
+    /// Ends the recording.
     ///
     /// # Panics
     /// If nothing was watched.

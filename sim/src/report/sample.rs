@@ -1,4 +1,4 @@
-//! What a cluster does over time, in steps of equal length.
+//! Samples a cluster's metrics at equal intervals.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// Steps kept; when there are more, neighbours are joined and the step doubles.
+/// Beyond this many samples, neighbours are merged and the interval doubles.
 const STEPS_MAX: usize = 800;
 /// Length of a step at first.
 const STEP: Duration = Duration::from_millis(500);
 
-/// What all members did and had in one step of time.
+/// The metrics of all members in one interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Sample {
     /// The end of the step.
@@ -147,7 +147,7 @@ impl Samples {
     }
 }
 
-/// How the members stand now.
+/// Adds the members' current gauges.
 fn look_around<R: Rider>(world: &World<R>, sample: &mut Sample) {
     let (mut queued, mut health) = (0, 0);
     for node in world.hosts().iter().filter_map(|host| host.node()) {

@@ -1,4 +1,4 @@
-//! How news spreads: from the first member that knows to all others.
+//! Records how updates spread from the originator to all members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,21 +17,21 @@ pub(super) const FIRST_POINT: f64 = 1e-4;
 const POINTS_PER_DECADE: f64 = 24.0;
 /// Points of a curve: up to 100 s.
 const POINTS: usize = 6 * POINTS_PER_DECADE as usize + 1;
-/// What is heard later than this is not put down to gossip.
+/// Later receipts are not attributed to gossip.
 const LATE: Duration = Duration::from_secs(60);
-/// News followed; more are counted only.
+/// Updates tracked; more are only counted.
 const ITEMS_MAX: usize = 50_000;
 
-/// What sort of news.
+/// The kind of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum News {
     /// A user event.
     Event,
-    /// A member joined or came back. What a newcomer learns of those before it is none.
+    /// A member joined or rejoined. A new member learning of existing ones does not count.
     Join,
     /// A member failed or left.
     Gone,
-    /// A member is suspected: often refuted before all have heard.
+    /// A member is suspected; often refuted before it reaches all members.
     Suspicion,
 }
 
@@ -39,7 +39,7 @@ impl News {
     /// All sorts.
     pub const ALL: [News; 4] = [News::Event, News::Join, News::Gone, News::Suspicion];
 
-    /// In words.
+    /// Its display name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -51,38 +51,36 @@ impl News {
     }
 }
 
-/// Something that spread through the cluster.
+/// An update that spread through the cluster.
 #[derive(Clone, Debug)]
 pub struct Item {
-    /// What sort of news it was.
+    /// Its kind.
     pub news: News,
     /// The event's name, or the member's.
     pub name: String,
     /// When the first member knew.
     pub first: Time,
-    /// Members it was news to and that could hear of it: they ran, were not hampered, and nothing
-    /// cut them off from the first.
+    /// Members that lacked it and could receive it: running, unhampered, and not cut off from the originator.
     pub population: u32,
-    /// Those that heard within a minute.
+    /// Those that received it within a minute.
     pub reached: u32,
-    /// Time until half, 90 %, 99 % and all of the population had heard.
+    /// Time until it reached half, 90 %, 99 % and all of the population.
     pub times: [Option<Duration>; 4],
-    /// The hosts that have yet to hear, a bit each; freed when the item is old.
+    /// Bit set of the hosts that still lack it; freed when the item is old.
     waiting: Vec<u64>,
 }
 
 /// The shares of [`Item::times`].
 pub const SHARES: [f64; 4] = [0.5, 0.9, 0.99, 1.0];
 
-/// All news of a sort.
+/// The dissemination of all updates of one kind.
 #[derive(Clone, Debug)]
 pub struct Curve {
-    /// How many pieces of news the curve is made of.
+    /// Number of updates in the curve.
     pub items: u64,
     /// Their populations together.
     pub population: u64,
-    /// How many members heard of one between the point before and this one (see
-    /// [`time`](Self::time)).
+    /// Receipts between the previous point and this one (see [`time`](Self::time)).
     pub heard: Vec<u64>,
 }
 
@@ -90,7 +88,7 @@ pub struct Curve {
 pub(super) struct Spread {
     pub(super) items: Vec<Item>,
     pub(super) curves: BTreeMap<News, Curve>,
-    /// News that were not followed any more.
+    /// Updates that were not tracked.
     pub(super) left_out: u64,
     by_key: BTreeMap<(News, u64), usize>,
     /// Items before this one have given back their memory.
@@ -190,21 +188,19 @@ impl Spread {
     }
 }
 
-/// Whether a host can hear what another says now.
 fn can_hear<R: Rider>(world: &World<R>, from: HostId, to: HostId) -> bool {
     let host = &world.hosts()[to];
     host.node().is_some() && !host.is_hampered() && !apart(world, from, to)
 }
 
-/// Whether others hold a member alive already of which a host has just heard: then it is the host
-/// that is new.
+/// Whether others already see as alive a member that a host has just learned of: then the host is the new one.
 fn is_known<R: Rider>(world: &World<R>, host: HostId, name: &str) -> bool {
     let holds = |node: &Node| matches!(node.view().get(name).map(Member::state), Some(State::Alive));
     let others = world.hosts().iter().enumerate().filter(|(other, _)| *other != host);
     others.filter(|(_, other)| other.name() != name).any(|(_, other)| other.node().is_some_and(holds))
 }
 
-/// Whether a host has yet to change what it holds.
+/// Whether the update would change a host's view.
 fn is_news<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str) -> bool {
     let machine = &world.hosts()[host];
     if news == News::Event {
@@ -234,7 +230,7 @@ impl Curve {
         libm::ceil(POINTS_PER_DECADE * decades - 1e-9) as usize
     }
 
-    /// The share that has heard, point by point.
+    /// The share of members reached at each point.
     pub fn shares(&self) -> impl Iterator<Item = f64> + '_ {
         let all = self.population.max(1) as f64;
         self.heard.iter().scan(0, move |sum, count| {

@@ -1,4 +1,4 @@
-//! What the members hold of each other over time, beside how they truly are.
+//! The members' views of each other over time, beside their real condition.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// Members whose opinion is followed; in larger clusters, these many, evenly spread.
+/// Maximum number of views tracked; larger clusters are sampled evenly.
 const HOLDERS_MAX: usize = 256;
-/// Members of whom something other than "alive" is remembered; of more, nothing is.
+/// Maximum number of members whose states other than alive are recorded.
 const ROWS_MAX: usize = 2_000;
-/// Of clusters up to this size, everything is remembered of everybody.
+/// Up to this cluster size, every member gets a row.
 const ROWS_ALL: usize = 100;
 
-/// What others hold of a member: the worst that any of them holds, and how many do.
+/// The worst state of a member in any other view, and the share of views that have it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Held {
-    /// Everybody holds it alive.
+    /// It is alive in all views.
     #[default]
     Alive,
     /// It has left.
@@ -30,7 +30,7 @@ pub enum Held {
     Failed(Share),
 }
 
-/// How many of the others hold something.
+/// A share of the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Share {
     /// Fewer than a third.
@@ -53,7 +53,7 @@ impl Share {
     }
 }
 
-/// How a member truly is.
+/// A member's real condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Truth {
     /// It runs.
@@ -79,7 +79,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// Of somebody who ran and was held alive by all for so many steps.
+    /// The row of a member that was up, and alive in all views, for this many steps.
     pub(super) fn calm(name: String, steps: usize) -> Row {
         Row { name, host: 0, cells: vec![Default::default(); steps], counts: [0; 4], most: [0; 4] }
     }
@@ -126,7 +126,7 @@ impl Strip {
         }
     }
 
-    /// Members whose opinion is followed.
+    /// Whether only a sample of the views is tracked.
     pub(super) fn is_sampled(&self) -> bool {
         self.stride > 1
     }

@@ -1,4 +1,4 @@
-//! The picture of who was held to be what, member by member.
+//! The chart of each member's state over time.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,7 +12,7 @@ const WIDTH: f64 = 1200.0;
 const LEFT: f64 = 76.0;
 /// Half of the last label of the axis stands here.
 const RIGHT: f64 = 24.0;
-/// Rows shown; the ones with the most to tell.
+/// Rows shown; the most eventful are chosen.
 const ROWS_MAX: usize = 100;
 const LANES_MAX: usize = 10;
 const LANE: f64 = 17.0;
@@ -20,7 +20,7 @@ const LANE: f64 = 17.0;
 const LETTER: f64 = 6.1;
 const LABEL_LETTERS: usize = 44;
 
-/// A fault's place above the strip.
+/// A fault's position above the strip.
 struct Bar {
     lane: usize,
     left: f64,
@@ -111,13 +111,12 @@ fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
     text
 }
 
-/// How much there is to see of a row.
+/// How eventful a row is.
 fn weight(row: &Row) -> usize {
     row.cells.iter().filter(|(held, truth)| *held != Held::Alive || *truth != Truth::Up).count()
 }
 
-/// Rows to show, in the order of their numbers. Small clusters are shown whole; of a large one in
-/// which nothing happened to anybody, there is one row for all.
+/// Rows to show, by number. Small clusters are shown in full; a large, uneventful one gets a single row.
 fn chosen(recording: &Recording) -> Vec<Row> {
     if recording.rows.is_empty() {
         return vec![Row::calm(format!("all {}", recording.members), recording.samples.len())];
@@ -241,7 +240,7 @@ fn held_class(held: Held) -> Option<&'static str> {
     })
 }
 
-/// A row in words, shown when it is pointed at.
+/// The tooltip of a row.
 fn summary(recording: &Recording, row: &Row) -> String {
     let mut spent = [0.0; 5];
     for ((held, truth), sample) in row.cells.iter().zip(&recording.samples) {

@@ -14,7 +14,7 @@ const RIGHT: f64 = 24.0;
 const TOP: f64 = 12.0;
 const BOTTOM: f64 = 42.0;
 
-/// Bars that are told one by one to those who do not see them.
+/// Bars that are listed individually for screen readers.
 const BARS_TOLD: usize = 12;
 
 /// A number as people write it: `0.25`, `3.1`, `420`, `1.2 k`, `3.4 M`.
@@ -206,7 +206,7 @@ impl Chart {
         self.legend(html);
     }
 
-    /// For those who do not see it.
+    /// The text for screen readers.
     fn description(&self) -> String {
         let tell = |series: &Series| match &series.shape {
             Shape::Line(points) => {

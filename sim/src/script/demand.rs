@@ -1,4 +1,4 @@
-//! Demands that many values of a script have in common.
+//! Validation rules that many values of a script share.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -11,7 +11,7 @@ use super::Script;
 use super::refused::Refused;
 use crate::faults::Pick;
 
-/// What happens again and again does so at most once in this time; else a run would not come to its end.
+/// Shortest interval of repetition; below it a run would not finish.
 const OFTEN: Duration = Duration::from_millis(1);
 /// No run takes longer than a year, nor waits so long for anything.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -20,22 +20,22 @@ const PICKS: [&str; 7] = ["members", "from", "to", "via", "about", "apart", "one
 
 pub(super) type Checked = Result<(), Refused>;
 
-/// What a value at `path` has to be.
+/// Rejects the value at `path` unless the condition holds.
 pub(super) fn demand(holds: bool, path: impl Display, why: impl Display) -> Checked {
     if holds { Ok(()) } else { Err(Refused::new(path, why)) }
 }
 
-/// A chance, or a share of a whole.
+/// Validates a probability or a share.
 pub(super) fn share(path: impl Display, share: f64) -> Checked {
     demand((0.0..=1.0).contains(&share), path, "allowed are 0.0 to 1.0")
 }
 
-/// Something that happens again and again.
+/// Validates an interval of repetition.
 pub(super) fn often(path: impl Display, every: Duration) -> Checked {
     demand(every >= OFTEN, path, format!("allowed is {} and more", crate::span::format(OFTEN)))
 }
 
-/// Something that the run waits for.
+/// Validates a time that the run waits for.
 pub(super) fn awaited(path: impl Display, time: Duration) -> Checked {
     demand(time <= LONGEST, path, format!("allowed is up to {}", crate::span::format(LONGEST)))
 }

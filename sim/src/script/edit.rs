@@ -1,4 +1,4 @@
-//! Changes to a script as a whole: fewer members, less time, settings left out.
+//! Edits of a script: fewer members, less time, fewer settings.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::{Script, Settings};
 use crate::faults::Pick;
 
 impl Script {
-    /// Everybody who is picked: by faults, tasks, variants, the core and the registry.
+    /// All picks: of faults, tasks, variants, the core and the registry.
     fn picks(&mut self) -> impl Iterator<Item = &mut Pick> {
         let faults = self.fault.iter_mut().flat_map(|fault| fault.what.picks());
         let work = self.work.iter_mut().flat_map(|work| work.what.picks());
@@ -16,7 +16,7 @@ impl Script {
         faults.chain(work).chain(variants).chain(core).chain(registry)
     }
 
-    /// Gives it so many members. Of fewer than were to be picked, all are, as before.
+    /// Sets the cluster size. A pick of more members than exist still selects all.
     pub(crate) fn resize(&mut self, members: usize) {
         self.members = members;
         for pick in self.picks() {

@@ -1,4 +1,4 @@
-//! What the values of a fault can be.
+//! Validation of faults.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::clock::DRIFT_MAX;
 use crate::faults::{FaultKind, SORT_NAMES, Shape, sort};
 use crate::streams::kind;
 
-/// A trouble's values, but for whom it strikes.
+/// Validates a fault's parameters, except its targets.
 pub(super) fn trouble(path: &str, trouble: &FaultKind, whom: Whom) -> Checked {
     let longer = |key: &str, time: Duration| {
         demand(!time.is_zero(), format!("{path}.{key}"), "allowed is more than 0s")

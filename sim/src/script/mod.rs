@@ -23,7 +23,7 @@ use crate::registry::RegistrySettings;
 use crate::streams;
 use crate::workload::{Task, Work};
 
-/// A run of a cluster: who there is, what goes wrong, what is done.
+/// A run of a cluster: its members, faults and workload.
 ///
 /// ```
 /// use tidings_sim::Script;
@@ -67,12 +67,12 @@ pub struct Script {
     /// Whether the hosts know each other from the first moment, rather than join through `n0`.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     pub converged: bool,
-    /// The share of the others that each host knows from the first moment, of whom it draws its own;
-    /// absent: everybody. So they disagree about how large the cluster is.
+    /// The random share of the others that each host initially knows, so that they disagree on the cluster
+    /// size; default: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known: Option<f64>,
-    /// Hosts that do not know each other join through the first of them, or through so many in turn,
-    /// which know nothing of each other until the faults are over.
+    /// Number of seed hosts through which an unconverged cluster joins, round robin. The seeds do not know
+    /// each other until the faults end.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub seeds: usize,
     /// Events of the same time come in a random order.
@@ -87,7 +87,7 @@ pub struct Script {
     /// The nodes' configuration.
     #[serde(default, skip_serializing_if = "is_default")]
     pub config: Settings,
-    /// The members that keep a registry of services; absent: none.
+    /// The members with a service registry; default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry: Option<RegistrySettings>,
     /// Members that are configured otherwise.
@@ -96,10 +96,10 @@ pub struct Script {
     /// The network.
     #[serde(default, skip_serializing_if = "is_default")]
     pub net: NetSettings,
-    /// What goes wrong.
+    /// The faults.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault: Vec<Fault>,
-    /// What is done.
+    /// The workload.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub work: Vec<Work>,
 }
@@ -108,8 +108,7 @@ pub struct Script {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Random {
-    /// Members at least; how many there are is drawn from here to the script's `members`, each
-    /// order of size as likely as the others. Absent: always `members`.
+    /// Minimum cluster size; the size is log-uniform from here to the script's `members`. Default: always `members`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members_min: Option<usize>,
     /// Faults at most; a seed has at least one of them, unless this is 0.
@@ -128,7 +127,7 @@ pub struct Random {
     /// The chance, 0.0 to 1.0, that in the end only a part of the cluster is healed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub core: f64,
-    /// The chance, 0.0 to 1.0, that members have different settings (which go together).
+    /// The chance, 0.0 to 1.0, that members have different but compatible settings.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settings: f64,
     /// The chance, 0.0 to 1.0, that the hosts are dealt to zones with delays between them.
@@ -140,27 +139,27 @@ fn is_zero(number: &usize) -> bool {
     *number == 0
 }
 
-/// Members whose settings are others than those of the rest.
+/// Members whose settings differ from the rest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Variant {
     /// The members that differ.
     pub members: Pick,
-    /// What is set for them; what is not stays as it is for all.
+    /// Their overrides of the common settings.
     pub config: Settings,
-    /// Number of the random stream that picks them; absent: its place in the script.
+    /// Number of the random stream that picks them; absent: its index in the script.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<u64>,
 }
 
-/// What may be set of the network.
+/// The network settings of a script.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NetSettings {
     /// One-way delays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// Zones the hosts are dealt to in turn.
+    /// Number of zones; hosts are assigned round robin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones: Option<u32>,
     /// One-way delays between different zones.
@@ -203,13 +202,12 @@ const fn yes() -> bool {
 }
 
 impl Script {
-    /// Gives every fault and piece of work the number of its stream, so that it keeps it when it
-    /// is changed.
+    /// Pins the RNG stream of every fault and job, so that edits do not change it.
     pub(crate) fn number_streams(&mut self) {
         self.streams().into_iter().for_each(streams::tell);
     }
 
-    /// The streams of faults, of work and of variants. The members of a variant are drawn by its place.
+    /// The streams of faults, of work and of variants. The members of a variant are drawn by its index.
     pub(crate) fn streams(&mut self) -> [streams::Parts<'_>; 3] {
         let faults = self.fault.iter_mut();
         let works = self.work.iter_mut();
@@ -221,7 +219,7 @@ impl Script {
         ]
     }
 
-    /// Whether damaged packets may say what nobody ever said.
+    /// Whether packets may be corrupted or forged.
     #[must_use]
     pub fn has_lies(&self) -> bool {
         self.fault.iter().any(|fault| fault.what.group().lies())

@@ -21,8 +21,7 @@ const ZONE_STREAM: u64 = u64::MAX - 4;
 const RINGS_STREAM: u64 = u64::MAX - 5;
 /// The chance that a group of faults takes part in a seed: seeds are sparse, middling or dense.
 const DENSITIES: [f64; 3] = [0.25, 0.5, 0.9];
-/// Faults that let packets say what nobody said take part so much more rarely: among them, some
-/// invariants cannot be checked.
+/// Weight of faults that corrupt or forge packets. It is low because they suspend some invariants.
 const LIES_SHARE: f64 = 0.4;
 
 impl Random {
@@ -46,8 +45,7 @@ impl Random {
 }
 
 impl Script {
-    /// The same script with everything that is left to the seed written out: what `seed` will do,
-    /// to be kept, edited and replayed.
+    /// The script with its random parts written out for `seed`, to be saved, edited and replayed.
     #[must_use]
     pub fn expand(&self, seed: u64) -> Script {
         let mut script = self.clone();
@@ -141,7 +139,7 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
     }
 }
 
-/// One or two sets of members whose settings are others, but go together with those of the rest.
+/// Adds one or two sets of members with different but compatible settings.
 fn add_settings(script: &mut Script, luck: &mut SeededRng) {
     if luck.chance(0.3) {
         // A rotation half done: all know both keys, and seal with different ones.
@@ -159,7 +157,7 @@ fn add_settings(script: &mut Script, luck: &mut SeededRng) {
     }
 }
 
-/// Settings with which a member can live among others.
+/// Random settings that are compatible with the other members'.
 fn settings(luck: &mut SeededRng) -> Settings {
     let ms = Duration::from_millis;
     let mut settings = Settings::default();
@@ -219,7 +217,7 @@ fn task(luck: &mut SeededRng) -> Task {
         3 => Task::Leave { members: Pick::Random(1) },
         4 => Task::Start { members: some, via: Pick::Random(2) },
         5 => Task::ForceLeave { members: some, prune: luck.chance(0.2) },
-        // Or everybody at once: each tells all it knows, to the same one.
+        // Or all members at once: each sends its full state to the same one.
         _ => Task::Join { members: if luck.chance(0.5) { Pick::All } else { some }, via: Pick::Random(1) },
     }
 }

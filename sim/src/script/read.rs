@@ -1,4 +1,4 @@
-//! From text to a script, or to words about the line that is no part of one.
+//! Parses scripts, with error messages that name the line.
 
 use std::ops::Range;
 
@@ -57,7 +57,7 @@ fn pasted(text: &str) -> Option<&'static str> {
     })
 }
 
-/// Numbers as the reader of scripts calls them, and the least and the greatest of each.
+/// The parser's names of integer types, with their ranges.
 const NUMBERS: [(&str, i128, i128); 4] = [
     ("u8", 0, u8::MAX as i128),
     ("u32", 0, u32::MAX as i128),
@@ -65,7 +65,7 @@ const NUMBERS: [(&str, i128, i128); 4] = [
     ("usize", 0, i64::MAX as i128),
 ];
 
-/// What the reader says of common slips, and what helps.
+/// The parser's messages for common mistakes, each with a more helpful one.
 const SLIPS: [(&str, &str); 4] = [
     (
         "invalid type: map, expected a sequence",
@@ -84,7 +84,7 @@ fn end_of(rest: &str) -> &str {
     rest.trim_start_matches(|c: char| c.is_alphanumeric() || c == ':' || c == ' ')
 }
 
-/// What is told of a text that is no script.
+/// The message for a parse error.
 fn unread(text: &str, error: &toml::de::Error) -> String {
     if let Some(cause) = pasted(text) {
         return format!("{error}this line has {cause}\n");
@@ -102,13 +102,13 @@ fn unread(text: &str, error: &toml::de::Error) -> String {
     told.unwrap_or_else(|| NUMBERS.iter().fold(error.to_string(), words))
 }
 
-/// A number that is not even of its key's sort, as negative ones are not.
+/// The message for a number outside its key's type, such as a negative one.
 fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
     let (place, sort) = (error.span()?, error.message().rsplit_once("expected ")?.1);
     let (_, least, most) = *NUMBERS.iter().find(|(name, ..)| *name == sort)?;
     let number: i128 = text.get(place.clone())?.parse().ok()?;
     let path = path_to(&DeValue::Table(DeTable::parse(text).ok()?.into_inner()), &place)?;
-    // What the key allows may be less than that: the nearest number there is tells.
+    // The key may allow less than its type: validating the nearest representable number shows that.
     let nearest = format!("{}{}{}", &text[..place.start], number.clamp(least, most), &text[place.end..]);
     let script: Option<Script> = toml::from_str(&nearest).ok();
     let refused = script.and_then(|script| script.validate().err()).filter(|refused| refused.path == path);
@@ -116,7 +116,7 @@ fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
     Some(refused.unwrap_or_else(|| Refused::new(path, format!("allowed {range}"))))
 }
 
-/// The keys that lead to the value at a place of the text.
+/// The key path of the value at a span of the text.
 fn path_to(value: &DeValue<'_>, place: &Range<usize>) -> Option<String> {
     let within = |key: &str, value: &Spanned<DeValue<'_>>| {
         if value.span() == *place {

@@ -1,13 +1,13 @@
-//! Values that cannot be, told so that one finds them: the line, the key, and what is allowed.
+//! Errors for invalid values, with the line, the key and what is allowed.
 
 use std::fmt::Display;
 
 use toml::de::{DeTable, DeValue};
 
-/// A value that cannot be.
+/// An invalid value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refused {
-    /// The keys that lead to it, and places in lists: `fault.0.do.loss.rate`.
+    /// Its path of keys and list indices: `fault.0.do.loss.rate`.
     pub(super) path: String,
     why: String,
 }
@@ -17,7 +17,7 @@ impl Refused {
         Refused { path: path.to_string(), why: why.to_string() }
     }
 
-    /// For the reader of the text it stands in.
+    /// Formats the error with its position in the script's text.
     pub(crate) fn told(&self, text: &str) -> String {
         let names: Vec<&str> =
             self.path.split('.').filter(|step| !step.starts_with(|c: char| c.is_ascii_digit())).collect();
@@ -29,7 +29,7 @@ impl Refused {
             let next = step.parse::<usize>().map_or_else(|_| found.get(step), |number| found.get(number));
             match next {
                 Some(next) => (found, place) = (next.get_ref(), Some(next.span())),
-                // What is not written is told by what it would stand in.
+                // An absent key is reported at its parent.
                 None => return format!("{}{key}: {why}", line(text, place.map(|span| span.start))),
             }
         }

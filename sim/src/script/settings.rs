@@ -48,13 +48,13 @@ pub struct Settings {
     pub packet_size: Option<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_depth_max: Option<usize>,
-    /// Keys by number; each number is a key, and the first one seals. Absent: no encryption.
+    /// Keys by number; the first is the primary key. Default: no encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<u8>>,
     /// The Serf protocol spoken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u8>,
-    /// What stands before all packets; members with another one hear nothing of each other.
+    /// The label that prefixes all packets; members with different labels cannot communicate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     #[cfg(feature = "testing")]

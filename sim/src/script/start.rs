@@ -8,11 +8,11 @@ use crate::cluster::Cluster;
 use crate::net::Net;
 use crate::rng::{Purpose, SeededRng};
 
-/// The stream that picks who keeps a registry, apart from those of variants.
+/// The RNG stream that picks the members with a registry; distinct from those of variants.
 const REGISTRY_STREAM: u64 = u64::MAX;
 
 impl Script {
-    /// What each member's settings are in the end.
+    /// The effective settings of each member.
     fn settings_of_all(&self, seed: u64) -> Vec<Vec<Settings>> {
         let mut all = vec![vec![self.config.clone()]; self.members];
         let net = self.net_of(seed);

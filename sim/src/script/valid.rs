@@ -1,4 +1,4 @@
-//! What a script's values can be.
+//! Validation of scripts.
 
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use crate::workload::{Task, Work};
 
 /// Hosts a script may have; more do not fit a machine.
 const MEMBERS_MAX: usize = 1_000_000;
-/// Hosts of which each may know others than the next one: their views share no memory.
+/// Maximum cluster size with `known`, where views share no memory.
 const KNOWN_MAX: usize = 10_000;
 /// Bytes that work may send at once: far more than any node takes.
 const BYTES_MAX: usize = 1 << 20;
-/// So many faults, and so much work, can be drawn for a seed.
+/// Maximum number of random faults, and of random jobs.
 const DRAWN_MAX: usize = 1000;
 
 impl Script {
@@ -30,7 +30,6 @@ impl Script {
         self.validate().is_ok()
     }
 
-    /// Whether it means something, all of it.
     pub(crate) fn validate(&self) -> Checked {
         let many = (1..=MEMBERS_MAX).contains(&self.members);
         demand(many, "members", format!("allowed are 1 to {MEMBERS_MAX}"))?;
@@ -90,10 +89,9 @@ impl Script {
     }
 }
 
-/// Where services can be registered.
 const WITH_REGISTRY: &str = "allowed where `[registry]` says who keeps one";
 
-/// What is drawn from the seed, in a script of so many members.
+/// Validates the `[random]` part.
 fn drawn(random: &Random, members: usize) -> Checked {
     share("random.core", random.core)?;
     share("random.settings", random.settings)?;
@@ -108,8 +106,7 @@ fn drawn(random: &Random, members: usize) -> Checked {
     demand(of_some, "random.groups", format!("allowed are one or more of \"{all}\""))
 }
 
-/// How often work is done, and with how much. (Events that nodes refuse to send are there to see that
-/// they do.)
+/// Validates repetitions and sizes. Oversized events are allowed, to test that nodes reject them.
 fn work(path: &str, work: &Work) -> Checked {
     demand(work.times > 0, format!("{path}.times"), "allowed is 1 and more")?;
     if work.times > 1 {

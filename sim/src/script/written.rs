@@ -1,4 +1,4 @@
-//! Scripts as people write them: what goes without saying is left out, and a fault is three lines.
+//! Writes scripts as people do: without defaults, and with three lines per fault.
 
 use std::fmt::Write as _;
 

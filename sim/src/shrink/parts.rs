@@ -1,4 +1,4 @@
-//! What of a single fault, piece of work or set of settings can be smaller.
+//! Shrinks single faults, jobs and settings.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::script::Script;
 const SHORTEST: Duration = Duration::from_millis(100);
 
 impl<F: Fn(&mut Cluster)> Shrinker<F> {
-    /// Faults that are shorter, strike fewer members, and tell fewer kinds of lies.
+    /// Shortens faults, and reduces their targets and kinds of forgery.
     pub(super) fn smaller_faults(&mut self) -> bool {
         let mut helped = false;
         for number in 0..self.best.fault.len() {
@@ -29,7 +29,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
         helped
     }
 
-    /// Each kind of lie by itself.
+    /// Tries each kind of forgery separately.
     fn fewer_lies(&mut self, number: usize) -> bool {
         let told = |script: &Script| match &script.fault[number].what {
             FaultKind::Hostile { lies, .. } => lies.len(),

@@ -1,4 +1,4 @@
-//! Two traces, up to the first line in which they differ.
+//! Finds the first difference between two traces.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    /// Hands on the lines that pass, until it is told to break off.
+    /// Calls back with each line that passes the filter, until the callback breaks.
     fn each(
         &self,
         filter: &Filter,
@@ -69,8 +69,8 @@ fn hash(line: &Line) -> u64 {
     digest.get()
 }
 
-/// Compares two traces; `None` and how many lines they have: they do not differ. Of the first, a
-/// number is kept for each line; runs are repeated to show where they part.
+/// Compares two traces; equal ones give `None` and their line count. Only a hash per line of the first is
+/// stored, so runs are repeated to show where they diverge.
 pub(crate) fn diff(
     left: &Source,
     right: &Source,
@@ -104,7 +104,7 @@ pub(crate) fn diff(
     Ok((same, Some(Divergence { same, before, left, right })))
 }
 
-/// The lines before, and from, the place where a trace parts from another.
+/// The lines around the point where a trace diverges.
 fn around(
     source: &Source,
     filter: &Filter,

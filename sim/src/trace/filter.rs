@@ -1,4 +1,4 @@
-//! Which lines of a trace somebody wants to see.
+//! Filters the lines of a trace.
 
 use std::time::Duration;
 
@@ -64,12 +64,12 @@ const INVARIANTS: [(&str, &[&str], &[&str]); 31] = [
     ("L", &["state", "status", "refuted", "awareness", "started", "ended", "user-event"], &[]),
 ];
 
-/// What somebody wants to see. By default: everything but datagrams and streams.
+/// The lines to show. By default: everything but datagrams and streams.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Filter {
     /// Only what happens at, or is about, one of these.
     members: Vec<String>,
-    /// What was asked for, by sort and message, and by invariant: a line has to be in each.
+    /// The filters by kind and message, and by invariant. A line must match all.
     choices: Vec<Choice>,
     from: Duration,
     to: Option<Duration>,
@@ -140,7 +140,7 @@ fn known<'a>(
 }
 
 impl Filter {
-    /// A filter from the words of a user.
+    /// Builds a filter from command-line arguments.
     ///
     /// # Errors
     /// Which word is wrong and what is allowed.
@@ -175,7 +175,7 @@ impl Filter {
         Ok(Filter { members: members.to_vec(), choices, from, to, all: false })
     }
 
-    /// The same, with datagrams and streams, if no sorts were asked for.
+    /// Includes datagrams and streams, unless kinds were requested.
     pub(crate) fn with_everything(mut self) -> Filter {
         self.all = self.choices.is_empty();
         self

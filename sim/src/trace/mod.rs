@@ -23,9 +23,9 @@ use crate::script::Script;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-/// The sort of the line that tells of a violation.
+/// The kind of the line that reports a violation.
 const VIOLATION: &str = "violation";
-/// The invariant that stops a run when no more lines are wanted.
+/// The pseudo-invariant that stops a run when no more lines are needed.
 const ENOUGH: &str = "enough";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,8 +74,7 @@ impl Line {
     }
 }
 
-/// Runs a script to its end, quiet phase and all, and hands on what happens until it is told to
-/// break off.
+/// Runs a script, including its quiet phase, and calls back with each line until the callback breaks.
 pub(crate) fn trace(
     script: &Script,
     seed: u64,
@@ -116,7 +115,7 @@ fn named(world: &World, host: HostId) -> String {
     world.hosts()[host].name().to_owned()
 }
 
-/// Puts what is seen into lines.
+/// Converts observations into lines.
 #[derive(Clone, Debug, Default)]
 struct Tracer {
     decoder: Decoder,
@@ -207,7 +206,6 @@ impl Line {
         self.text = text;
     }
 
-    /// What an application is told.
     fn event(&mut self, event: &Event) -> Option<()> {
         match event {
             Event::Members(news) => {

@@ -1,4 +1,4 @@
-//! Decisions in words.
+//! Describes decisions as text.
 
 use tidings_core::{Cause, Decision, ProbeResult};
 
@@ -104,7 +104,7 @@ pub(crate) fn probe_result(result: ProbeResult) -> String {
     }
 }
 
-/// What led to a decision, to stand behind it.
+/// The cause of a decision, as a suffix for its line.
 pub(super) fn cause<R: Rider>(world: &World<R>, cause: &Cause) -> String {
     match cause {
         Cause::Timer => " (by its timer)".into(),

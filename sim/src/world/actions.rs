@@ -1,4 +1,4 @@
-//! What faults, work and applications have the world do.
+//! Performs the actions of faults, workloads and applications.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -29,7 +29,7 @@ impl Core {
 }
 
 impl<R: Rider> World<R> {
-    /// Plans a fault; what lies in the past begins at once.
+    /// Schedules a fault; one whose time has passed begins at once.
     pub fn plan(&mut self, fault: Fault) {
         let (start, lasts) = (Time::ZERO + fault.at, fault.lasts);
         let number = self.faults.add(fault);
@@ -40,7 +40,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Faults that do not say how long they last end at this time.
+    /// Sets when faults without a duration end.
     pub(crate) const fn faults_end_by(&mut self, end: Time) {
         self.faults.end_by(end);
     }
@@ -50,27 +50,27 @@ impl<R: Rider> World<R> {
         self.faults.all()
     }
 
-    /// The faults under way, with those named whom they have picked.
+    /// The active faults, with their targets resolved.
     pub fn faults_under_way(&self) -> impl Iterator<Item = &FaultKind> {
         self.faults.under_way()
     }
 
-    /// Whether no fault is under way. What one has left behind may still have to heal.
+    /// Whether no fault is active. The cluster may still be recovering.
     #[must_use]
     pub const fn is_peaceful(&self) -> bool {
         self.faults.are_over()
     }
 
-    /// Ends every fault that is under way and forgets those to come: the quiet phase.
+    /// Ends all active faults and cancels future ones, for the quiet phase.
     pub fn end_faults(&mut self) {
         for number in 0..self.faults.len() {
             self.end_fault(number);
         }
     }
 
-    /// Ends all faults within a core of hosts, and forgets those to come: whatever was wrong with
-    /// its members or the links between them is over, crashed ones come back. For the others
-    /// everything stays as it is at this moment, and their fate is added to it. Returns the core.
+    /// Ends all faults of a core's hosts and of the links between them, restarts its crashed hosts, and
+    /// cancels future faults. The other hosts' faults stay as they are, and their fate is added. Returns the
+    /// core.
     pub fn heal_core(&mut self, core: &Core) -> Vec<HostId> {
         let (inside, outside) = core.split(self);
         let members: Rc<BTreeSet<HostId>> = Rc::new(inside.iter().copied().collect());
@@ -84,7 +84,7 @@ impl<R: Rider> World<R> {
         inside
     }
 
-    /// Begins a trouble that lasts until it is ended; returns its number.
+    /// Starts a fault without a duration; returns its number.
     pub(crate) fn begin(&mut self, what: FaultKind) -> usize {
         let at = self.now().since(Time::ZERO);
         let number = self.faults.add(Fault { at, lasts: None, stream: None, what });
@@ -117,7 +117,7 @@ impl<R: Rider> World<R> {
         self.schedule.push(self.now() + after, cause, SimEvent::FaultStep(number as u32, step));
     }
 
-    /// A fault acts, and what it cannot do by itself is done for it.
+    /// Runs a fault's injector, and applies its effects.
     fn inject_fault(&mut self, number: usize, act: impl FnOnce(&mut Injector<'_, R>)) {
         let now = self.now();
         let mut injector =
@@ -171,8 +171,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// A host starts again, unless it lives another life already, and asks `contacts` for the way in unless
-    /// its disk knows it.
+    /// Restarts a host unless it has restarted meanwhile. It joins through `contacts` unless its snapshot has members.
     pub(super) fn restart(&mut self, host: HostId, life: u32, contacts: &[HostId]) {
         if self.hosts[host].life != life || self.hosts[host].node.is_some() {
             return;
@@ -201,7 +200,7 @@ impl<R: Rider> World<R> {
         self.jobs.all()
     }
 
-    /// Forgets all work that was not done yet; from now on all probes find instances well.
+    /// Cancels all pending work; from now on all health probes pass.
     pub fn end_work(&mut self) {
         self.jobs.end();
         self.set_check_luck(CheckLuck::default());
@@ -253,12 +252,11 @@ impl<R: Rider> World<R> {
         self.command(host, command)
     }
 
-    /// How all probes of services fare from now on.
+    /// Sets the error rates of health probes.
     pub const fn set_check_luck(&mut self, luck: CheckLuck) {
         self.check_luck = luck;
     }
 
-    /// How probes of services fare.
     pub(crate) const fn check_luck(&self) -> CheckLuck {
         self.check_luck
     }

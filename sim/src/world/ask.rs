@@ -1,4 +1,4 @@
-//! What there is to ask of a cluster.
+//! Inspects the state of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,7 +23,7 @@ impl<R: Rider> World<R> {
         &self.hosts[host]
     }
 
-    /// The name of the host that has an address, or dials from it; the address itself if nobody does.
+    /// The name of the host that has or dials from an address, or else the address itself.
     pub(crate) fn name_at(&self, addr: SocketAddr) -> String {
         // A stream comes from a port of its own.
         let by_ip = || self.hosts.iter().position(|host| host.addr().ip() == addr.ip());
@@ -43,38 +43,37 @@ impl<R: Rider> World<R> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].node.is_some()).collect()
     }
 
-    /// What one host holds of another.
+    /// The entry of host `of` in the view of host `at`.
     #[must_use]
     pub fn member(&self, at: HostId, of: HostId) -> Option<Member> {
         self.hosts[at].node.as_ref()?.view().get(&self.hosts[of].config.name).cloned()
     }
 
-    /// What one host tells its application of another.
+    /// The status of host `of` that the application at host `at` sees.
     #[must_use]
     pub fn status(&self, at: HostId, of: HostId) -> Option<Status> {
         self.member(at, of).map(|member| member.status())
     }
 
-    /// What the failure detector of one host thinks of another.
+    /// The state of host `of` in the failure detector of host `at`.
     #[must_use]
     pub fn state(&self, at: HostId, of: HostId) -> Option<State> {
         self.member(at, of).map(|member| member.state())
     }
 
-    /// Whether every other running host holds this status of a host.
+    /// Whether every other running host sees a host with this status.
     #[must_use]
     pub fn all_hold(&self, of: HostId, status: Option<Status>) -> bool {
         self.living().into_iter().filter(|at| *at != of).all(|at| self.status(at, of) == status)
     }
 
-    /// Whether all running hosts agree on all members, hold each other alive and nobody else, save
-    /// for the failed and the left.
+    /// Whether all running hosts agree on all members, and see exactly each other as alive.
     #[must_use]
     pub fn converged(&self) -> bool {
         self.agreement().is_ok()
     }
 
-    /// As [`converged`](Self::converged), for an assertion that says who is wrong about whom.
+    /// As [`converged`](Self::converged), with the details for an assertion.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -82,8 +81,7 @@ impl<R: Rider> World<R> {
         self.agreement_among(&self.living())
     }
 
-    /// Whether these hosts, as far as they run, hold each other alive, nobody else, and the same
-    /// of everybody.
+    /// Checks that those of these hosts that run agree on all members, and see exactly each other as alive.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -91,9 +89,8 @@ impl<R: Rider> World<R> {
         self.agreement_with(hosts, equal)
     }
 
-    /// As [`agreement_among`](Self::agreement_among), where somebody has lied: about incarnations and
-    /// tags, hosts need not agree. Two claims of one incarnation are equally good, and of the highest
-    /// there is, nobody can say more.
+    /// As [`agreement_among`](Self::agreement_among), after forgeries: incarnations and tags may differ.
+    /// Neither of two claims at one incarnation wins, and the highest incarnation cannot be exceeded.
     ///
     /// # Errors
     /// The first disagreement found.
@@ -141,8 +138,8 @@ impl<R: Rider> World<R> {
         Ok(())
     }
 
-    /// Where running hosts hold something else than the largest group that agrees: who (all who
-    /// hold the same, by name), about whom, and what they and that group hold.
+    /// How running hosts differ from the largest group that agrees: the hosts, grouped by view, the member in
+    /// question, and both entries.
     #[must_use]
     pub fn differences(&self) -> Vec<Disagreement> {
         let mut groups: Vec<(View, Vec<HostId>)> = Vec::new();
@@ -175,7 +172,7 @@ impl<R: Rider> World<R> {
         hosts.iter().map(|host| self.hosts[*host].name()).collect::<Vec<_>>().join(", ")
     }
 
-    /// When a host's application was told this of another.
+    /// The times at which a host delivered this event about another.
     #[must_use]
     pub fn heard(&self, at: HostId, kind: MemberEventKind, of: HostId) -> Vec<Time> {
         let name = &self.hosts[of].config.name;
@@ -188,7 +185,7 @@ impl<R: Rider> World<R> {
         news.collect()
     }
 
-    /// The user events of a name that a host's application was told.
+    /// The user events of this name that were delivered at a host.
     #[must_use]
     pub fn user_events(&self, at: HostId, name: &str) -> Vec<&UserEvent> {
         let news = self.hosts[at].events.iter().filter_map(|(_, event)| match event {
@@ -198,7 +195,7 @@ impl<R: Rider> World<R> {
         news.collect()
     }
 
-    /// A line for each host: what it holds of each other, one letter each.
+    /// A matrix of all views: a line per host, a letter per member.
     #[must_use]
     pub fn picture(&self) -> String {
         let mut text = String::new();
@@ -225,12 +222,11 @@ impl<R: Rider> World<R> {
 /// Two hosts that do not agree, or one that is wrong about another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disagreement {
-    /// The host that holds something else than it should, by name; of several that hold the same
-    /// all.
+    /// The name of the deviating host, or of all that share its view.
     pub at: String,
     /// The member on which they disagree.
     pub about: String,
-    /// What they hold, in a sentence.
+    /// The difference, in a sentence.
     pub what: String,
 }
 
@@ -240,7 +236,7 @@ impl fmt::Display for Disagreement {
     }
 }
 
-/// Whether two views hold the same of everybody.
+/// Whether two views agree on all members.
 fn same(a: &View, b: &View) -> bool {
     let mut same = true;
     each_difference(a, b, equal, |_, _, _| same = false);
@@ -252,14 +248,13 @@ fn coarsely_equal(old: &Member, new: &Member) -> bool {
     (old.status(), old.state(), old.addr()) == (new.status(), new.state(), new.addr())
 }
 
-/// Whether two hosts hold the same of a member. The time of its status does not count, which hosts
-/// learn in different ways.
+/// Whether two entries agree. The status time is ignored, since hosts learn it in different ways.
 fn equal(old: &Member, new: &Member) -> bool {
     (old.status(), old.state(), old.incarnation(), old.identity())
         == (new.status(), new.state(), new.incarnation(), new.identity())
 }
 
-/// A member that is here for one of two views, and not the same for both, and how they differ.
+/// The first member that is present in either view and differs between them, with the difference.
 fn first_difference(a: &View, b: &View, equal: fn(&Member, &Member) -> bool) -> Option<(String, String)> {
     let mut found = None;
     each_difference(a, b, equal, |name, old, new| {
@@ -275,7 +270,7 @@ fn here(member: &Member) -> bool {
     matches!(member.status(), Status::Alive | Status::Leaving)
 }
 
-/// Shows the members about whom two views differ, as each holds them.
+/// Calls back with both entries of each member on which two views differ.
 fn each_difference(
     a: &View,
     b: &View,
@@ -287,10 +282,10 @@ fn each_difference(
     }
     a.all().diff(b.all(), |old, new| {
         let equal = match (old, new) {
-            // Nobody tells the details of those who are gone any more.
+            // Details of departed members are no longer gossiped.
             (Some(old), Some(new)) if !here(old) && !here(new) => old.status() == new.status(),
             (Some(old), Some(new)) => equal(old, new),
-            // Newcomers are not told of those who went before them.
+            // New members do not learn of those that departed earlier.
             (Some(only), None) | (None, Some(only)) => !here(only),
             (None, None) => true,
         };
@@ -300,13 +295,13 @@ fn each_difference(
     });
 }
 
-/// Members that are gone: what the first host that knows of each holds of it, and who that is.
+/// For each departed member: its status at the first host that knows it, and that host.
 type Departures<'a> = BTreeMap<String, (Status, &'a str)>;
 
-/// The members that are gone and of which two hosts hold different things, and what these are.
+/// The departed members on which two hosts disagree, with the difference.
 ///
 /// That counts where most hosts know of such a member. Where it was pruned, the few that still do have
-/// to meet each other to agree, since nobody else passes on what they say of it: if `k` of `n` know it,
+/// to meet each other to agree, since no other member forwards updates about it: if `k` of `n` know it,
 /// one of them meets none of the others in `m` exchanges with a chance of `(1 - (k-1)/(n-1))^m`. In the
 /// 20 or so of ten quiet minutes among 60 hosts that is 71 % for two, and one in 750,000 for half.
 fn departed<'a>(
@@ -331,7 +326,7 @@ fn departed<'a>(
     found
 }
 
-/// What a view holds of a member, in words.
+/// Describes a view's entry for a member.
 fn held(member: Option<&Member>) -> String {
     let Some(member) = member else { return "nothing".into() };
     let suspect = if member.state() == State::Suspect { ", suspect" } else { "" };

@@ -1,4 +1,4 @@
-//! Forks: a running world goes on two times, from the same state.
+//! Forks a running world.
 
 use std::rc::Rc;
 
@@ -8,7 +8,7 @@ use super::World;
 use crate::rider::Rider;
 
 impl<R: Rider + Clone> World<R> {
-    /// A copy of the whole world at this moment; see [`Cluster::fork`](crate::Cluster::fork).
+    /// A copy of the world in its current state; see [`Cluster::fork`](crate::Cluster::fork).
     #[must_use]
     pub fn fork(&self) -> Self {
         World {
@@ -25,8 +25,7 @@ impl<R: Rider + Clone> World<R> {
             watchers: self.watchers.iter().map(|watcher| watcher.fork()).collect(),
             violations: self.violations.clone(),
             make_rider: Rc::clone(&self.make_rider),
-            // Views stay shared with the original's. What the two change from now on they would
-            // hardly find in each other's pool.
+            // Existing views stay shared. Later changes would rarely match, so each world has its own pool.
             pool: ViewPool::new(),
             digest: self.digest,
             tally: self.tally,

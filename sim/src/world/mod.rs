@@ -1,8 +1,8 @@
 //! The world: hosts, the network between them, and one clock. The event loop is [`World::step`].
 //!
-//! What follows from an event is decided by whoever owns the state: [`Traffic`] carries what hosts send,
-//! [`Faults`] says what goes wrong, [`Jobs`] what applications do. The world hands nodes their inputs,
-//! shows everything to those who watch, and does what the others cannot do by themselves.
+//! The owner of the state decides what follows from an event: [`Traffic`] for packets, [`Faults`] for faults,
+//! [`Jobs`] for applications. The world feeds inputs to nodes, notifies watchers, and performs the effects
+//! that those three cannot.
 
 mod actions;
 mod ask;
@@ -33,7 +33,7 @@ use crate::wake::WakeSlot;
 use crate::watch::{Observation, Violation};
 use crate::workload::Jobs;
 
-/// What a run has done so far.
+/// The counters of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Inputs handed to nodes.
@@ -42,8 +42,7 @@ pub struct Tally {
 
 /// A cluster of hosts on a virtual network, in virtual time.
 ///
-/// Everything that happens is a function of the seed and of what is asked of it.
-/// [`Cluster`](crate::Cluster) has the words to tell stories with.
+/// The seed and the calls made determine everything that happens. [`Cluster`](crate::Cluster) adds the API for tests.
 pub struct World<R: Rider = ()> {
     seed: u64,
     schedule: Schedule,
@@ -52,9 +51,8 @@ pub struct World<R: Rider = ()> {
     traffic: Traffic,
     faults: Faults,
     jobs: Jobs,
-    /// How probes of services fare.
     check_luck: CheckLuck,
-    /// Hosts keep what their applications are told, to be asked for.
+    /// Hosts store delivered events for inspection.
     keep_events: bool,
     /// Applications answer every query with their name.
     answer_queries: bool,
@@ -74,7 +72,7 @@ pub struct World<R: Rider = ()> {
 /// How a process starts.
 #[derive(Clone, Copy, Debug)]
 pub enum Start<'a> {
-    /// Alone, knowing nobody.
+    /// Alone, without known members.
     Fresh,
     /// In the middle of a converged cluster.
     Converged(&'a View),
@@ -138,28 +136,23 @@ impl<R: Rider> World<R> {
         self.tally
     }
 
-    /// The seed of everything random.
     pub(crate) const fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// A host, to be changed from outside.
     pub(crate) fn host_mut(&mut self, host: HostId) -> &mut Host<R> {
         &mut self.hosts[host]
     }
 
-    /// The network, to be set up.
     pub(crate) const fn net_mut(&mut self) -> &mut Net {
         &mut self.traffic.net
     }
 
-    /// Whether hosts keep what their applications are told.
     pub(crate) const fn set_keep_events(&mut self, keep: bool) {
         self.keep_events = keep;
     }
 
-    /// Whether applications answer each query at once with the name of their host. They do, unless told
-    /// otherwise.
+    /// Sets whether applications answer each query at once with their host's name; default: `true`.
     pub const fn answer_queries(&mut self, answer: bool) {
         self.answer_queries = answer;
     }
@@ -169,18 +162,18 @@ impl<R: Rider> World<R> {
         self.schedule.shuffle(Ties::new(SeededRng::of(self.seed, Purpose::Ties, 0)));
     }
 
-    /// What watchers have found to be wrong.
+    /// The violations that watchers have found.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }
 
-    /// Takes down something that is wrong, which ends the run.
+    /// Records a violation, which ends the run.
     pub(crate) fn report(&mut self, violation: Violation) {
         self.violations.push(violation);
     }
 
-    /// Has somebody watch from now on. In a [fork](crate::Cluster::fork) a clone of it goes on.
+    /// Adds a watcher. A [fork](crate::Cluster::fork) gets a clone of it.
     pub fn watch(&mut self, watcher: impl Watch<R> + Clone + 'static) {
         self.watchers.push(Box::new(watcher));
     }
@@ -191,8 +184,7 @@ impl<R: Rider> World<R> {
         self.watchers.clear();
     }
 
-    /// As [`watch`](Self::watch), for one who comes late: it is first shown every running process
-    /// as if it had just started.
+    /// As [`watch`](Self::watch), but the watcher first observes every running process as if it had just started.
     pub fn watch_from_now(&mut self, mut watcher: impl Watch<R> + Clone + 'static) {
         for host in 0..self.hosts.len() {
             if self.hosts[host].node.is_some() {
@@ -202,7 +194,7 @@ impl<R: Rider> World<R> {
         self.watch(watcher);
     }
 
-    /// Shows something to all who watch.
+    /// Passes an observation to all watchers.
     fn notify(&mut self, host: HostId, observed: &Observation<'_>) {
         let mut watchers = std::mem::take(&mut self.watchers);
         for watcher in &mut watchers {
@@ -220,7 +212,7 @@ impl<R: Rider> World<R> {
         self.add_machine(config.into(), Machine::default())
     }
 
-    /// As [`add`](Self::add), with a machine that is able to do more or less than others.
+    /// As [`add`](Self::add), with the machine's resource limits.
     pub(crate) fn add_machine(&mut self, config: Arc<Config>, machine: Machine) -> HostId {
         let host = self.hosts.len();
         self.traffic.net.addresses.insert(config.advertise, host);
@@ -272,8 +264,7 @@ impl<R: Rider> World<R> {
         self.arm(host);
     }
 
-    /// Ends a host's process without a word. If the machine keeps its power, its kernel resets its
-    /// streams.
+    /// Kills a host's process. If the machine still has power, its kernel resets the streams.
     pub fn stop(&mut self, host: HostId, powered: bool) {
         if self.hosts[host].node.is_none() {
             return;
@@ -286,8 +277,7 @@ impl<R: Rider> World<R> {
         self.carrier().drop_streams(host, powered);
     }
 
-    /// Hands a command to a host's node now, or as soon as it is able to listen; the token finds
-    /// its reply.
+    /// Sends a command to a host's node, which handles it as soon as it can. The token identifies the reply.
     pub fn command(&mut self, host: HostId, command: Command) -> Token {
         let token = self.token();
         self.deliver(host, HostInput::Command { token, command: Box::new(command) });
@@ -352,20 +342,20 @@ impl<R: Rider> World<R> {
         true
     }
 
-    /// Something on the way ends a connection, for both ends.
+    /// Resets both ends of a connection.
     fn cut(&mut self, connection: u64) {
         for (host, input) in self.carrier().cut(connection) {
             self.deliver(host, input);
         }
     }
 
-    /// Runs until a moment, or until a watcher has found something wrong.
+    /// Runs until a time, or until a watcher finds a violation.
     pub fn run_until(&mut self, until: Time) {
         while self.violations.is_empty() && self.step(until) {}
         self.pass(until);
     }
 
-    /// Nothing is left to do until then: time moves on, unless something is wrong.
+    /// Advances time over a span without events, unless there is a violation.
     pub(crate) fn pass(&mut self, until: Time) {
         if self.violations.is_empty() {
             self.schedule.pass(until);
@@ -373,10 +363,9 @@ impl<R: Rider> World<R> {
     }
 }
 
-/// Somebody who watches a run. It sees everything in the order in which it happens and changes
-/// nothing.
+/// An observer of a run. It sees every event in order, and changes nothing.
 pub trait Watch<R: Rider> {
-    /// Looks; says what is wrong, if something is. The run then ends.
+    /// Handles an observation. Returning a violation ends the run.
     fn see(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) -> Option<Violation>;
 }
 
@@ -386,7 +375,7 @@ impl<R: Rider, F: FnMut(&World<R>, HostId, &Observation<'_>) -> Option<Violation
     }
 }
 
-/// Somebody who watches, and goes on watching in a fork of the world.
+/// A watcher that can be cloned into a fork.
 trait Watcher<R: Rider>: Watch<R> {
     fn fork(&self) -> Box<dyn Watcher<R>>;
 }

@@ -1,5 +1,4 @@
-//! What lies outside the cluster: streams of peers that are no hosts, with any bytes in any pieces, and the
-//! resolver.
+//! The cluster's environment: streams of external peers, with arbitrary bytes and segments, and the resolver.
 //!
 //! [`World::inject`] is the same for datagrams. What a host answers is found with [`World::collect`].
 
@@ -18,8 +17,7 @@ use crate::rider::Rider;
 const OUTSIDE: u64 = u64::MAX;
 
 impl<R: Rider> World<R> {
-    /// Somebody outside the cluster opens a stream to a host now. The host knows it by the number
-    /// returned.
+    /// Opens a stream from outside the cluster to a host. Returns the host's ID for it.
     ///
     /// ```
     /// use tidings_core::StreamEvent;
@@ -39,15 +37,14 @@ impl<R: Rider> World<R> {
         id
     }
 
-    /// Something happens now on a stream that [`open_stream`](Self::open_stream) has opened. A host that
-    /// has closed the stream does not hear of it.
+    /// Delivers an event on a stream from [`open_stream`](Self::open_stream), unless the host has closed it.
     pub fn stream_event(&mut self, host: HostId, id: StreamId, event: StreamEvent<'_>) {
         let event = match event {
             StreamEvent::Accepted { from } => StreamInput::Accepted(from),
             StreamEvent::Data(bytes) => StreamInput::Data(Bytes::copy_from_slice(bytes)),
             StreamEvent::Closed => StreamInput::Closed,
             StreamEvent::Failed(reason) => StreamInput::Failed(reason.to_owned()),
-            // Connected, which only diallers are told.
+            // `Connected`, which only diallers receive.
             _ => StreamInput::Connected,
         };
         self.deliver(host, HostInput::Stream { name: StreamName::Node(id), event });

@@ -1,5 +1,4 @@
-//! The processes of hosts: each input reaches its node or rider here, and what these put out is done
-//! here.
+//! The processes of hosts: feeds inputs to nodes and riders, and performs their outputs.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,14 +24,13 @@ use crate::watch::Observation;
 const LOCAL_WORK: Duration = Duration::from_millis(1);
 /// The time of day at the start of a run, since 1970.
 const FIRST_DAY: Duration = Duration::from_secs(1_000_000_000);
-/// Time-outs in a row that hosts may ask for without time moving on, for each host, before it is
-/// called a hang.
+/// More consecutive time-outs per host without time advancing count as a hang.
 const WAKES_AT_ONCE: u64 = 1000;
-/// Tokens of riders have this bit; those of stories do not.
+/// Tokens of riders have this bit; those of tests do not.
 const RIDER_TOKEN: u64 = 1 << 63;
 
 impl<R: Rider> World<R> {
-    /// Something reaches a host: its process takes it in now, or it waits, or it is lost.
+    /// Delivers an input to a host, which handles, queues or drops it.
     pub(super) fn deliver(&mut self, host: HostId, input: HostInput) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         if machine.node.is_none() {
@@ -47,7 +45,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// As [`deliver`](Self::deliver), for what hosts get most, and mostly take in at once.
+    /// The fast path of [`deliver`](Self::deliver) for datagrams.
     pub(super) fn deliver_datagram(&mut self, from: SocketAddr, host: HostId, payload: Bytes) {
         let (now, machine) = (self.now(), &self.hosts[host]);
         if !machine.is_free(now) {
@@ -58,20 +56,20 @@ impl<R: Rider> World<R> {
         self.arm(host);
     }
 
-    /// Something will reach this life of a host.
+    /// Schedules an input for the host's current process.
     pub(super) fn deliver_later(&mut self, after: Duration, host: HostId, input: HostInput) {
         let (life, input) = (self.hosts[host].life, Box::new(input));
         let event = SimEvent::Input { host: host as u32, life, input };
         self.schedule.push(self.now() + after, Cause::Host(host as u32), event);
     }
 
-    /// A host's node will be handed a command, after what happens at this moment.
+    /// Schedules a command after the events of the current time.
     pub(super) fn command_later(&mut self, host: HostId, command: Command) {
         let token = self.token();
         self.deliver_later(Duration::ZERO, host, HostInput::Command { token, command: Box::new(command) });
     }
 
-    /// Handles what has waited, as far as the host is able to.
+    /// Handles queued inputs, as far as the host can.
     pub(super) fn resume(&mut self, host: HostId) {
         let now = self.now();
         while self.hosts[host].node.is_some()
@@ -168,7 +166,7 @@ impl<R: Rider> World<R> {
         self.drain(host);
     }
 
-    /// Sees to it that the host wakes when its node or its rider wants to.
+    /// Schedules a wake-up for the next deadline of the node or the rider.
     pub(super) fn arm(&mut self, host: HostId) {
         let (now, machine) = (self.now(), &self.hosts[host]);
         let Some(node) = &machine.node else { return };
@@ -180,13 +178,13 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// A host's clock or its node was changed: its wake-ups are set anew.
+    /// Reschedules the wake-up after the host's clock or node has changed.
     pub(crate) fn rearm(&mut self, host: HostId) {
         self.slots[host].disarm();
         self.arm(host);
     }
 
-    /// Does all that a node has put out.
+    /// Performs all outputs of a node.
     pub(crate) fn drain(&mut self, host: HostId) {
         while let Some(node) = &mut self.hosts[host].node
             && let Some(output) = node.poll_output_with(&mut self.pool)
@@ -198,7 +196,7 @@ impl<R: Rider> World<R> {
             if self.faults.awaits_outputs()
                 && let Some((fault, step)) = self.faults.strike(host, self.hosts[host].name(), &output)
             {
-                // What it said together with this is still on its way.
+                // The other outputs of this step are still sent.
                 self.step_fault_later(Duration::ZERO, fault, step);
             }
             self.perform(host, output);
@@ -280,7 +278,7 @@ impl<R: Rider> World<R> {
         self.follow_rider(host);
     }
 
-    /// Does what a rider wants.
+    /// Performs all outputs of a rider.
     fn follow_rider(&mut self, host: HostId) {
         while let Some(output) = self.hosts[host].rider.poll_output() {
             match output {
@@ -304,8 +302,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// What a host's process is to start with, which finds this on its disk. If it knew somebody, it
-    /// tries to rejoin.
+    /// The state that a process restores from its disk. If it knew members, it tries to rejoin.
     pub(super) fn restored(&mut self, host: HostId, mut config: Arc<Config>) -> (Arc<Config>, Restored) {
         let disk = &self.hosts[host].disk;
         let mut restored = Restored::read(disk.snapshot(), config.rejoin_after_leave, config.members.max);
@@ -325,7 +322,7 @@ impl<R: Rider> World<R> {
         (config, restored)
     }
 
-    /// Shows those who watch that a host does not get what has reached its machine.
+    /// Notifies watchers that an input was lost at its destination.
     fn lose_arrived(&mut self, to: HostId, input: &HostInput, why: LostTo) {
         if let HostInput::Datagram { from, payload } = input
             && !self.watchers.is_empty()
@@ -335,7 +332,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    /// Shows those who watch that datagrams are lost where they were sent, or on their way.
+    /// Notifies watchers of datagrams lost at their sender or in the network.
     pub(super) fn see_lost(&mut self, losses: impl IntoIterator<Item = Loss>) {
         for Loss { from, to, payload, why } in losses {
             if !self.watchers.is_empty() {
