@@ -69,32 +69,18 @@ impl Plan<()> {
 
     /// Puts your own state machine on each host; `make` is called at each start of its process.
     pub fn riding<R: Rider>(self, make: impl Fn(HostId) -> R + 'static) -> Plan<R> {
-        let Plan {
-            configs,
-            seed,
-            alone,
-            latency,
-            zones,
-            zone_of,
-            machine,
-            keep_events,
-            shuffle_ties,
-            known,
-            ..
-        } = self;
-        let rider = Box::new(make);
         Plan {
-            configs,
-            seed,
-            alone,
-            latency,
-            zones,
-            zone_of,
-            machine,
-            keep_events,
-            shuffle_ties,
-            known,
-            rider,
+            configs: self.configs,
+            seed: self.seed,
+            alone: self.alone,
+            latency: self.latency,
+            zones: self.zones,
+            zone_of: self.zone_of,
+            machine: self.machine,
+            keep_events: self.keep_events,
+            shuffle_ties: self.shuffle_ties,
+            known: self.known,
+            rider: Box::new(make),
         }
     }
 }

@@ -15,7 +15,7 @@ use super::transition::{Turns, is_live};
 use crate::host::Host;
 use crate::rider::Rider;
 use crate::watch::Violation;
-use crate::world::{World, told_tags};
+use crate::world::told_tags;
 
 /// What members have said of themselves.
 #[derive(Clone, Debug, Default)]
