@@ -1,4 +1,4 @@
-//! S4: a query is delivered by nobody whom its filters exclude.
+//! S4: no member delivers a query whose filters exclude it.
 
 use std::collections::HashMap;
 
@@ -50,7 +50,7 @@ impl Audiences {
         }
     }
 
-    /// A host's application is asked.
+    /// Checks a query that a host delivers.
     pub(super) fn on_query<R>(
         &self,
         place: CheckContext<'_>,

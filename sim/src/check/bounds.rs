@@ -1,8 +1,7 @@
-//! How long things may take in peace: the bounds that the liveness checkers hold runs to.
+//! Time bounds for the liveness checkers. They apply while no fault is active.
 //!
-//! Gossip alone leaves out somebody now and then, with a probability that falls with the transmit
-//! limit; anti-entropy makes up for it. So the spread bound is that of gossip and one full-state
-//! exchange of whoever was left out.
+//! Gossip occasionally misses a member, with a probability that falls with the retransmit limit; anti-entropy
+//! repairs that. So the spread bound covers gossip plus one push/pull of the missed member.
 
 use std::time::Duration;
 
@@ -10,17 +9,17 @@ use tidings_core::Config;
 
 use crate::net::Net;
 
-/// Messages under way for longer than this part of the probe time-out break all bounds.
+/// The bounds apply only if latency is at most the probe time-out divided by this.
 const PROMPT: u32 = 4;
-/// Chance, as a natural logarithm, that is taken for impossible: 1e-9.
+/// Natural logarithm of the probability that counts as impossible: 1e-9.
 const NEVER: f64 = -20.7;
-/// Rounds of reconnecting that a heal may take at least: in the first both sides hear that they
-/// are thought dead, in the second they have refuted it, and a dial may come to nothing.
+/// Minimum reconnect rounds allowed for a heal: both sides learn that they are considered dead in the first,
+/// have refuted it in the second, and one dial may fail.
 const ROUNDS_MIN: f64 = 3.0;
-/// No heal is waited for longer than this many rounds; beyond, nothing is promised.
+/// A heal that may need more rounds has no bound.
 const ROUNDS_MAX: f64 = 1000.0;
 
-/// The spread bound among `n` members; `None`: without anti-entropy nothing is promised.
+/// The spread bound among `n` members; `None` without anti-entropy.
 pub(super) fn spread(config: &Config, n: usize) -> Option<Duration> {
     let decades = (n + 1).checked_ilog10().map_or(1, |log| log + 1);
     let limit = config.gossip.fixed_limit.unwrap_or(config.gossip.retransmit_mult * decades);
@@ -41,9 +40,8 @@ pub(super) fn refutation(config: &Config, n: usize) -> Option<Duration> {
     Some(config.probe.interval * config.awareness.max + spread(config, n)?)
 }
 
-/// L1: until nobody holds a member alive that has crashed. Its turn to be probed comes after `2n - 1`
-/// periods at the latest, stretched by the worst health there is; then a suspicion lasts as long as
-/// it may, and the word spreads.
+/// L1: time until no member sees a crashed one as alive. It is probed within `2n - 1` periods, stretched by
+/// the worst local health; then the longest suspicion passes, and the update spreads.
 pub(super) fn completeness(config: &Config, n: usize) -> Option<Duration> {
     let turn = config.probe.interval * config.awareness.max.max(1) * (2 * n as u32 - 1);
     let suspicion = config.suspicion.fixed.unwrap_or_else(|| {
@@ -53,8 +51,8 @@ pub(super) fn completeness(config: &Config, n: usize) -> Option<Duration> {
     Some(turn + suspicion + spread(config, n)?)
 }
 
-/// L3: until those who hold each other dead are one again. `luck` is the logarithm of the chance
-/// that no member reaches anybody in one round of reconnecting.
+/// L3: time until members that see each other as dead have reconnected. `log_miss_chance` is the logarithm of
+/// the chance that every reconnect of one round fails.
 pub(super) fn heal(config: &Config, n: usize, luck: f64) -> Option<Duration> {
     let rounds = (2.0 * (NEVER / luck.min(-1e-9)).ceil()).max(ROUNDS_MIN) + 1.0;
     if rounds > ROUNDS_MAX {
@@ -63,15 +61,15 @@ pub(super) fn heal(config: &Config, n: usize, luck: f64) -> Option<Duration> {
     Some(config.members.reconnect_interval.mul_f64(rounds) + refutation(config, n)?)
 }
 
-/// M15: until a contest about a name is over: the vote, and what starts it.
+/// M15: time until an address conflict is resolved: the vote, and the update that starts it.
 pub(super) fn contest(config: &Config, n: usize) -> Option<Duration> {
     let decades = (n + 1).checked_ilog10().map_or(1, |log| log + 1);
     let vote = config.gossip.interval * config.queries.timeout_mult * decades;
     Some(2 * vote + spread(config, n)?)
 }
 
-/// M15: until all who held the loser hold the winner: the loser is found dead, its death remembered for
-/// a while, in which no other address is believed, and then the winner heard anew.
+/// M15: time until the winner replaces the loser in all views. The loser is declared dead, its entry blocks
+/// other addresses for a while, and then the winner's update spreads.
 pub(super) fn burial(config: &Config, n: usize) -> Option<Duration> {
     Some(completeness(config, n)? + config.gossip.to_the_dead + spread(config, n)?)
 }
@@ -94,13 +92,13 @@ mod tests {
         assert_eq!(secs(spread(&config, 8)), Some(5 + 30 + 10));
         assert_eq!(secs(spread(&config, 100)), Some(8 + 90 + 10));
         assert_eq!(secs(refutation(&config, 8)), Some(8 + 45));
-        // Fifteen periods of eight seconds, the longest suspicion, the word.
+        // Fifteen periods of eight seconds, the longest suspicion, the spread bound.
         assert_eq!(secs(completeness(&config, 8)), Some(15 * 8 + 24 + 45));
         // In every round each member reaches another.
         assert_eq!(secs(heal(&config, 8, f64::NEG_INFINITY)), Some(4 * 30 + 53));
-        // One in two rounds reaches nobody: thirty of them never happen.
+        // One in two rounds reaches no member: thirty of them never happen.
         assert_eq!(secs(heal(&config, 8, -0.69)), Some(61 * 30 + 53));
-        assert_eq!(heal(&config, 8, 0.0), None, "nobody ever tries");
+        assert_eq!(heal(&config, 8, 0.0), None, "no member ever tries");
         config.push_pull.interval = None;
         assert_eq!(spread(&config, 8), None);
     }

@@ -1,4 +1,4 @@
-//! What packets say of members.
+//! Claims about members in packets.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,7 +7,6 @@ use tidings_core::Incarnation;
 
 use super::names::NameId;
 
-/// What a packet says of a member.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claim {
     pub(super) member: NameId,
@@ -15,7 +14,7 @@ pub(super) struct Claim {
     pub(super) update: Update,
 }
 
-/// What a packet says of a member, as far as it replaces other updates.
+/// The part of a claim that decides its precedence.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Update {
     Alive(SocketAddr),

@@ -1,7 +1,6 @@
-//! M15: two running members with one name, and the documented end of it
-//! (`core/docs/serf.md#name-conflicts`): whoever finds its name claimed asks all others, and stops
-//! unless most of those who answer hold the name at its address. Those who held the loser hold it
-//! on until it is dead and forgotten.
+//! M15: two running members with one name (`core/docs/serf.md#name-conflicts`). A member that finds its name
+//! claimed queries all others, and stops unless most responses have its address. The loser stays in the views
+//! that had it until it is dead and forgotten.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +19,9 @@ const NAME: &str = "M15 conflict";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Conflicts {
-    /// The time by which each contest must be over.
+    /// The deadline for resolving each conflict.
     due: BTreeMap<String, Time>,
-    /// The time by which all that held the loser must have found it dead, forgotten it and heard of the
-    /// winner.
+    /// The deadline for the winner to replace the loser in all views.
     told: BTreeMap<String, Time>,
 }
 
@@ -36,7 +34,7 @@ impl Conflicts {
         let Scene { world, place, .. } = *scene;
         match observed {
             Observation::Fault { .. } => *self = Conflicts::default(),
-            // A process that starts under a name begins another contest about it.
+            // A process that starts with the name begins a new conflict.
             Observation::Started => {
                 self.due.remove(place.name);
                 self.told.remove(place.name);
@@ -67,8 +65,8 @@ impl Conflicts {
         match event {
             Event::Conflict { existing, .. } => {
                 let config = world.host(place.host).config();
-                // A member that came back at another address, alone of its name, waits until the old
-                // one is held dead and forgotten. That is no contest.
+                // A member that merely restarted at another address waits until its old entry is dead and
+                // forgotten. That is no conflict.
                 if running(world, existing.name()).count() < 2 {
                     return None;
                 }
@@ -91,7 +89,7 @@ impl Conflicts {
     }
 }
 
-/// Takes out a name whose time is over.
+/// Removes a name whose deadline has passed.
 fn take_due(due: &mut BTreeMap<String, Time>, now: Time) -> Option<String> {
     let (name, _) = due.iter().find(|(_, due)| **due <= now)?;
     let name = name.clone();
@@ -99,7 +97,7 @@ fn take_due(due: &mut BTreeMap<String, Time>, now: Time) -> Option<String> {
     Some(name)
 }
 
-/// The hosts that run with this name and know another member: nobody has heard of one that is alone.
+/// The hosts that run with this name and know another member; an isolated one is unknown to all.
 fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<Item = HostId> + 'w {
     let known = move |node: &Node| node.members().iter().any(|member| member.name() != name);
     let named = move |host: &HostId| {
@@ -109,15 +107,15 @@ fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<It
     (0..world.hosts().len()).filter(named)
 }
 
-/// M15 when the contest is over: at most one process has the name.
+/// M15 after the vote: at most one process has the name.
 fn at_most_one<R: Rider>(world: &World<R>, place: CheckContext<'_>, name: &str) -> Option<Violation> {
     let mut left = running(world, name).map(|host| world.host(host).addr());
     let (one, other) = (left.next()?, left.next()?);
     place.violation(NAME, name, format!("it runs at {one} and at {other}"))
 }
 
-/// M15 some time later: all that hold the name hold it at the winner's address. A forged packet may have
-/// named an address where no host ever was.
+/// M15 later: every view with the name has the winner's address. A forged packet may have claimed an address
+/// that no host had.
 fn held_there<R: Rider>(world: &World<R>, place: CheckContext<'_>, name: &str) -> Option<Violation> {
     let winner = world.host(running(world, name).next()?).addr();
     let elsewhere = world.hosts().iter().find(|host| {

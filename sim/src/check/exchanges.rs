@@ -1,5 +1,4 @@
-//! M6, where the accusation comes over a stream: whoever exchanges states with somebody that holds it
-//! suspect, dead or gone reads so in that state.
+//! M6 for accusations over streams: in a push/pull, a member reads that its peer sees it as suspect, dead or left.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,8 +16,8 @@ use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
 
-/// The streams whose other end holds this host suspect, dead or gone. Other states are not read: they are
-/// long, and what is wrong with them shows in the packets that follow.
+/// The streams whose peer sees this host as suspect, dead or left. Other states are not decoded: they are
+/// long, and their errors show in later packets.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Exchanges {
     streams: BTreeMap<(HostId, StreamId), StreamDecoder>,

@@ -1,6 +1,6 @@
-//! M3 and M6: what a host hears counts. Messages about a member replace each other by incarnation and
-//! state, whatever their order. So after a packet its receiver holds nothing of anybody that is older
-//! than what the packet said, and says something newer of itself if it was accused.
+//! M3 and M6: received claims take effect. Claims about a member replace each other by incarnation and state,
+//! in any order. So after a packet, no entry of its receiver is older than the packet's claim, and an accused
+//! receiver has raised its incarnation.
 
 use std::sync::Arc;
 
@@ -16,11 +16,11 @@ use crate::decode::Decoder;
 use crate::host::Host;
 use crate::watch::Violation;
 
-/// A node does not believe a higher incarnation as it is, since its owner could not exceed it.
+/// A node does not accept a higher incarnation unchanged, since its owner could not exceed it.
 const CREDIBLE_MAX: Incarnation = 1 << 31;
 
-/// What was said in the packets sent lately, so that none need be opened again when it arrives. Forged
-/// and damaged ones are not among them.
+/// Caches the content of recently sent packets, to avoid decoding them again on arrival. Forged and corrupted
+/// ones are not included.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SentPackets {
     decoder: Decoder,
@@ -35,7 +35,7 @@ pub(super) struct SentPackets {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     pub(super) claims: Arc<[Claim]>,
-    /// It asks for an indirect probe.
+    /// It contains an indirect probe request.
     pub(super) asks: bool,
     /// IDs of updates that the sender has.
     pub(super) named: Arc<[u64]>,
@@ -45,12 +45,11 @@ pub(super) struct Content {
 pub(super) struct SentPacket {
     pub(super) content: Content,
     pub(super) sent: Time,
-    /// Place of the sender's keys and label in [`SentPackets::securities`].
+    /// Index of the sender's keys and label in [`SentPackets::securities`].
     security: usize,
 }
 
 impl SentPackets {
-    /// A host's process has started.
     pub(super) fn started<R>(&mut self, place: CheckContext<'_>, host: &Host<R>) {
         let security = &host.config().security;
         let known = self.securities.iter().position(|known| known == security);
@@ -62,7 +61,6 @@ impl SentPackets {
         self.of_host[place.host] = security;
     }
 
-    /// A packet is sent that says this.
     pub(super) fn on_sent(&mut self, place: CheckContext<'_>, hash: u64, content: Content) {
         let security = self.of_host.get(place.host).copied().unwrap_or_default();
         *self.packets.put(hash, place.world_time) = SentPacket { content, sent: place.world_time, security };
@@ -72,8 +70,7 @@ impl SentPackets {
         self.packets.is_empty()
     }
 
-    /// What a datagram says to a host that is about to handle it; `None`: nothing that matters, or
-    /// nothing that it understands.
+    /// The content of a datagram that a host is about to handle; `None` if irrelevant or undecodable.
     pub(super) fn on_arrival<R>(
         &mut self,
         place: CheckContext<'_>,
@@ -106,7 +103,7 @@ pub(super) fn ignored<R>(
             Some(held) => is_newer(held, claim),
             None => !matches!(claim.update, Update::Alive(_)) || is_hidden(host, view, name),
         };
-        // A member that was forgotten or gave up its name in this very step begins anew.
+        // The incarnation starts over if the member was forgotten or gave up its name in this step.
         !counts && claim.incarnation <= CREDIBLE_MAX && !turns.begins_anew(name)
     })?;
     let name = names.text(member);
@@ -121,11 +118,11 @@ pub(super) fn ignored<R>(
     place.violation("M3 precedence", name, what)
 }
 
-/// Whether what is held of a member is what follows from this claim, or from something newer.
+/// Whether a member's entry reflects this claim or a newer one.
 fn is_newer(held: &Member, claim: &Claim) -> bool {
     let Claim { incarnation, update, .. } = *claim;
     match (held.state(), update) {
-        // Another address is a contest about the name.
+        // Another address means an address conflict.
         (State::Alive | State::Suspect | State::Dead | State::Left, Update::Alive(addr)) => {
             held.addr() != addr || held.incarnation() >= incarnation
         }
@@ -135,8 +132,7 @@ fn is_newer(held: &Member, claim: &Claim) -> bool {
     }
 }
 
-/// Whether a member that the application does not know of may still be held, or cannot be for want of
-/// room.
+/// Whether a member unknown to the application may still be in the table, or the table is full.
 fn is_hidden<R>(host: &Host<R>, view: &View, name: &str) -> bool {
     view.all().len() >= host.config().members.max || view.all().iter().any(|member| member.name() == name)
 }

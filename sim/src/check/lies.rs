@@ -1,9 +1,9 @@
-//! Whom lies may have reached: what only holds among honest members is asked of all others.
+//! Tracks the members affected by forged or corrupted packets. Invariants that assume genuine messages are
+//! checked only for the others.
 //!
-//! A damaged packet may say what nobody ever said, and whoever believes it passes it on. So whom such
-//! a packet names is left out from then on, and so is what a damaged message of the Serf layer can
-//! change. A host that lies on purpose does so about everybody. A packet that is cut off says less, but
-//! nothing wrong.
+//! A corrupted packet may contain a claim that no node made, and its receiver gossips it. So the members that
+//! it names are exempt from then on, as is whatever a corrupted Serf message can change. A hostile host
+//! taints all members. A truncated packet contains less, but nothing false.
 
 use tidings_core::Config;
 use tidings_core::wire::message::Message;
@@ -26,7 +26,7 @@ pub(super) struct TaintedMembers {
     /// A `truncate` fault has begun.
     cut: bool,
     decoder: Decoder,
-    /// Hashes of the packets sent since then: what arrives and is none of them, is damaged.
+    /// Hashes of the packets sent since then; any other packet that arrives is corrupted.
     sent: ExpiringMap<u64>,
     named: ByName<()>,
     /// One of them brought a message of the Serf layer.
@@ -43,12 +43,11 @@ impl TaintedMembers {
         }
     }
 
-    /// Whether somebody may have lied about anybody.
+    /// Whether any packet may have been forged or corrupted.
     pub(super) const fn any(&self) -> bool {
         self.forged || self.damaged
     }
 
-    /// Whether packets may have been damaged.
     pub(super) const fn watch(&self) -> bool {
         self.damaged
     }
@@ -80,12 +79,12 @@ impl TaintedMembers {
         });
     }
 
-    /// Whether somebody may have lied about a member.
+    /// Whether there may be false claims about a member.
     pub(super) fn concern(&self, member: NameId) -> bool {
         self.forged || self.named.contains_key(&member)
     }
 
-    /// Whether there may be events and records that nobody issued.
+    /// Whether there may be events and records that no member issued.
     pub(super) const fn concern_serf(&self) -> bool {
         self.forged || self.serf
     }

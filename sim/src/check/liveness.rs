@@ -1,7 +1,7 @@
-//! L1, L3, L4 and L9: what must come true in peace.
+//! L1, L3, L4 and L9: liveness while no fault is active.
 //!
-//! Each event that calls for it makes a promise with a deadline; when that has come, the promise
-//! is looked at once, and nothing in between. A fault that begins voids all promises.
+//! An event creates an obligation with a deadline. It is checked once, at the deadline. A fault that begins
+//! cancels all obligations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
 
-/// A member as one host holds it.
+/// A member in one host's view.
 type HeldMember = (HostId, Arc<str>);
 
 #[derive(Clone, Debug, Default)]
@@ -30,7 +30,7 @@ pub(super) struct Liveness {
     /// When the process ended of each host that does not run.
     ended: BTreeMap<HostId, Time>,
     leaving: BTreeSet<HostId>,
-    /// A fault began or ended: once there is peace, what is in doubt must heal.
+    /// A fault began or ended: once none is active, suspect and dead members must recover.
     unhealed: bool,
     /// The contacts of each join that is under way.
     joining: BTreeMap<(HostId, Token), Vec<SocketAddr>>,
@@ -55,7 +55,7 @@ enum Promised {
 }
 
 impl Liveness {
-    /// Looks at what happened, and at the promises whose time has come.
+    /// Handles an observation, and checks the obligations that are due.
     #[inline]
     pub(super) fn see<R: Rider>(
         &mut self,
@@ -72,7 +72,7 @@ impl Liveness {
         }
         match observed {
             Observation::Fault { .. } => {
-                // A fault voids all promises. It is shown before its effects begin or end.
+                // A fault cancels all obligations. It is observed before its effects begin or end.
                 self.due.clear();
                 self.unhealed = true;
             }
@@ -142,7 +142,7 @@ impl Liveness {
         }
     }
 
-    /// A process has ended, or did so before the last fault was over: L1 is owed.
+    /// Creates the L1 obligation for processes that have ended, now or during faults.
     fn must_bury<R: Rider>(&mut self, world: &World<R>) {
         let n = world.hosts().len();
         if self.ended.is_empty() || !world.hosts().iter().all(|host| is_peace(world, host.config())) {
@@ -154,7 +154,7 @@ impl Liveness {
         }
     }
 
-    /// The last fault is over: L3 is owed.
+    /// Creates the L3 obligation after the last fault.
     fn must_heal<R: Rider>(&mut self, world: &World<R>) {
         let now = world.now();
         let Some(first) = world.hosts().first().filter(|_| !self.doubted.is_empty()) else { return };
@@ -165,7 +165,7 @@ impl Liveness {
         }
     }
 
-    /// The logarithm of the chance that nobody reaches anybody in one round of reconnecting.
+    /// The logarithm of the chance that every reconnect of one round fails.
     fn luck<R: Rider>(&self, world: &World<R>) -> f64 {
         let mut failed: BTreeMap<HostId, (usize, usize)> = BTreeMap::new();
         for (at, member) in self.doubted.keys() {
@@ -184,7 +184,7 @@ impl Liveness {
         luck
     }
 
-    /// Whether somebody who runs and can be reached is in doubt somewhere.
+    /// Whether a running, reachable member is suspect or dead in some view.
     pub(super) fn is_healing<R: Rider>(&self, world: &World<R>) -> bool {
         self.doubted.keys().any(|(at, member)| self.reachable(world, *at, member, world.now()).is_some())
     }
@@ -214,8 +214,7 @@ impl Liveness {
             && started <= since
     }
 
-    /// The host that a host holds by this name, if it has run since, can be talked to, and is at
-    /// the address held.
+    /// The host behind a member of `at`'s view, if it has run since then, is compatible, and has the entry's address.
     fn reachable<R: Rider>(&self, world: &World<R>, at: HostId, member: &str, since: Time) -> Option<HostId> {
         let here = world.host(at);
         let held = here.node()?.members().get(member)?;
@@ -231,7 +230,6 @@ impl Liveness {
         (same && both && speak(here.config(), there.config())).then_some(host)
     }
 
-    /// Looks at the promises whose time has come.
     fn look<R: Rider>(&mut self, world: &World<R>) -> Option<Violation> {
         while let Some(first) = self.due.first_entry() {
             if first.key().0 > world.now() {
@@ -318,7 +316,7 @@ impl Liveness {
             return None;
         }
         let missing = known.iter().map(|view| self.missing(world, made, newcomer, view));
-        // Through one of them it must have got in.
+        // It must have joined through one of the contacts.
         let (at, of) = missing.reduce(|best, next| best.and(next))??;
         let (at_name, of_name) = (world.host(at).name(), world.host(of).name());
         let what = format!("{} joined at {made}, and {at_name} does not know {of_name}", machine.name());
@@ -337,8 +335,7 @@ impl Liveness {
         let mine = me.node()?.view();
         let holds = |view: &View, of: &Host<R>| {
             let held = view.get(of.name());
-            // Another address is a contest about the name, which has rules of its own.
-            // A leave that is being contradicted is no ignorance either.
+            // Address conflicts have their own rules. A member whose leave is being refuted is known too.
             held.is_some_and(|held| {
                 matches!(held.status(), Status::Alive | Status::Leaving) || held.addr() != of.addr()
             })
@@ -370,15 +367,14 @@ pub(super) fn is_peace<R: Rider>(world: &World<R>, config: &Config) -> bool {
     world.is_peaceful() && world.net().is_calm() && bounds::is_prompt(world.net(), config)
 }
 
-/// Whether somebody holds this name at another address, where an earlier life of it was: they pass on
-/// nothing that it says here.
+/// Whether some view has this name at a previous address. Such members do not forward its updates.
 fn is_contested<R: Rider>(world: &World<R>, name: &str, addr: SocketAddr) -> bool {
     let nodes = world.hosts().iter().filter_map(Host::node);
     nodes.into_iter().any(|node| node.members().get(name).is_some_and(|held| held.addr() != addr))
 }
 
-/// Whether most running hosts know this one at its address. A member that came back at another address
-/// hears nothing from them until they have forgotten the old one.
+/// Whether most running hosts know this one at its address. After a restart at a new address, it receives
+/// nothing from them until they forget the old one.
 fn is_known<R: Rider>(world: &World<R>, host: &Host<R>) -> bool {
     let knows = |node: &Node| {
         let held = node.members().get(host.name());

@@ -1,4 +1,4 @@
-//! M2, M3, M5 to M7, M12, M16 and S7: what hosts hold of each other, and what they tell of it.
+//! M2, M3, M5 to M7, M12, M16 and S7: the members' views, and their claims and events.
 
 use std::net::SocketAddr;
 
@@ -17,14 +17,13 @@ use crate::rider::Rider;
 use crate::watch::Violation;
 use crate::world::told_tags;
 
-/// What members have said of themselves.
+/// What members have published about themselves.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Membership {
     /// By the numbers of their names.
     said: Vec<Issued>,
 }
 
-/// What a member has said of itself.
 #[derive(Clone, Debug, Default)]
 struct Issued {
     /// The highest incarnation it has issued.
@@ -33,7 +32,7 @@ struct Issued {
     metas: Vec<Published>,
 }
 
-/// Tags that one life of a member has published, and from which to which of its incarnations.
+/// Tags that one run of a member published, with their range of incarnations.
 #[derive(Clone, Debug)]
 struct Published {
     meta: bytes::Bytes,
@@ -60,12 +59,11 @@ impl Issued {
     }
 }
 
-/// What an application was told of each member: since a start in the middle of a cluster, of which
-/// it needs no telling.
+/// The members as an application knows them: the initial view, plus the events delivered since.
 #[derive(Clone, Debug, Default)]
 struct Notified {
     start: View,
-    /// What was told last: the status, the address and the tags.
+    /// The last delivered status, address and tags.
     since: ByName<(Status, SocketAddr, bytes::Bytes)>,
 }
 
@@ -82,14 +80,13 @@ impl Notified {
     }
 }
 
-/// What is remembered of one host.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
     /// Its view as it was checked last.
     pub(super) view: View,
-    /// Living members that it holds, by its own word since then.
+    /// Live members in its view, updated from its traces.
     live: usize,
-    /// It was told to leave.
+    /// It has received a leave command.
     pub(super) leaving: bool,
     told: Notified,
     doubts: ByName<Suspicion>,
@@ -102,13 +99,12 @@ impl HostState {
         self.doubts.get(&member).is_some_and(Suspicion::has_closed_port)
     }
 
-    /// Of a host that starts with this view.
     pub(super) fn starting(view: View) -> Self {
         let told = Notified { start: view.clone(), since: ByName::default() };
         HostState { live: view.all().live(), view, told, ..HostState::default() }
     }
 
-    /// Takes in its view as it is after a step; the one before.
+    /// Stores the view after a step; returns the previous one.
     pub(super) fn look_at(&mut self, view: View) -> View {
         self.live = view.all().live();
         std::mem::replace(&mut self.view, view)
@@ -152,7 +148,7 @@ impl Membership {
         known(&self.said)
     }
 
-    /// M2: what a host says of a member.
+    /// M2: checks a claim that a host sends.
     pub(super) fn says<R: Rider>(&mut self, scene: &mut Scene<'_, R>, claim: &Claim) -> Option<Violation> {
         let Claim { member, incarnation, .. } = *claim;
         if scene.lies.concern(member) {
@@ -194,7 +190,7 @@ impl Membership {
                 );
             }
         }
-        // The record that SWIM compared the news with: it keeps none of a member that it has forgotten.
+        // The entry that SWIM compared the update with; it has none of a forgotten member.
         let mut held = old;
         if let Some(old) = old {
             let turns = &mut seen.turns;
@@ -204,7 +200,7 @@ impl Membership {
             held = held.filter(|old| old.state() != State::Forgotten && !turns.has_forgotten(name));
         }
         if !scene.lies.concern(id) {
-            // This also covers what came over a stream, where no packet is looked at.
+            // This also covers streams, which are not decoded.
             let issued = self.issued(scene, id, new.incarnation());
             if new.incarnation() > issued {
                 let what = format!("holds incarnation {}, {issued} is the highest issued", new.incarnation());
@@ -218,12 +214,12 @@ impl Membership {
         told_as_held(place, seen, id, new)
     }
 
-    /// S7: tags change only with an incarnation that rises, to those that the member has published at
-    /// one that it rose to. That is the member's own order: what it says in one life counts by
-    /// incarnation, and so does what it says in the next, which begins low if nothing was kept.
+    /// S7: tags change only with a rising incarnation, to tags that the member published at an incarnation in
+    /// that rise. Incarnations order a member's claims within a run and across restarts, which start low if
+    /// no state was stored.
     ///
-    /// Of one held alive that is the incarnation held. An accusation may have raised that above the
-    /// one of the tags, by messages that came at once: then any above the one held before will do.
+    /// For an alive member, that is the entry's incarnation. An accusation in the same step may have raised
+    /// it above that of the tags; then any above the previous one is accepted.
     fn tags<R: Rider>(
         &mut self,
         scene: &mut Scene<'_, R>,
@@ -235,7 +231,7 @@ impl Membership {
         if held.is_some_and(|held| held.identity().meta == *meta) {
             return None;
         }
-        // A member that takes over a free name counts its incarnations anew.
+        // A member that takes over a free name has its own incarnations.
         let held = held.filter(|held| held.addr() == new.addr());
         let (risen, to) = (held.map_or(0, |held| held.incarnation().saturating_add(1)), new.incarnation());
         let from = if new.state() == State::Alive { risen.max(to) } else { risen };
@@ -257,7 +253,7 @@ impl Membership {
 
 const EVENTS: &str = "M16 events match state";
 
-/// M16: after everything was told, the application knows what the view holds.
+/// M16: once all events are delivered, they match the view.
 fn told_as_held(place: CheckContext<'_>, seen: &HostState, id: NameId, new: &Member) -> Option<Violation> {
     let name = new.name();
     let told = seen.told.get(id, name);
@@ -299,7 +295,7 @@ pub(super) fn on_event(
             MemberEventKind::Update => before,
             MemberEventKind::Reap => Status::None,
         };
-        // A lone start tells its application of itself, before or after somebody begins to watch.
+        // A node that starts alone delivers its own join, before or after the checker is attached.
         let itself = name == place.name && !seen.told.since.contains_key(&id);
         let change = before != after || news.kind == MemberEventKind::Update || itself;
         if !change || news.kind != MemberEventKind::Join && before == Status::None {
@@ -320,7 +316,7 @@ pub(super) fn on_event(
     None
 }
 
-/// M3, M7 and M12: decisions as the node tells them.
+/// M3, M7 and M12: checks a traced decision.
 pub(super) fn on_trace<R>(
     place: CheckContext<'_>,
     host: &Host<R>,

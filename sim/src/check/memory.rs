@@ -6,8 +6,8 @@ use super::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
-/// Looks before each input but datagrams, if anything may have `filled` a queue since the last look. What
-/// datagrams fill empties with time, so time-outs are early enough.
+/// Checks before each input except datagrams, if a queue may have `filled` since the last check. Queues that
+/// datagrams fill drain with time, so checking at time-outs is enough.
 #[inline]
 pub(super) fn bounded<R>(
     place: CheckContext<'_>,
@@ -21,7 +21,7 @@ pub(super) fn bounded<R>(
     over(place, host.node()?.holdings())
 }
 
-/// The first of these that is too much.
+/// Reports the first resource over its limit.
 pub(super) fn over(
     place: CheckContext<'_>,
     mut holdings: impl Iterator<Item = ResourceUsage>,

@@ -1,62 +1,62 @@
-//! The simulator's invariants: what they demand, and the checkers that look at every event.
+//! The simulator's invariants, and their checkers.
 //!
-//! A [`Violation`] names its invariant as this table does, with the members and the moment. M, S and R
-//! (membership, the Serf layer, the registry) are looked at whenever something happens at a host. L
-//! (liveness) is owed only while no fault is active and messages are fast; `check/bounds.rs` computes
-//! the times. L2, L5, L6 and L8 are looked at after the last fault, once the cluster agrees
-//! (`check/quiet.rs`), and M17 by `--twice`.
+//! A [`Violation`] names its invariant as this table does, with the members and the time. M, S and R
+//! (membership, the Serf layer, the registry) are checked at every event of a host. L (liveness) applies only
+//! while no fault is active and latency is low; `check/bounds.rs` computes the deadlines. L2, L5, L6 and L8
+//! are checked after the last fault, once the cluster has converged (`check/quiescence.rs`), and M17 by
+//! `--twice`.
 //!
 //! | invariant | demands |
 //! |---|---|
-//! | M1 incarnation-monotone | The incarnation held for a member never falls, unless the member was forgotten or its name went to another address. |
-//! | M2 owner-only incarnation | Nobody holds or sends an incarnation of a member that is higher than the highest this member has issued. |
+//! | M1 incarnation-monotone | The incarnation held for a member never falls, unless the member was forgotten or its name moved to another address. |
+//! | M2 owner-only incarnation | No node holds or sends an incarnation of a member that is higher than the highest this member has issued. |
 //! | M3 precedence | Each change of a member's state is one that the rules of precedence allow, and none that they call for is missing after a packet. |
 //! | M4 no resurrection | A member held dead or left lives again only at a higher incarnation; taking over a free name from another address is the exception. |
 //! | M5 left stays left | A member held as left is never suspected, and never turned into a failed one. |
 //! | M6 self is alive | A running member that is not leaving holds itself alive, and answers an accusation with a higher incarnation in the same step. |
 //! | M7 suspicion window | A suspicion that ends by its own timer lasts between its shortest and longest time, and less only with three witnesses of a closed port; each accuser counts once, and none makes it longer. |
-//! | M8 one probe | A member has one probe under way at most, and probes neither itself nor anybody it holds dead or left. |
+//! | M8 one probe | A member has one probe under way at most, and probes neither itself nor a member it holds dead or left. |
 //! | M9 round robin | Between two probes of the same target lie fewer than twice as many probes as there are live members, newcomers counted extra. Probes of the ring neighbour and confirmations do not count. |
 //! | M10 retransmit limit | An update is sent no more often than the limit for the size of the view, and not at all once a newer one about the same member was sent. |
 //! | M11 packet bound | A datagram is no longer than configured, encryption, label and checksum included; a Serf message straight to one member has its own limit. |
 //! | M12 LHM bounds | The local health score stays below its maximum, and stretches the times of a probe by no more than that maximum. Only a closed port shortens them. |
 //! | M13 buddy | A ping to a member held suspect carries the suspicion, so that the member can refute it. |
-//! | M14 nack timing | Who is asked for an indirect probe and hears no ack sends one nack, at the configured time, and never after an ack. |
+//! | M14 nack timing | A helper whose indirect probe gets no ack sends one nack, at the configured time, and never after an ack. |
 //! | M15 conflict | Of several running members with one name, the vote leaves one at most, and all come to hold the name at its address. |
 //! | M16 events match state | Member events, replayed from the start, give the member list; each of them is a change. |
 //! | M17 determinism | The same seed and build give the same trace, to the last byte. |
-//! | M18 told once | On the rings a member tells an update three living members, four more if it is the first to say it, and each of them once; suspicions, and what an owner repeats of itself in the registry, may come again. |
+//! | M18 told once | On the rings a member sends an update to three live members, four more if it is the originator, and to each once; suspicions, and an owner's own registry records, may be resent. |
 //! | M19 digests | Digests go only to members on the rings, and name only updates that their sender knows. |
 //! | S1 Lamport | Lamport clocks never fall, show more than every time witnessed, and go on above what the disk holds after a restart. |
 //! | S2 at most once | A member delivers a user event once at most, across restarts too, and none that is older than the deduplication window. |
-//! | S3 no phantom | Every user event and query delivered was issued by somebody, with that name and payload. |
-//! | S4 query | A query is delivered where its filters say and nowhere else; the asker hears one ack and one response of each member at most, none after the deadline. |
+//! | S3 no phantom | Every user event and query delivered was issued by a member, with that name and payload. |
+//! | S4 query | A query is delivered exactly where its filters match; the originator receives one ack and one response of each member at most, none after the deadline. |
 //! | S5 intent order | A join or leave intent counts only if its Lamport time is newer than the status held; one for an unknown member is kept for its bounded time. |
 //! | S6 size limits | An event, query or response above its size limit is refused where it is issued, and never cut. |
 //! | S7 tags | The tags held for a member are a set that it published, and move forward in the order of its incarnations. |
-//! | L1 completeness | A crashed member is held alive by nobody after its turn to be probed, the longest suspicion and the spread bound. |
+//! | L1 completeness | No view has a crashed member as alive after a full probe cycle, the longest suspicion and the spread bound. |
 //! | L2 convergence | After the last fault all running members come to hold the same members, tags, records and event clock. |
 //! | L3 heal | Members that hold each other dead find each other again without an operator. |
 //! | L4 refutation | A member suspected wrongly is held alive again within one stretched probe interval and the spread bound. |
 //! | L5 quiescence | When nothing changes, gossip queues run empty and only probes and anti-entropy are left on the network. |
-//! | L6 no livelock | When nothing changes, nobody hears of members any more, and every local health score is back at 0. |
+//! | L6 no livelock | When nothing changes, no member events are delivered, and every local health score is back at 0. |
 //! | L7 bounded memory | Queues, intents, buffers and tables hold no more than the configuration allows, whatever comes in. |
-//! | L8 spread | What is said in peace (an event, a change of a service) reaches every running member within the spread bound. |
+//! | L8 spread | Without faults, an event or a change of a service reaches every running member within the spread bound. |
 //! | L9 join | A newcomer and the members that its contact knows know each other within the spread bound. |
-//! | L10 made up for | Whoever hears in peace that another member has an update knows it 2 s later. |
-//! | R1 owner writes | A record is held only as its owner wrote it, and dropped only if the owner took it back or was forgotten. |
+//! | L10 made up for | Without faults, a member has an update 2 s after a digest advertised it. |
+//! | R1 owner writes | A record is held only as its owner wrote it, and dropped only if the owner deleted it or was forgotten. |
 //! | R2 version order | The version held of a record never falls, and nothing is held from before the generation that its owner declared void. |
 //! | R3 TTL not early | A check with a TTL does not expire before the owner's clock shows that time since the last refresh. |
-//! | R4 TTL not late | It has expired once that clock shows more, and in peace all hear of it within the spread bound. |
-//! | R5 no resurrection | A record that was taken back comes back only in a newer version. |
-//! | R6 member death | Services of a failed member stay and are shown critical; those of one that left are hidden; those of a forgotten one are gone. |
+//! | R4 TTL not late | It has expired once that clock shows more, and without faults all members receive that within the spread bound. |
+//! | R5 no resurrection | A record that was deleted comes back only in a newer version. |
+//! | R6 member death | Services of a failed member stay and are shown critical; those of one that left are hidden; those of a forgotten one are removed. |
 //! | R7 reads see own writes | A write is read at once where it was made, and after a restart if it was confirmed; readers are shown what is held and nothing else. |
 //!
-//! Packets that somebody has forged or damaged suspend the invariants that only hold among honest
-//! members, for those whom the packet names (`check/lies.rs`). The checkers parse no logs: they see
-//! inputs, outputs, the node's own trace, and immutable views that cost nothing to keep.
+//! Forged or corrupted packets suspend the invariants that assume genuine messages, for the members that they
+//! name (`check/tainted.rs`). The checkers parse no logs: they see inputs, outputs, the node's own trace, and
+//! immutable views, which are cheap to store.
 //!
-//! # That they bite
+//! # Testing the checkers
 //!
 //! With the feature `testing`, the core has deliberate bugs, which scripts switch on by name
 //! (`bugs = ["RefutesInVain"]` under `[config]`). `tests/bugs.rs` demands that each is found by the
@@ -106,7 +106,7 @@ use crate::world::{Watch, World};
 /// Nodes must be traced ([`Plan::traced`](crate::Plan::traced)).
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
-    /// What is going on at each host, beside all that is remembered of it.
+    /// Activity flags of each host, apart from its larger state.
     busy: Vec<routine::Busy>,
     hosts: Vec<PerHost>,
     names: names::Names,
@@ -119,18 +119,18 @@ pub struct Checks {
     audiences: audience::Audiences,
     exchanges: exchanges::Exchanges,
     lies: lies::TaintedMembers,
-    /// Violations of others than this invariant are passed over.
+    /// Violations of other invariants are ignored.
     only: Option<&'static str>,
 }
 
-/// What is remembered of a host's present life.
+/// The checkers' state for a host's current process.
 #[derive(Clone, Debug, Default)]
 struct PerHost {
     membership: membership::HostState,
     probes: probes::HostState,
     packets: packets::HostState,
     serf: serf::HostState,
-    /// It may hold more of something than when that was looked at last.
+    /// Its resource usage may have grown since the last check.
     filled: bool,
 }
 
@@ -141,13 +141,13 @@ impl Checks {
         Self::default()
     }
 
-    /// Checkers that tell of one invariant alone.
+    /// Checkers that report only this invariant.
     #[must_use]
     pub fn only(invariant: &'static str) -> Self {
         Checks { only: Some(invariant), ..Self::default() }
     }
 
-    /// Looks at how a host's view has changed since it was looked at last.
+    /// Checks the changes of a host's view since the last check.
     fn look_at_view<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>) -> Option<Violation> {
         let host = &world.hosts()[place.host];
         let node = host.node()?;
@@ -171,7 +171,7 @@ impl Checks {
         None
     }
 
-    /// Looks at what a host has made of its last input.
+    /// Checks the effects of a host's last input.
     fn last_step<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>) -> Option<Violation> {
         let host = world.host(place.host);
         let Checks { hosts, names, packets, .. } = self;
@@ -186,7 +186,7 @@ impl Checks {
         overdue.or_else(|| self.look_at_view(world, place))
     }
 
-    /// A host is about to be handed this.
+    /// Records the input that a host is about to handle.
     fn next_step<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>, input: &Input<'_>) {
         let Checks { hosts, names, packets, audiences, exchanges, lies, .. } = self;
         let seen = &mut hosts[place.host];
@@ -239,7 +239,7 @@ impl Checks {
         found.or_else(|| probes::on_trace(place, host, names, &mut seen.probes, &seen.membership, trace))
     }
 
-    /// Takes down what is going on at a host after it was looked at.
+    /// Updates a host's activity flags after a check.
     fn note<R: Rider>(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) {
         let Some(seen) = self.hosts.get(host) else { return };
         let busy = &mut self.busy[host];
@@ -261,7 +261,6 @@ impl Checks {
         }
     }
 
-    /// Looks at something that happens at a host.
     fn look<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -335,7 +334,6 @@ impl Checks {
         }
     }
 
-    /// A host's node has put this out.
     fn on_output<R: Rider>(
         &mut self,
         world: &World<R>,

@@ -1,5 +1,5 @@
-//! M14: whoever is asked to reach somebody and does not, says so: once for each request, at its time,
-//! and never after it has passed an ack on.
+//! M14: a helper whose indirect probe fails sends a nack: once per request, on time, and never after it has
+//! forwarded an ack.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -22,10 +22,10 @@ const ALLOWANCE: Duration = Duration::from_millis(1);
 /// Packets are remembered for longer than this. One that is replayed later is not recognised as a request.
 const KNOWN: Duration = Duration::from_secs(30);
 
-/// A request for help: the address to answer, and the number of the probe there.
+/// An indirect probe request: the reply address, and the prober's sequence number.
 type Request = (SocketAddr, u32);
 
-/// The requests for help there were lately.
+/// Recent indirect probe requests.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Nacks {
     decoder: Decoder,
@@ -33,15 +33,14 @@ pub(super) struct Nacks {
     requests: ExpiringMap<Request, BTreeMap<HostId, Help>>,
 }
 
-/// What a helper was asked, and did.
+/// One helper's handling of a request.
 #[derive(Clone, Copy, Debug, Default)]
 struct Help {
-    /// When it was asked first, by its own clock.
+    /// When the request first arrived, in local time.
     since: Time,
-    /// How often it was asked (packets may come twice), and has passed an ack on.
+    /// Requests received (packets may be duplicated), and acks forwarded.
     asks: u32,
     acks: u32,
-    /// How often it has said that it failed.
     nacks: u32,
 }
 
@@ -54,22 +53,22 @@ impl PendingNacks {
         self.0.is_empty()
     }
 
-    /// It has said that it refuses what it was asked just now.
+    /// Drops the requests that the host has just refused.
     pub(super) fn refused(&mut self, place: CheckContext<'_>) {
         self.0.retain(|(since, _)| *since != place.local);
     }
 }
 
 impl Nacks {
-    /// A host sends a packet that asks for help.
+    /// Records a request that a host sends.
     ///
-    /// A process that starts anew counts from 1 again, while what its last life asked for may still be
-    /// under way: the counts go on.
+    /// A restarted process numbers its probes from 1 again, while its earlier requests may still be in
+    /// flight. So the counts are not reset.
     pub(super) fn asks<R>(&mut self, place: CheckContext<'_>, host: &Host<R>, seq: u32) {
         self.requests.put((host.addr(), seq), place.world_time);
     }
 
-    /// A host is asked for help by a packet that it is about to handle.
+    /// Records the requests in a packet that a host is about to handle.
     pub(super) fn on_arrival<R>(
         &mut self,
         place: CheckContext<'_>,
@@ -87,21 +86,21 @@ impl Nacks {
             let Some(helpers) = requests.get_mut(&request) else { return };
             let fresh = Help { since: place.local, ..Help::default() };
             helpers.entry(place.host).or_insert(fresh).asks += 1;
-            // An ack that is passed on is told from the helper's own by the coordinate that it lacks.
+            // A forwarded ack differs from the helper's own only by the missing coordinate.
             if asked.nack && config.coordinates {
                 owed.0.push_back((place.local, request));
             }
         });
     }
 
-    /// A host passes an ack on.
+    /// Records a forwarded ack.
     pub(super) fn acks(&mut self, place: CheckContext<'_>, to: SocketAddr, seq: u32) {
         if let Some(helpers) = self.requests.get_mut(&(to, seq)) {
             helpers.entry(place.host).or_default().acks += 1;
         }
     }
 
-    /// A host says that it failed.
+    /// Checks a nack that a host sends.
     pub(super) fn nacks<R>(
         &mut self,
         place: CheckContext<'_>,
@@ -132,7 +131,7 @@ impl Nacks {
         place.violation(NAME, "", format!("a nack {passed:?} after it was asked for, not {least:?}"))
     }
 
-    /// A host has had its time to answer what it was asked first.
+    /// Checks that a host has answered its oldest request in time.
     #[inline]
     pub(super) fn overdue<R>(
         &mut self,

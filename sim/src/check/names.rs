@@ -1,4 +1,4 @@
-//! Numbers for names, so that what is remembered of each host is not looked up by text.
+//! Interns member names, so that the checkers' tables are not keyed by text.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use crate::hash::FastMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct NameId(u32);
 
-/// Something for each name, by its number.
 pub(super) type ByName<T> = FastMap<NameId, T>;
 
 /// Every name that was met, numbered from 0 in that order.
@@ -19,7 +18,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// The number of a name, from now on if it has none.
+    /// The ID of a name, assigned at first use.
     pub(super) fn id(&mut self, name: &str) -> NameId {
         if let Some(id) = self.ids.get(name) {
             return *id;
@@ -31,14 +30,13 @@ impl Names {
         id
     }
 
-    /// The name of a number.
     pub(super) fn text(&self, id: NameId) -> &str {
         &self.texts[id.place()]
     }
 }
 
 impl NameId {
-    /// Its place in a table of all names.
+    /// Its index in a table of all names.
     pub(super) const fn place(self) -> usize {
         self.0 as usize
     }

@@ -1,4 +1,4 @@
-//! M2, M10, M11 and M13: what is in the packets.
+//! M2, M10, M11 and M13: the content of packets.
 
 use std::hash::Hasher;
 use std::net::SocketAddr;
@@ -35,18 +35,16 @@ pub(super) struct Packets {
     pub(super) rings: Rings,
 }
 
-/// What is remembered of a host's packets.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
-    /// What it was told of members in the step under way.
+    /// The claims received in the current step.
     pub(super) heard: Option<Arc<[Claim]>>,
-    /// The indirect probes that it was asked for.
+    /// The indirect probe requests that it must answer.
     pub(super) owed: PendingNacks,
     pub(super) updates: Updates,
-    /// Hash of the packet sent last, if it told of members and nothing else: the next target of a
-    /// round mostly gets the same.
+    /// Hash of the last packet sent, if it had only claims: the next target of a round usually gets the same.
     told_last: Option<u64>,
-    /// What it told on the rings in that packet.
+    /// The ring updates in that packet.
     round: SmallVec<[AgedUpdate; 4]>,
 }
 
@@ -82,7 +80,7 @@ impl Packets {
             scene.lies.on_sent(place, hash(payload));
         }
         let plain_ping = payload.first() == Some(&(MessageType::Ping as u8));
-        // Only a host that was asked for an indirect probe passes acks on.
+        // Only the helper of an indirect probe forwards acks.
         let plain_ack = payload.first() == Some(&(MessageType::Ack as u8)) && seen.owed.is_empty();
         if plain_ping && config.suspicion.buddy && held.doubts_any() {
             let found = unspoken(place, host, &held.view, to, payload);
@@ -102,7 +100,7 @@ impl Packets {
             let Ok(message) = Message::decode(bytes) else { return };
             updates.listen(place.name, bytes, &message);
             if let Message::Ping(ping) = &message {
-                // A claim before the ping of its member is the question who that is, and no news.
+                // A claim that precedes a ping to its member is an identity check, not an update.
                 let asked = scene.names.id(ping.node);
                 said.retain(|word: &Statement| word.claim().is_none_or(|claim| claim.member != asked));
             }
@@ -150,8 +148,7 @@ impl Packets {
         None
     }
 
-    /// How large a datagram may be: a single message of the Serf layer that goes straight to
-    /// somebody has a limit of its own.
+    /// The size limit of a datagram. A single direct Serf message has its own.
     fn most(&mut self, config: &Config, payload: &[u8]) -> usize {
         let (mut direct, mut others) = (0, 0);
         self.decoder.read(config, payload, |message| match message {
@@ -195,8 +192,7 @@ impl Packets {
     }
 }
 
-/// M13: a ping without a suspicion goes to no member that is held suspect, neither in the host's own probe
-/// nor in one that it was asked for.
+/// M13: no ping goes to a suspect without the suspicion, in direct or indirect probes.
 fn unspoken<R>(
     place: CheckContext<'_>,
     host: &Host<R>,
@@ -214,8 +210,7 @@ fn unspoken<R>(
     place.violation("M13 buddy", ping.node, "a ping to a suspect does not say so".into())
 }
 
-/// Packets are long, and each is hashed as it leaves and as it arrives: four parts of it side by side,
-/// since none has to wait for another.
+/// Packets are long, and are hashed on sending and on arrival. So four independent lanes run in parallel.
 fn hash(payload: &[u8]) -> u64 {
     let mut parts = [FastHasher::default(); 4];
     let mut chunks = payload.chunks_exact(32);
@@ -240,7 +235,6 @@ impl Statement {
     }
 }
 
-/// What a host says in a message.
 fn listen<R>(names: &mut Names, host: &Host<R>, message: &Message<'_>) -> Option<Statement> {
     let (member, incarnation, update) = match message {
         Message::Alive(alive) => {

@@ -1,6 +1,6 @@
-//! The largest of a row of sizes since any moment of it.
+//! The maximum of a sequence of sizes, from any position to its end.
 
-/// Sizes in the order of their moments, without those that a later one reaches.
+/// Sizes in order of time, without those that a later one equals or exceeds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SlidingMax(Vec<(u32, usize)>);
 

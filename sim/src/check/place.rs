@@ -1,4 +1,4 @@
-//! Where and when something happens that a checker looks at.
+//! The host and time of an observation.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub(super) struct CheckContext<'a> {
 }
 
 impl CheckContext<'_> {
-    /// Whether the host has been in time, and its clock right, for as long as that clock says.
+    /// Whether the host was unhampered, with a correct clock, for this much local time.
     pub(super) fn was_on_time<R>(&self, host: &Host<R>, lately: Duration) -> bool {
         let nanos = u64::try_from(lately.as_nanos()).unwrap_or(u64::MAX);
         let since = Time::from_nanos(self.world_time.as_nanos().saturating_sub(nanos));

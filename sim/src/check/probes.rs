@@ -1,4 +1,4 @@
-//! M8, M9, M10 and M12: whom a host probes, for how long, and how often it says something.
+//! M8, M9, M10 and M12: probe targets, probe durations and retransmit counts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,6 @@ use crate::hash::{FastHasher, FastMap};
 use crate::host::Host;
 use crate::watch::Violation;
 
-/// What is remembered of a host's probes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
     /// The probe under way, and when it began by the host's clock.
@@ -28,7 +27,7 @@ pub(super) struct HostState {
     /// The number of each target's last probe, and `came` as it was then. Keyed by hashes of the names,
     /// since each probe looks here and the table is large.
     last: FastMap<u64, (u32, u32)>,
-    /// Members that have joined or come back: each gets a turn that the bound of M9 does not count.
+    /// Members that joined or rejoined; each gets a probe that the bound of M9 does not count.
     came: u32,
     /// How many live members there were at each probe.
     live: SlidingMax,
@@ -39,7 +38,7 @@ pub(super) struct HostState {
 }
 
 impl HostState {
-    /// The host's view has so many members now.
+    /// Records the current size of the host's view.
     pub(super) fn known(&mut self, members: usize) {
         self.largest = self.largest.max(members);
     }
@@ -168,7 +167,7 @@ fn started<R>(
     place.violation("M9 round robin", target, what)
 }
 
-/// M12: a time of a probe, which health stretches up to its bound and only a closed port makes shorter.
+/// M12: checks a duration of a probe. Local health stretches it up to a bound; only a closed port shortens it.
 fn stretched<R>(
     place: CheckContext<'_>,
     host: &Host<R>,

@@ -1,4 +1,4 @@
-//! L2, L5, L6, L8 and S4: what must hold when all agree and nothing goes wrong any more.
+//! L2, L5, L6, L8 and S4: checks of a converged cluster without faults.
 
 use std::time::Duration;
 
@@ -11,16 +11,15 @@ use crate::watch::Violation;
 
 /// Once the cluster agrees, nothing may happen for this long.
 pub(crate) const SETTLE: Duration = Duration::from_secs(60);
-/// How often such a time is waited for until no record changes in it.
+/// Maximum number of such periods to wait for one in which no record changes.
 const PAUSES: u32 = 30;
-/// How often agreement is looked for, in the first minute; then a tenth as often.
+/// Interval of convergence checks in the first minute; ten times longer afterwards.
 pub(crate) const LOOK: Duration = Duration::from_millis(500);
-/// Packets a member may send in a quiet cluster for each probe that somebody begins: its ping and
-/// its ack, and the same for those who could not be reached just then.
+/// Packets allowed per probe in a quiet cluster: a ping and an ack, plus the same for briefly unreachable members.
 const QUIET_PACKETS: f64 = 3.0;
 
-/// Checks that these hosts, which agree, fall silent and still hear each other. `lies`: packets were forged
-/// or damaged.
+/// Checks that these converged hosts become quiet and can still communicate. `tainted`: packets were forged
+/// or corrupted.
 pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], lies: bool) -> Result<(), Violation> {
     let (before, datagrams) = pause(cluster, living)?;
     let rate = datagrams as f64 / SETTLE.as_secs_f64();
@@ -41,10 +40,9 @@ pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], lies: bool) -> Resu
     agree_on_time(cluster, living)
 }
 
-/// Waits for a minute in which no record changes, and at whose beginning all queues were empty; the last of
-/// [`PAUSES`] counts in any case. A TTL that ends is news that is gossiped, and after many changes at once
-/// queues take minutes to empty. Returns how many events each of these hosts had heard before that minute,
-/// and how many datagrams they sent in it.
+/// Waits for a minute that starts with empty queues and in which no record changes, at most [`PAUSES`] times.
+/// Expired TTLs are gossiped, and after many changes queues take minutes to drain. Returns each host's event
+/// count before that minute, and the datagrams sent in it.
 fn pause(cluster: &mut Cluster, living: &[HostId]) -> Result<(Vec<usize>, u64), Violation> {
     let records = |cluster: &Cluster| {
         let first = living.first().and_then(|host| cluster.host(*host).node());
@@ -77,8 +75,8 @@ fn restless(cluster: &Cluster, invariant: &str, host: HostId, what: String) -> V
     Violation { invariant: invariant.into(), at: cluster.now(), members, what }
 }
 
-/// L5 and L6 at one host: it has heard nothing new, is in good health, and has nothing to tell.
-/// Where somebody has lied, tags may be set right late.
+/// L5 and L6 at one host: no new member events, a health score of 0, and empty queues. After forgeries, tags
+/// may be corrected late.
 fn at_rest(
     cluster: &Cluster,
     host: HostId,
@@ -92,8 +90,9 @@ fn at_rest(
     };
     let common = |name: &str| 2 * living.iter().filter(|host| knows(host, name)).count() > living.len();
     let of_members = |(_, event): &&(Time, Event)| match event {
-        // The few who still know of somebody that is gone, be it behind a fault that stays, may settle late that it left, or was pruned: steps
-        // that are taken once, from failed to left to forgotten, and never back. Whoever most know of they agree on.
+        // The few hosts that still know a departed member, perhaps one behind a permanent fault, may learn
+        // late that it left or was pruned. These steps (failed, left, forgotten) happen once and never
+        // reverse. Hosts do agree on members that most of them know.
         Event::Members(news) if matches!(news.kind, MemberEventKind::Leave | MemberEventKind::Reap) => {
             news.members.iter().any(|member| runs(member.name()) || common(member.name()))
         }
@@ -106,7 +105,7 @@ fn at_rest(
     }
     let Some(stats) = machine.node().map(Node::stats) else { return Ok(()) };
     if is_alone(&stats) {
-        // It probes nobody, so its health stays as it is.
+        // It probes no member, so its health cannot change.
         return Ok(());
     }
     if stats.health_score > 0 {
@@ -124,7 +123,7 @@ pub(crate) const fn is_alone(stats: &Stats) -> bool {
     stats.members - stats.failed - stats.left < 2
 }
 
-/// What somebody has left to tell. Whoever is alone keeps it for those who come.
+/// The number of pending broadcasts. Those of an isolated member wait for others to join, and do not count.
 const fn queued(stats: &Stats) -> usize {
     if is_alone(stats) {
         return 0;
@@ -132,8 +131,7 @@ const fn queued(stats: &Stats) -> usize {
     stats.member_queue + stats.intent_queue + stats.event_queue + stats.query_queue
 }
 
-/// L2: the clocks of events come to show the same. Whoever was passed by learns the time with the next
-/// state.
+/// L2: the event clocks converge. A member that gossip missed catches up at the next push/pull.
 fn agree_on_time(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
     let start = cluster.now();
     loop {
@@ -151,9 +149,9 @@ fn agree_on_time(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violati
     }
 }
 
-/// L8 and S4: an event reaches everybody, and a query everybody whom it is for. (What hears it in
-/// spite of its filters, the checkers of safety find.) Of a query gossip alone tells, so that one may
-/// pass somebody by; not all of some.
+/// L8 and S4: an event reaches all members, and a query all that its filters match; the safety checkers find
+/// deliveries against filters. Queries spread only by gossip, so one may miss a member, but not all of
+/// several.
 fn spread(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
     let Some(sender) = living.last() else { return Ok(()) };
     let name = format!("peace at {}", cluster.now());
@@ -171,7 +169,7 @@ fn spread(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
         let events = cluster.host(host).events();
         events.iter().any(|(_, event)| matches!(event, Event::Query(query) if *query.name == *name))
     };
-    // A host that has too many queries to answer refuses some, and says so.
+    // A host with too many open queries refuses some, and reports that.
     let full = |host: HostId| {
         let since = |at: Time| cluster.now().since(at) <= SETTLE;
         let refused = |event: &Event| matches!(event, Event::Refused(refused) if matches!(refused.reason, Refusal::Full(_)));
@@ -190,9 +188,9 @@ fn spread(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Queries in peace: that gossip passes a host by with one of them happens in one run of a hundred.
+/// Number of test queries: gossip misses a host with one of them in one run of a hundred.
 const QUERIES: u32 = 5;
-/// The filter of the query in peace: the tag that work changes is even, or not there.
+/// The filter of the test queries: the tag that work changes is even, or not there.
 const FILTER: (&str, &str) = ("turn", "^$|^[0-9]*[02468]-");
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What was lately: a table that forgets what has not been put for a while.
+//! A map that drops entries that were not written recently.
 
 use std::hash::Hash;
 use std::time::Duration;
@@ -7,16 +7,16 @@ use tidings_core::Time;
 
 use crate::hash::FastMap;
 
-/// What is older is long over: a packet on its way, a probe and all who help with it.
+/// Longer than any packet is in flight, or any probe with its helpers lasts.
 const KEPT: Duration = Duration::from_secs(60);
-/// A table of fewer entries is not looked through for what is old.
+/// Smaller maps are not swept.
 const FEW: usize = 4096;
 
 /// Values by key, each with the time at which it was put last.
 #[derive(Clone, Debug)]
 pub(super) struct ExpiringMap<K, V = ()> {
     entries: FastMap<K, (Time, V)>,
-    /// When it has grown to this, what is old goes.
+    /// The size that triggers the next sweep.
     most: usize,
     kept: Duration,
 }
@@ -28,15 +28,13 @@ impl<K, V> Default for ExpiringMap<K, V> {
 }
 
 impl<K, V> ExpiringMap<K, V> {
-    /// A table that forgets what has not been put for so long.
     pub(super) fn keeping(kept: Duration) -> Self {
         ExpiringMap { entries: FastMap::default(), most: FEW, kept }
     }
 }
 
 impl<K: Hash + Eq, V: Default> ExpiringMap<K, V> {
-    /// Puts an entry, or renews the time of the one that is there, and returns its value. Looking
-    /// through the table costs each entry that was put about as much as putting it.
+    /// Inserts or renews an entry, and returns its value. Sweeping costs about as much per entry as inserting.
     pub(super) fn put(&mut self, key: K, now: Time) -> &mut V {
         if self.entries.len() >= self.most {
             self.entries.retain(|_, (at, _)| now.since(*at) < self.kept);

@@ -1,4 +1,4 @@
-//! M18, M19 and L10: what members tell each other on the rings, and the digests that find what was lost.
+//! M18, M19 and L10: gossip on the rings, and the digests that repair losses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,21 +19,21 @@ use crate::rider::Rider;
 use crate::watch::Violation;
 use crate::world::World;
 
-/// Living members that are told an update, and beside them by who says it first.
+/// Live members to which an update is sent, and additional ones for its originator.
 const TOLD: usize = 3;
 const FIRST_TOLD: usize = 4;
-/// No shorter is the time after which an update counts as new again.
+/// Minimum time before an update counts as new again.
 const ONCE: Duration = Duration::from_secs(5);
-/// After this time everybody has what it was reminded of.
+/// Time within which a member must obtain an advertised update.
 const MADE_UP: Duration = Duration::from_secs(2);
-/// So long a packet may be on its way, or wait to be read.
+/// Longest time that a packet may be in flight or queued.
 const PROMPT: Duration = Duration::from_secs(1);
-/// After a fault, old packets still name what is over.
+/// For this long after a fault, old packets may advertise expired updates.
 const CALM: Duration = Duration::from_secs(5);
-/// A process that started so lately may wait for its first state.
+/// A process younger than this may still wait for its first state.
 const NEW: Duration = Duration::from_secs(10);
 
-/// Whom a host has told an update.
+/// The members to which a host has sent an update.
 #[derive(Clone, Debug, Default)]
 struct Copies {
     since: Time,
@@ -47,9 +47,9 @@ pub(super) struct Rings {
     fault: Option<Time>,
     /// When each host's process started.
     started: Vec<Time>,
-    /// When a host held a member alive again that was gone, or forgot it: by the host and the hash of the name.
+    /// When a host last revived or forgot a member, by host and hash of the name.
     anew: ExpiringMap<(HostId, u64), Time>,
-    /// Updates that hosts were reminded of and did not have, by the time at which they must.
+    /// Advertised updates that hosts lacked, by deadline.
     missed: BTreeMap<(Time, HostId, u64), HostId>,
 }
 
@@ -66,26 +66,25 @@ impl Default for Rings {
 }
 
 impl Rings {
-    /// A host's process starts.
     pub(super) fn on_started(&mut self, now: Time, host: HostId) {
         self.started.resize(self.started.len().max(host + 1), now);
         self.started[host] = now;
         self.missed.retain(|(_, at, _), _| *at != host);
     }
 
-    /// From now on a host may tell again what it has told of a member: it holds it alive and it was gone, or it forgets
-    /// it. Of the new process of a name that was free, an old death is news again.
+    /// Lets a host resend its updates about a member that it has revived or forgotten. For the new owner of a
+    /// free name, an old death is a new update.
     pub(super) fn count_anew(&mut self, now: Time, host: HostId, member: &str) {
         *self.anew.put((host, FastHasher::of(member.as_bytes())), now) = now;
     }
 
-    /// A fault voids what was promised.
+    /// A fault cancels all obligations.
     pub(super) fn on_fault(&mut self, now: Time) {
         self.fault = Some(now);
         self.missed.clear();
     }
 
-    /// M18: nobody is told twice, and no more than there are rings.
+    /// M18: no member is sent an update twice, and the fan-out does not exceed the number of rings.
     pub(super) fn on_round<R: Rider>(
         &mut self,
         scene: &Scene<'_, R>,
@@ -95,11 +94,11 @@ impl Rings {
     ) -> Option<Violation> {
         let Scene { world, place, .. } = *scene;
         if scene.lies.any() {
-            // Of two claims that both seem to be the member's own, each is news after the other.
+            // Of two claims that both seem to be the member's own, each replaces the other.
             return None;
         }
-        // An owner repeats what it says of itself in the registry after it was suspected. A suspicion counts again once
-        // its member has refuted an older one.
+        // An owner resends its registry records after it was suspected. A suspicion counts again once its
+        // member has refuted an older one.
         let started = self.started.get(place.host).copied().unwrap_or_default();
         for told in round.iter().filter(|told| !(told.is_suspicion || told.is_change && told.hops == 0)) {
             let copies = self.told.put((place.host, told.id), place.world_time);
@@ -118,14 +117,14 @@ impl Rings {
             if copies.to.len() <= most {
                 continue;
             }
-            // The dead are told as well, so that they can object.
+            // Dead members get the update too, so that they can refute.
             let view = world.host(place.host).node()?.members();
             let is_live = |to: &&SocketAddr| {
                 let held =
                     |view: &View| view.get(&world.name_at(**to)).is_some_and(|held| is_live_at(held, **to));
                 held(before) && held(view)
             };
-            // All names are looked through only where it matters.
+            // Scan all names only when necessary.
             let lives = |to: &&SocketAddr| is_live_there(before, **to) && is_live_there(view, **to);
             let living: SmallVec<[&SocketAddr; 8]> = copies.to.iter().filter(is_live).collect();
             if living.len() <= most {
@@ -140,14 +139,14 @@ impl Rings {
         None
     }
 
-    /// M19: who is told of updates understands it, and can have what is named.
+    /// M19: a digest's receiver supports rings, and its sender has the advertised updates.
     pub(super) fn on_said<R: Rider>(
         &self,
         scene: &Scene<'_, R>,
         to: SocketAddr,
         said: &RingContent,
     ) -> Option<Violation> {
-        // Whoever answers a damaged ping may take its sender for somebody else.
+        // The receiver of a corrupted ping may mistake its sender for another member.
         if !said.any || scene.lies.any() {
             return None;
         }
@@ -167,7 +166,7 @@ impl Rings {
         None
     }
 
-    /// A host is about to read that another one has these updates.
+    /// Records the updates that a packet advertises to a host.
     pub(super) fn on_reminded<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -178,7 +177,7 @@ impl Rings {
         let named = &packet.content.named;
         let calm = self.fault.is_none_or(|fault| place.world_time.since(fault) >= CALM);
         if named.is_empty() || place.world_time.since(packet.sent) > PROMPT || !calm {
-            // What was long on its way may name what is over.
+            // A delayed packet may advertise expired updates.
             return;
         }
         let host = world.host(place.host);
@@ -197,7 +196,7 @@ impl Rings {
         }
     }
 
-    /// A host takes another member for gone, and neither answers it nor asks it until it knows better.
+    /// A host exchanges no updates with a member while it sees that as dead or left.
     pub(super) fn on_parted<R: Rider>(&mut self, world: &World<R>, at: HostId, member: &str) {
         let is_member = |host: HostId| world.host(host).name() == member;
         self.missed.retain(|(_, host, _), from| {
@@ -205,7 +204,7 @@ impl Rings {
         });
     }
 
-    /// L10: the time of what was missed has come.
+    /// L10: checks the missed updates whose deadline has passed.
     pub(super) fn overdue<R: Rider>(&mut self, world: &World<R>) -> Option<Violation> {
         while let Some(first) = self.missed.first_entry()
             && first.key().0 <= world.now()

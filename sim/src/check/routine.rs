@@ -1,5 +1,5 @@
-//! Probes and their acks: of little else does the life of a cluster at peace consist. Where nothing else
-//! is going on they are passed by, so that they cost next to nothing.
+//! The checkers' fast path. Pings and acks are almost all traffic of a quiet cluster, so they are skipped at
+//! hosts where nothing else is happening.
 
 use tidings_core::wire::message::MessageType;
 use tidings_core::{Decision, Input, Output};
@@ -9,21 +9,20 @@ use crate::watch::Observation;
 /// No packet may be configured to be shorter.
 const SMALL: usize = 256;
 
-/// What is going on at a host.
+/// The activity flags of a host.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Busy {
-    /// There was more to see than routine since it was looked at.
+    /// Something other than a probe has happened since the last check.
     pub(super) news: bool,
-    /// It suspects somebody, whom its pings must tell so.
+    /// It suspects a member, and its pings to that member must carry the suspicion.
     pub(super) doubts: bool,
-    /// It was asked for help, and passes acks on.
+    /// It helps with an indirect probe, and forwards acks.
     pub(super) helps: bool,
-    /// It keeps a registry, whose rules are about every moment.
+    /// It has a registry, whose invariants apply at all times.
     pub(super) registry: bool,
 }
 
 impl Busy {
-    /// Whether something need not be looked at.
     #[inline]
     pub(super) fn passes_by(self, observed: &Observation<'_>) -> bool {
         match observed {
@@ -52,7 +51,6 @@ pub(super) fn is_routine(observed: &Observation<'_>) -> bool {
     }
 }
 
-/// Whether a decision is about a probe.
 pub(super) const fn is_probe(decision: &Decision) -> bool {
     matches!(
         decision,
@@ -64,7 +62,7 @@ pub(super) const fn is_probe(decision: &Decision) -> bool {
     )
 }
 
-/// A small packet that is a ping or an ack, and says nothing else.
+/// The type of a small packet that contains only a ping or an ack.
 fn plain(payload: &[u8]) -> Option<MessageType> {
     let kind = payload.first().copied().and_then(MessageType::from_u8)?;
     let plain = matches!(kind, MessageType::Ping | MessageType::Ack) && payload.len() <= SMALL;

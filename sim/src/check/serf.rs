@@ -12,25 +12,24 @@ use crate::digest::Digest;
 use crate::host::Host;
 use crate::watch::Violation;
 
-/// What has been said in the whole cluster.
+/// The events and queries issued in the cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Serf {
     /// User events issued, by name and payload.
     issued: HashSet<u64>,
-    /// Queries asked, likewise.
+    /// Queries issued, likewise.
     asked: HashSet<u64>,
 }
 
-/// What is remembered of one host.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
     /// The clocks of members, events and queries.
     clocks: [u64; 3],
-    /// The time of the last user event that an earlier life heard, as it found it on its disk.
+    /// The time of the last user event before the restart, from the snapshot.
     past: u64,
-    /// Which events its earlier lives have told, if it notes that.
+    /// The events delivered before the restart, if it records them.
     told: DeliveredEvents,
-    /// User events delivered in this life. One that finds nothing on its disk has heard nothing.
+    /// User events delivered by this process. With an empty disk, none counts as delivered before.
     delivered: HashSet<u64>,
     /// The latest time of an event delivered.
     latest: Option<u64>,
@@ -42,9 +41,9 @@ pub(super) struct HostState {
     over: HashSet<QueryId>,
     /// Commands that must be refused, with what they are and their size.
     too_large: HashMap<Token, (&'static str, usize)>,
-    /// Queries on their way that only some members are to answer.
+    /// The node filters of queries that have no ID yet.
     asking: HashMap<Token, Vec<String>>,
-    /// Those who are to answer.
+    /// The node filters of open queries.
     asked: HashMap<QueryId, Vec<String>>,
     /// Until when answers to a query count, by the host's clock.
     deadlines: HashMap<QueryId, Time>,
@@ -70,7 +69,7 @@ impl Serf {
         if let Input::Command { token, command } = input {
             self.on_command(host, seen, *token, command);
         }
-        // They go when their time has come, and time passes by time-outs.
+        // Intents expire with time, which advances by time-outs.
         if matches!(input, Input::Timeout)
             && let Some(found) = old_intent(place, host)
         {
@@ -124,7 +123,7 @@ impl Serf {
                     let what = format!("event {} of time {ltime} delivered again", event.name);
                     return place.violation("S2 at most once", "", what);
                 }
-                // A flipped bit can make it 0, which is also what an empty disk says.
+                // A flipped bit can make it 0, the value of an empty disk.
                 if seen.past > 0 && ltime <= seen.past {
                     let what = format!(
                         "event {} of time {ltime} delivered, {} is on its disk",
@@ -192,7 +191,7 @@ impl Serf {
     }
 }
 
-/// S1: a process that finds its past on its disk starts with clocks above what is written there.
+/// S1: a restored process starts with clocks above those in its snapshot.
 pub(super) fn started<R>(place: CheckContext<'_>, host: &Host<R>, seen: &mut HostState) -> Option<Violation> {
     if !host.restored {
         return None;
@@ -211,7 +210,7 @@ pub(super) fn started<R>(place: CheckContext<'_>, host: &Host<R>, seen: &mut Hos
     place.violation("S1 Lamport", "", format!("clocks {is:?} after a restart, {was:?} on its disk"))
 }
 
-/// S5: an intent for somebody unknown is kept for its bounded time, and until the reaper comes by.
+/// S5: an intent for an unknown member is stored only for its time-out, plus one reap interval.
 fn old_intent<R>(place: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     let since = host.node()?.oldest_intent()?;
     let members = &host.config().members;

@@ -11,7 +11,6 @@ use crate::watch::Violation;
 
 const NAME: &str = "M7 suspicion window";
 
-/// A suspicion that a host has.
 #[derive(Clone, Debug)]
 pub(super) struct Suspicion {
     since: Time,

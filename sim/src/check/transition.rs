@@ -1,4 +1,4 @@
-//! M1, M3, M4, M5 and S5: a member as a host held it, and as it holds it after its next step.
+//! M1, M3, M4, M5 and S5: a member's entry before and after a step.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,18 +11,17 @@ use crate::host::Host;
 use crate::watch::Violation;
 use crate::world::told_tags;
 
-/// What a host has told of its decisions since its view was looked at last: one step may lead through
-/// states that no view shows.
+/// A host's traced decisions since its view was last checked: one step may pass through states that no view shows.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Turns {
     forgotten: Vec<Arc<str>>,
     /// Members that the Serf layer has erased.
     erased: Vec<Arc<str>>,
-    /// Members that were gone and came back.
+    /// Departed members that came back.
     returned: Vec<Return>,
     /// Since when members are dead, where their names are free some time after.
     dead: ByName<Time>,
-    /// When a name went to another address last at an incarnation that was not higher.
+    /// When a name last moved to another address without a higher incarnation.
     taken_over: ByName<Time>,
     /// Members that did not answer when their names were claimed elsewhere: where they were, and when.
     silent: ByName<(SocketAddr, Time)>,
@@ -71,7 +70,7 @@ impl Turns {
         }
     }
 
-    /// The view has been looked at.
+    /// Resets after a check of the view.
     pub(super) fn looked(&mut self) {
         self.forgotten.clear();
         self.erased.clear();
@@ -83,7 +82,7 @@ impl Turns {
         self.forgotten.iter().any(|known| **known == *name)
     }
 
-    /// Whether what is said of a member may be older than what was held of it.
+    /// Whether a new claim about a member may be older than its previous entry.
     pub(super) fn begins_anew(&self, name: &str) -> bool {
         self.has_forgotten(name) || self.returned.iter().any(|back| back.free && *back.member == *name)
     }
@@ -108,10 +107,10 @@ impl Turns {
         found.or_else(|| self.stays_left(place, old, new)).or_else(|| self.status(place, old, new))
     }
 
-    /// M3 and M1: a name goes to another address only when it is free
-    /// (`core/docs/gossip.md#changed-addresses`): its member left, or has been dead for as long as
-    /// the configuration says. Then the incarnation need not be higher, once in the time that SWIM
-    /// remembers who is gone. Any other member must have been asked, and the incarnation be higher.
+    /// M3 and M1: a name moves to another address only when it is free
+    /// (`core/docs/gossip.md#changed-addresses`): its member left, or has been dead for the configured time.
+    /// Then the incarnation need not be higher, once in the time that SWIM remembers departed members.
+    /// Otherwise the member must have been pinged, and the incarnation be higher.
     fn elsewhere<R>(
         &mut self,
         place: CheckContext<'_>,
@@ -148,7 +147,7 @@ impl Turns {
         place.violation("M1 incarnation-monotone", new.name(), what)
     }
 
-    /// M5: who left has not failed, unless it was back in between.
+    /// M5: a member that left never becomes failed, unless it came back in between.
     fn stays_left(&self, place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
         let state = old.state() == State::Left && new.state() == State::Dead;
         let status = old.status() == Status::Left && new.status() == Status::Failed;
@@ -158,7 +157,7 @@ impl Turns {
         place.violation("M5 left stays left", new.name(), "a member that left is now failed".into())
     }
 
-    /// Whether a member that was gone came back in this step.
+    /// Whether a departed member came back in this step.
     fn was_back(&self, name: &str) -> bool {
         self.returned.iter().any(|back| *back.member == *name)
     }
@@ -170,7 +169,7 @@ impl Turns {
         if new.status() == Status::None || self.erased.iter().any(|known| **known == *name) {
             return None;
         }
-        // A member that was gone and comes back is alive without an intent.
+        // A departed member that comes back is alive without an intent.
         let intended = match (old.status(), new.status()) {
             (Status::Alive, Status::Leaving | Status::Left) | (Status::Failed, Status::Left) => true,
             (Status::Leaving, Status::Alive) => !self.was_back(name),

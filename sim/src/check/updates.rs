@@ -1,4 +1,4 @@
-//! M10: an update that a newer one about the same member has replaced is not told any more.
+//! M10: an update is no longer sent once a newer one about the same member has replaced it.
 
 use tidings_core::{Decision, Incarnation, State, Trace};
 
@@ -7,23 +7,22 @@ use super::names::{ByName, Names};
 use super::place::CheckContext;
 use crate::watch::Violation;
 
-/// The newest that a host has told of a member.
+/// The newest update that a host has sent about a member.
 #[derive(Clone, Copy, Debug)]
 struct Newest {
     incarnation: Incarnation,
     dead: bool,
 }
 
-/// What a host has told of each member.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Updates {
     newest: ByName<Newest>,
 }
 
 impl Updates {
-    /// A host that has forgotten a member may hear old news of it again. So may one for which
-    /// somebody else has taken over the name of a member that is gone, and counts incarnations of its
-    /// own: then, and only then (M4), one that was gone lives at an incarnation no higher.
+    /// A host may accept old updates again after it has forgotten the member, or after another process has
+    /// taken over a departed member's name with its own incarnations. Only then (M4) does a departed member
+    /// revive without a higher incarnation.
     pub(super) fn on_trace(&mut self, names: &mut Names, trace: &Trace) {
         let (Decision::Forgotten { member } | Decision::State { member, .. }) = &trace.decision else {
             return;
@@ -44,8 +43,7 @@ impl Updates {
         }
     }
 
-    /// A host tells an update in a datagram. Suspicions do not replace each other: each tells of
-    /// another accuser.
+    /// Checks an update that a host sends. Suspicions do not replace each other, since each names another accuser.
     pub(super) fn on_told(
         &mut self,
         place: CheckContext<'_>,

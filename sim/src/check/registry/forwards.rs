@@ -1,5 +1,4 @@
-//! R7 of what is written to a catalog and another agent decides: once it is confirmed, that agent has
-//! written it, and keeps it.
+//! R7 for forwarded catalog writes: once one is confirmed, the owner has written it durably.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,12 +13,12 @@ use crate::check::place::CheckContext;
 use crate::net::HostId;
 use crate::watch::Violation;
 
-/// Writes that were passed on and have no answer yet.
+/// Forwarded writes that await their reply.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Forwards(BTreeMap<(HostId, Token), (Key, Service)>);
 
 impl Forwards {
-    /// A request that this other agent decides.
+    /// Records a request that `owner` decides.
     pub(super) fn asked(&mut self, at: HostId, token: Token, owner: Arc<str>, command: &RegistryCommand) {
         let RegistryCommand::Write(write) = command else { return };
         let Some((id, service)) = &write.service else { return };
@@ -27,7 +26,7 @@ impl Forwards {
         self.0.insert((at, token), (key, service.clone()));
     }
 
-    /// A request was answered: what the other agent wrote, if it was one of these and is confirmed.
+    /// Handles a reply. Returns what the owner wrote, if it confirms a forwarded write.
     pub(super) fn answered(
         &mut self,
         place: CheckContext<'_>,

@@ -7,10 +7,9 @@ use tidings_core::registry::record::{Key, Kind, Record, Stamp};
 
 use crate::hash::FastMap;
 
-/// What owners have written.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Issued {
-    /// The digest of what each stamp of a key says; `None`: that it is gone.
+    /// The digest of each version of a key; `None` for a tombstone.
     pub(super) said: FastMap<Key, BTreeMap<Stamp, Option<u64>>>,
     /// The highest floor of each owner.
     floors: FastMap<Arc<str>, u64>,
@@ -21,7 +20,7 @@ impl Issued {
         self.said.entry(key.clone()).or_default().insert(stamp, digest);
     }
 
-    /// Takes down the floor of an owner.
+    /// Records the floor of an owner.
     pub(super) fn raise(&mut self, head: &Record) {
         if let (Some(info), key) = (head.node(), head.key())
             && key.node == key.owner
@@ -31,7 +30,7 @@ impl Issued {
         }
     }
 
-    /// Whether its owner does not remember it.
+    /// Whether the record is below its owner's floor.
     pub(super) fn is_void(&self, record: &Record) -> bool {
         let key = record.key();
         let is_head = key.kind == Kind::Node && key.node == key.owner;
@@ -43,7 +42,7 @@ impl Issued {
         of.and_then(|of| of.get(&record.stamp())) == Some(&Some(record.digest()))
     }
 
-    /// Whether it was taken back at this stamp or later.
+    /// Whether it was deleted at this stamp or later.
     pub(super) fn gone_since(&self, key: &Key, stamp: Stamp) -> bool {
         self.said.get(key).is_some_and(|of| of.range(stamp..).any(|(_, digest)| digest.is_none()))
     }

@@ -1,7 +1,7 @@
-//! R1 to R7: what hosts hold of services, and what their readers are shown.
+//! R1 to R7: the hosts' records and catalogs.
 //!
-//! Each agent is the only writer of its records and keeps the TTLs of its checks itself: what others
-//! hear is the outcome.
+//! Each agent is the only writer of its records, and tracks the TTLs of its checks itself. Others receive
+//! only the result.
 
 mod forwards;
 mod issued;
@@ -42,7 +42,6 @@ pub(super) struct Registries {
     forwards: Forwards,
 }
 
-/// What is remembered of one host.
 #[derive(Clone, Debug, Default)]
 struct HostState {
     /// It has been seen to start.
@@ -52,16 +51,15 @@ struct HostState {
     readers: Readers,
     ttls: Ttls,
     writes: Writes,
-    /// Members that were forgotten since the last look.
+    /// Members forgotten since the last check.
     forgotten: BTreeSet<Arc<str>>,
-    /// What it was asked with the last input.
+    /// The registry command in the last input.
     asked: Option<(Token, RegistryCommand)>,
     /// The host's time at the last input.
     last: Time,
 }
 
 impl Registries {
-    /// Looks at something that happened at a host.
     #[inline]
     pub(super) fn see<R: Rider>(
         &mut self,
@@ -98,7 +96,7 @@ impl Registries {
         }
     }
 
-    /// What another agent confirmed, it keeps.
+    /// A forwarded write that its owner confirmed must be durable there.
     fn answered<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -112,7 +110,7 @@ impl Registries {
         };
         let about = world.hosts().iter().position(|host| *host.name() == *key.owner)?;
         let record = world.host(about).node().and_then(|node| node.registry().get(&key).cloned())?;
-        // It may run anew, and have lost its disk.
+        // It may have restarted without its disk.
         if record.stamp() == stamp {
             self.hosts[about].writes.confirmed_elsewhere(key, stamp);
         }
@@ -127,7 +125,7 @@ impl Registries {
         let view = node.registry();
         let own = view.records().iter().filter(|record| *record.key().owner == *place.name);
         for record in own {
-            // An earlier run said it, or the first thing this one says is what it is.
+            // Either an earlier run wrote it, or it is this run's initial record.
             let this_run = record.stamp().generation >= node.config().registry.generation;
             if before.known && !this_run && !issued.has(record) {
                 let what = format!("it goes on with {}, which it never wrote", of(record));
@@ -206,7 +204,7 @@ impl Registries {
 }
 
 impl HostState {
-    /// Looks at what the last input changed.
+    /// Checks what the last input changed.
     fn look(
         &mut self,
         issued: &Issued,
@@ -254,7 +252,7 @@ impl HostState {
     }
 }
 
-/// Whether nothing has changed by a request that was answered so.
+/// Whether this error means that the request changed nothing.
 fn is_refusal(error: &tidings_core::CommandError) -> bool {
     use tidings_core::CommandError;
     use tidings_core::registry::command::RegistryError;

@@ -1,7 +1,7 @@
-//! R4 among the others, and L8 of records: in peace, all hear of a change within the spread bound.
+//! R4 at other members, and L8 for records: without faults, a change reaches all within the spread bound.
 //!
-//! Each change makes a promise to those who know its owner then; it is looked at once, when its time
-//! has come. A fault that begins or ends voids all.
+//! Each change creates an obligation towards the members that know its owner then. It is checked once, at its
+//! deadline. A fault that begins or ends cancels all obligations.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::rider::Rider;
 use crate::watch::Violation;
 use crate::world::World;
 
-/// Promises that may be open; in a storm of changes, later ones go without.
+/// Maximum open obligations; further changes are not checked.
 const OPEN_MAX: usize = 4096;
 
 #[derive(Clone, Debug, Default)]
@@ -33,7 +33,7 @@ struct Promise {
     owner: HostId,
     key: Key,
     stamp: Stamp,
-    /// The hosts that are to hear of it.
+    /// The hosts that must receive it.
     to: Vec<HostId>,
 }
 
@@ -53,7 +53,7 @@ impl Obligations {
         }
     }
 
-    /// A host has written something.
+    /// Creates the obligation for a write.
     pub(super) fn make<R: Rider>(
         &mut self,
         world: &World<R>,
@@ -75,7 +75,6 @@ impl Obligations {
         self.due.insert((made + bound, self.made), promise);
     }
 
-    /// Looks at the promises whose time has come.
     pub(super) fn look<R: Rider>(&mut self, world: &World<R>, issued: &Issued) -> Option<Violation> {
         while let Some(first) = self.due.first_entry() {
             if first.key().0 > world.now() {

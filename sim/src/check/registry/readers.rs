@@ -1,4 +1,4 @@
-//! R7, and the half of R6 that is about readers: what they are shown, and what was just asked.
+//! R7, and the catalog part of R6: what readers see, including their own writes.
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
@@ -13,7 +13,7 @@ use crate::watch::Violation;
 
 const READS: &str = "R7 reads see own writes";
 
-/// What a host's readers are shown.
+/// A host's catalog.
 #[derive(Clone, Debug)]
 pub(super) struct Readers(Catalog);
 
@@ -24,12 +24,12 @@ impl Default for Readers {
 }
 
 impl Readers {
-    /// Readers start with this.
+    /// Initialises the catalog.
     pub(super) fn follow(&mut self, node: &Node, view: &RegistryView) {
         self.0.update(node.members(), view.records());
     }
 
-    /// Looks at what is shown otherwise than before.
+    /// Checks the changes of the catalog.
     pub(super) fn changed(
         &mut self,
         place: CheckContext<'_>,
@@ -74,7 +74,7 @@ impl Readers {
     }
 }
 
-/// R7: what was asked is to be read now.
+/// R7: a write is readable at once.
 pub(super) fn own_write(
     place: CheckContext<'_>,
     view: &RegistryView,
@@ -97,7 +97,7 @@ pub(super) fn own_write(
         RegistryCommand::DeregisterCheck(id) => own(Kind::Check, id).is_none(),
         RegistryCommand::Report { check, status, .. } => {
             let now = own(Kind::Check, check).and_then(Record::check);
-            // A slow host is told so when the instance should have gone for it already: then it goes.
+            // A slow host may get the report after the instance was due for deregistration, and removes it then.
             now.map_or(*status == Health::Critical, |it| it.status == *status)
         }
         RegistryCommand::Maintain { service, reason } => {

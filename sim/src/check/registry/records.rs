@@ -1,4 +1,4 @@
-//! R1, R2, R5 and the half of R6 that is about records: what a host comes to hold, and ceases to.
+//! R1, R2, R5 and the record part of R6: the records that a host adds and drops.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,16 +12,15 @@ use crate::check::place::CheckContext;
 use crate::hash::FastMap;
 use crate::watch::Violation;
 
-/// What is remembered of the records a host holds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecordHistory {
     /// How many of each owner.
     owners: FastMap<Arc<str>, usize>,
-    /// The stamps at which records were when they were taken back, by owner.
+    /// The last stamps of deleted records, by owner.
     gone: FastMap<Arc<str>, FastMap<Key, Stamp>>,
 }
 
-/// Where a change is looked at.
+/// The context in which a record's change is checked.
 pub(super) struct RecordScene<'a> {
     pub(super) place: CheckContext<'a>,
     pub(super) node: &'a Node,
@@ -128,7 +127,7 @@ impl RecordHistory {
         scene.place.violation(invariant, owner, what)
     }
 
-    /// Members have been forgotten: with them went all that they said.
+    /// Checks that all records of forgotten members were dropped.
     pub(super) fn forgotten(&self, scene: &RecordScene<'_>) -> Option<Violation> {
         let left = |owner: &&Arc<str>| self.owners.get(*owner).is_some_and(|count| *count > 0);
         let unknown = |owner: &&Arc<str>| scene.status(owner) == Status::None;

@@ -49,7 +49,7 @@ fn place(name: &'static str, host: usize) -> CheckContext<'static> {
     CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host }
 }
 
-/// What n0 holds, told change by change.
+/// The records of n0, fed in change by change.
 struct History {
     cluster: Cluster,
     issued: Issued,
@@ -129,7 +129,7 @@ fn nothing_is_held_below_what_its_owner_says_is_void() {
         it.issue(record);
     }
     assert_eq!(it.change(None, Some(&old)), None, "the floor is not known yet");
-    assert_eq!(it.change(Some(&old), None), None, "somebody who knows it says so");
+    assert_eq!(it.change(Some(&old), None), None, "a member that knows the floor reports it");
     assert_eq!(it.change(None, Some(&head)), None);
     assert_eq!(it.change(None, Some(&old)).as_deref(), Some("R2 version order"));
     assert_eq!(it.change(Some(&head), None).as_deref(), Some("R1 owner writes"), "a head is never void");
@@ -160,7 +160,7 @@ fn readers_are_shown_what_is_held_and_a_failed_node_critical() {
     readers.follow(node, &known);
     assert_eq!(readers.changed(place("n0", 0), node, &known), None);
 
-    // Looked up by whoever holds less than is shown.
+    // The view has fewer records than the catalog.
     let mut readers = Readers::default();
     let fewer = known.records().iter().filter(|record| record.service().is_none()).cloned();
     let fewer = RegistryView::of(seed(&cluster), fewer);
@@ -168,7 +168,7 @@ fn readers_are_shown_what_is_held_and_a_failed_node_critical() {
     let found = readers.shown(place("n0", 0), node, &fewer, "n1").unwrap();
     assert_eq!(found.invariant, "R7 reads see own writes");
 
-    // Readers who have not heard that n1 failed.
+    // A catalog from before n1 failed.
     cluster.crash(1);
     let mut readers = Readers::default();
     readers.follow(cluster.host(0).node().unwrap(), &known);
@@ -218,7 +218,7 @@ fn in_peace_all_hear_of_a_change_and_of_an_expiry_within_the_bound() {
             promises
         };
         let written = cluster.host(0).node().unwrap().registry().get(&key("n0", kind, id)).unwrap().stamp();
-        // Somebody is said to have written what nobody tells.
+        // A write that no member gossips.
         let later = Stamp { version: written.version + 1, ..written };
         let (mut kept, mut broken, mut void) = (promise(written), promise(later), promise(later));
         assert_eq!(broken.look(&cluster, &issued), None, "it is too early");
@@ -248,7 +248,7 @@ fn what_was_confirmed_is_there_after_a_restart() {
     let mut writes = Writes::default();
     writes.carried_out(place("n0", 0), &issued, token, &registration.command());
     let mut unanswered = writes.clone();
-    assert_eq!(restart(&mut unanswered, &nothing, &issued), None, "nobody was told that it is kept");
+    assert_eq!(restart(&mut unanswered, &nothing, &issued), None, "it was never confirmed");
     writes.replied(token, true);
     assert_eq!(restart(&mut writes.clone(), &node.registry(), &issued), None);
     let lost = restart(&mut writes.clone(), &nothing, &issued);

@@ -12,7 +12,7 @@ use tidings_core::{Node, Time};
 use crate::check::place::CheckContext;
 use crate::watch::Violation;
 
-/// What the record of a check says that nobody refreshed.
+/// The output of an expired TTL check.
 const EXPIRED: &str = "TTL expired";
 
 /// The checks of one host that have a TTL.
@@ -28,7 +28,7 @@ struct Ttl {
     time: Duration,
     /// When it was refreshed last, by the host's clock.
     refreshed: Time,
-    /// That was the start of the host. A part of its time, or all, was over before.
+    /// The refresh was the start of the host; part or all of the TTL may have passed before.
     restored: bool,
 }
 
@@ -39,7 +39,7 @@ impl Ttl {
 }
 
 impl Ttls {
-    /// A host starts: what it goes on with has its whole time again at most.
+    /// At a host's start, restored checks have at most their full TTL.
     pub(super) fn begin(&mut self, node: &Node, now: Time) {
         for check in node.checks() {
             if let Probe::Ttl(time) = check.spec.probe {
@@ -118,7 +118,7 @@ impl Ttls {
         })?
     }
 
-    /// R4 at the owner: at `last` it was time for some to have expired, for whoever looks.
+    /// R4 at the owner: checks whose TTL ended by `last` must be critical.
     pub(super) fn overdue(&mut self, place: CheckContext<'_>, last: Time, node: &Node) -> Option<Violation> {
         while let Some((ends, id)) = self.due.first().filter(|(ends, _)| *ends <= last).cloned() {
             self.due.pop_first();

@@ -12,7 +12,7 @@ use crate::check::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
-/// What a host's applications were told is kept.
+/// The writes that a host has confirmed as durable.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Writes {
     /// Requests that were carried out and have no answer yet: what each wrote, and as of when.
@@ -49,13 +49,13 @@ impl Writes {
         self.confirmed_elsewhere(key, stamp);
     }
 
-    /// Another host was told that this is in force here.
+    /// Records that a write of this host was confirmed at another.
     pub(super) fn confirmed_elsewhere(&mut self, key: Key, stamp: Stamp) {
         let confirmed = self.confirmed.entry(key).or_default();
         *confirmed = stamp.max(*confirmed);
     }
 
-    /// The host's process has started again, and goes on with this.
+    /// Checks the state that a restarted process has restored.
     pub(super) fn restarted<R>(
         &mut self,
         place: CheckContext<'_>,
