@@ -10,7 +10,7 @@ use crate::net::HostId;
 use crate::speed::{Speed, growth, processor_time, resident_bytes};
 
 /// Interval of polling whether all members have detected a crash.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Number of progress reports during the quiet time.
 const SLICES: u32 = 50;
@@ -102,7 +102,12 @@ impl Scenario {
     /// # Panics
     /// If an invariant is violated.
     #[must_use]
-    pub fn measure_telling(&self, seed: u64, checked: bool, tell: &mut dyn FnMut(Progress<'_>)) -> Measured {
+    pub fn measure_telling(
+        &self,
+        seed: u64,
+        checked: bool,
+        on_progress: &mut dyn FnMut(Progress<'_>),
+    ) -> Measured {
         let before = resident_bytes();
         let started = Instant::now();
         let plan = Cluster::lan(self.members).seed(seed).keep_events(false);
@@ -112,16 +117,16 @@ impl Scenario {
             cluster.watch_from_now(Checks::new());
         }
         let start = started.elapsed();
-        tell(Progress::Made(start));
+        on_progress(Progress::Made(start));
         let quiet = timed(&mut cluster, before, |cluster| {
             let until = cluster.now() + self.quiet;
             while cluster.now() < until {
                 let left = until.since(cluster.now());
-                cluster.run((self.quiet / SLICES).max(LOOK).min(left));
-                tell(Progress::At(cluster.now()));
+                cluster.run((self.quiet / SLICES).max(POLL_INTERVAL).min(left));
+                on_progress(Progress::At(cluster.now()));
             }
         });
-        tell(Progress::Quiet(&quiet));
+        on_progress(Progress::Quiet(&quiet));
         let crashed = self.victims();
         let mut agreed = true;
         let crash = (self.crash > 0).then(|| {
@@ -129,11 +134,11 @@ impl Scenario {
                 for host in &crashed {
                     cluster.crash(*host);
                 }
-                agreed = know(cluster, &crashed, self.within, tell);
+                agreed = know(cluster, &crashed, self.within, on_progress);
             })
         });
         if let Some(crash) = &crash {
-            tell(Progress::Crash(crash));
+            on_progress(Progress::Crash(crash));
         }
         Measured { quiet, crash, start, agreed }
     }
@@ -164,16 +169,17 @@ fn know(
     cluster: &mut Cluster,
     crashed: &[HostId],
     within: Duration,
-    tell: &mut dyn FnMut(Progress<'_>),
+    on_progress: &mut dyn FnMut(Progress<'_>),
 ) -> bool {
     let until: Time = cluster.now() + within;
-    let told = |cluster: &Cluster| crashed.iter().all(|of| cluster.status(0, *of) == Some(Status::Failed));
-    while !(told(cluster) && cluster.converged()) {
+    let reported =
+        |cluster: &Cluster| crashed.iter().all(|of| cluster.status(0, *of) == Some(Status::Failed));
+    while !(reported(cluster) && cluster.converged()) {
         if cluster.now() >= until {
             return false;
         }
-        cluster.run(LOOK);
-        tell(Progress::At(cluster.now()));
+        cluster.run(POLL_INTERVAL);
+        on_progress(Progress::At(cluster.now()));
     }
     true
 }

@@ -50,10 +50,10 @@ impl<R: Rider> World<R> {
         pick: impl Fn(Time, HostId, &Output) -> Option<T> + Clone + 'static,
     ) -> Rc<RefCell<Vec<T>>> {
         let found = Rc::new(RefCell::new(Vec::new()));
-        let kept = Rc::clone(&found);
+        let collected = Rc::clone(&found);
         self.watch(move |world: &World<R>, host: HostId, sight: &Observation<'_>| {
             if let Observation::Output(output) = sight {
-                kept.borrow_mut().extend(pick(world.now(), host, output));
+                collected.borrow_mut().extend(pick(world.now(), host, output));
             }
             None
         });

@@ -20,7 +20,7 @@ pub struct Clock {
     shown: Time,
     /// Parts per million that it is fast (or, negative, slow).
     drift_ppm: i64,
-    /// Timers fire only at whole multiples of this (by the world's time); zero: exactly.
+    /// Timers fire only at multiples of this (by the world's time); zero: exactly.
     grain: Duration,
     /// Maximum timer delay, and the RNG that draws each delay.
     late: Option<(SeededRng, Duration)>,
@@ -149,7 +149,7 @@ impl Clock {
         self.drift_ppm = ppm.clamp(-DRIFT_MAX, DRIFT_MAX);
     }
 
-    /// Timers fire only at whole multiples of `grain` from now on.
+    /// Timers fire only at multiples of `grain` from now on.
     pub const fn coarsen(&mut self, grain: Duration) {
         self.touched = true;
         self.grain = grain;

@@ -7,15 +7,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{Command, Config, QueryParams, Time, Token};
 
+use crate::action_log::ActionLog;
 use crate::faults::{Fault, FaultKind, LinkPick, Pick, RestartMode, Shape};
 use crate::net::HostId;
 use crate::rider::Rider;
-use crate::story::ActionLog;
 use crate::watch::Violation;
 use crate::workload::{Task, Work};
 use crate::world::{Start, World};
 
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A cluster in virtual time.
 ///
@@ -44,7 +44,7 @@ pub struct Cluster<R: Rider = ()> {
     /// Pauses made by the test, by host.
     holds: BTreeMap<HostId, Vec<usize>>,
     /// The test's actions, for export as a script.
-    pub(crate) story: ActionLog,
+    pub(crate) action_log: ActionLog,
     /// Runs never go past this time.
     pub(crate) end: Option<Time>,
 }
@@ -87,7 +87,7 @@ impl<R: Rider> Cluster<R> {
             invariants: Vec::new(),
             cuts: Vec::new(),
             holds: BTreeMap::new(),
-            story: ActionLog::default(),
+            action_log: ActionLog::default(),
             end: None,
         }
     }
@@ -110,8 +110,8 @@ impl<R: Rider> Cluster<R> {
     /// # Errors
     /// The violation.
     pub fn try_run(&mut self, time: Duration) -> Result<(), Violation> {
-        let wanted = self.now() + time;
-        let until = self.end.map_or(wanted, |end| end.min(wanted));
+        let requested = self.now() + time;
+        let until = self.end.map_or(requested, |end| end.min(requested));
         if self.invariants.is_empty() {
             self.world.run_until(until);
         } else {
@@ -125,7 +125,7 @@ impl<R: Rider> Cluster<R> {
         }
         match self.violations().first() {
             Some(violation) => Err(violation.clone()),
-            None if until < wanted => Err(Violation::end(until)),
+            None if until < requested => Err(Violation::end(until)),
             None => Ok(()),
         }
     }
@@ -172,7 +172,7 @@ impl<R: Rider> Cluster<R> {
         while !holds(self) {
             let passed = self.now().since(start);
             assert!(passed < within, "{}", self.failure_now(&format!("not within {within:?}")));
-            self.run(LOOK);
+            self.run(POLL_INTERVAL);
         }
         self.now().since(start)
     }
@@ -181,14 +181,14 @@ impl<R: Rider> Cluster<R> {
 
     /// Kills a host's process; its machine stays up.
     pub fn crash(&mut self, host: HostId) -> &mut Self {
-        self.story.crashes(self.now(), host);
+        self.action_log.crashes(self.now(), host);
         self.world.stop(host, true);
         self
     }
 
     /// Restarts a crashed host without state; it joins through all running hosts.
     pub fn restart(&mut self, host: HostId) -> &mut Self {
-        self.story.restarts(self.now(), host);
+        self.action_log.restarts(self.now(), host);
         let remembers = self.host(host).disk.remembers();
         self.world.start(host, if remembers { Start::Restored } else { Start::Fresh });
         let via = self.living();
@@ -286,7 +286,7 @@ impl<R: Rider> Cluster<R> {
 
     /// All others join through one host.
     pub fn join_all(&mut self, through: HostId) -> &mut Self {
-        self.story.joins(self.now(), through);
+        self.action_log.joins(self.now(), through);
         for host in 0..self.hosts().len() {
             if host != through {
                 self.world.join(host, &[through]);
@@ -297,14 +297,14 @@ impl<R: Rider> Cluster<R> {
 
     /// A host leaves.
     pub fn leave(&mut self, host: HostId) -> Token {
-        self.story.does(self.now(), Task::Leave { members: Pick::These(vec![host]) });
+        self.action_log.does(self.now(), Task::Leave { members: Pick::These(vec![host]) });
         self.world.command(host, Command::Leave)
     }
 
     /// A host sends a user event.
     pub fn event(&mut self, host: HostId, name: &str, payload: &[u8]) -> Token {
         let (members, bytes) = (Pick::These(vec![host]), payload.len());
-        self.story.does(self.now(), Task::Event { members, name: name.into(), bytes });
+        self.action_log.does(self.now(), Task::Event { members, name: name.into(), bytes });
         let payload = Bytes::copy_from_slice(payload);
         self.world.command(host, Command::UserEvent { name: name.into(), payload, coalesce: false })
     }
@@ -312,7 +312,7 @@ impl<R: Rider> Cluster<R> {
     /// A host sends a query.
     pub fn query(&mut self, host: HostId, params: QueryParams) -> Token {
         let (members, name, relay) = (Pick::These(vec![host]), params.name.clone(), params.relay_factor);
-        self.story.does(self.now(), Task::Query { members, name, relay, to: None });
+        self.action_log.does(self.now(), Task::Query { members, name, relay, to: None });
         self.world.command(host, Command::Query(Box::new(params)))
     }
 
@@ -320,7 +320,7 @@ impl<R: Rider> Cluster<R> {
     pub fn set_tags(&mut self, host: HostId, tags: &[(&str, &str)]) -> Token {
         for (key, _) in tags {
             let members = Pick::These(vec![host]);
-            self.story.does(self.now(), Task::Tags { members, key: (*key).into() });
+            self.action_log.does(self.now(), Task::Tags { members, key: (*key).into() });
         }
         let set = tags.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
         self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
@@ -365,7 +365,7 @@ impl<R: Rider + Clone> Cluster<R> {
             invariants: self.invariants.iter().map(again).collect(),
             cuts: self.cuts.clone(),
             holds: self.holds.clone(),
-            story: self.story.clone(),
+            action_log: self.action_log.clone(),
             end: self.end,
         }
     }

@@ -178,7 +178,7 @@ fn verdict(apart: Estimate) -> &'static str {
     } else if apart.low == apart.high {
         "the same with every seed"
     } else {
-        "no difference can be told"
+        "no significant difference"
     }
 }
 
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(verdict(apart), "B is higher");
         assert_eq!(close.difference(0), None);
         let noise = comparison(&[(1.0, 2.0), (2.0, 1.0), (3.0, 3.0)]);
-        assert_eq!(verdict(noise.difference(2).unwrap()), "no difference can be told");
+        assert_eq!(verdict(noise.difference(2).unwrap()), "no significant difference");
         assert!(close.to_string().contains("nothing to measure"));
     }
 

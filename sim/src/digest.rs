@@ -75,7 +75,7 @@ impl Digest {
                 self.word(id.as_u64());
                 self.bytes(bytes);
             }
-            Output::Event(Event::Members(news)) => self.members(news),
+            Output::Event(Event::Members(member_event)) => self.members(member_event),
             Output::Event(Event::User(event)) => self.user(event),
             rare => self.debug(rare),
         }
@@ -89,10 +89,10 @@ impl Digest {
     }
 
     /// Fast path: member events and user events are the frequent ones.
-    fn members(&mut self, news: &MemberEvent) {
-        self.bytes(news.kind.as_str().as_bytes());
-        self.word(news.members.len() as u64);
-        for member in &news.members {
+    fn members(&mut self, member_event: &MemberEvent) {
+        self.bytes(member_event.kind.as_str().as_bytes());
+        self.word(member_event.members.len() as u64);
+        for member in &member_event.members {
             let identity = member.identity();
             self.bytes(identity.name.as_bytes());
             self.addr(identity.addr);

@@ -126,7 +126,7 @@ impl Recorder {
             payload: payload.clone(),
             words: self.in_short(&words),
         };
-        self.keep(packet, &words);
+        self.store(packet, &words);
     }
 
     fn on_arrived(&mut self, world: &World, host: HostId, from: SocketAddr, payload: &[u8]) {
@@ -145,7 +145,7 @@ impl Recorder {
             payload: Bytes::copy_from_slice(payload),
             words: self.in_short(&words),
         };
-        self.keep(packet, &words);
+        self.store(packet, &words);
     }
 
     fn open(&mut self, world: &World, host: HostId, id: StreamId, side: Side, peer: SocketAddr) {
@@ -169,7 +169,7 @@ impl Recorder {
             payload: Bytes::new(),
             words: format!("by stream: {words}"),
         };
-        self.keep(packet, &[words]);
+        self.store(packet, &[words]);
     }
 
     /// The messages of a datagram.
@@ -196,15 +196,15 @@ impl Recorder {
 
     /// Stores a packet between two of the members, or one that a member sends or receives about another. With
     /// a single member, stores all its packets.
-    fn keep(&mut self, packet: Packet, words: &[String]) {
+    fn store(&mut self, packet: Packet, words: &[String]) {
         let members = &self.members;
         let ends = [&packet.from, &packet.to];
         let at_end = members.iter().filter(|member| ends.contains(member)).count();
-        let told =
+        let described =
             |member: &String| !ends.contains(&member) && words.iter().any(|words| mentions(words, member));
         let concerns = match at_end {
             0 => members.is_empty(),
-            1 => members.len() == 1 || members.iter().any(told),
+            1 => members.len() == 1 || members.iter().any(described),
             _ => true,
         };
         if !concerns {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     /// The packets recorded for two of six members while a crashed one restarts.
-    fn story(edit: impl Fn(&mut Config)) -> Vec<String> {
+    fn record_restart(edit: impl Fn(&mut Config)) -> Vec<String> {
         let mut cluster = Cluster::lan(6).seed(3).configure(|_, config| edit(config)).start();
         cluster.crash(4);
         let log = Log::of(&members(&["n1", "n4"]), &mut cluster);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_found_by_their_whole_name() {
+    fn members_are_found_by_their_full_name() {
         assert!(mentions("1.0s n1 Suspicion { member: \"n10\" }", "n10"));
         assert!(!mentions("1.0s n12 Suspicion { member: \"n10\" }", "n1"));
     }
@@ -261,7 +261,7 @@ mod tests {
         for (name, encrypted, compressed) in
             [("plain", false, false), ("encrypted", true, false), ("compressed", false, true)]
         {
-            let lines = story(|config| {
+            let lines = record_restart(|config| {
                 config.security.keys = if encrypted { vec![key.clone()] } else { Vec::new() };
                 config.packet.compression = compressed;
             });
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_or_comes_twice_or_damaged_can_be_told_apart() {
+    fn lost_duplicated_and_corrupted_packets_are_distinguished() {
         let lines = |trouble: FaultKind| {
             let mut cluster = Cluster::lan(3).seed(3).start();
             cluster.trouble(secs(100), trouble);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_concerns_the_members_is_kept_and_only_the_last_of_it() {
+    fn only_the_last_relevant_packets_are_stored() {
         for names in [&["n2"][..], &["n2", "n3"], &["n0", "n2", "n3"]] {
             let mut cluster = Cluster::lan(8).seed(3).start();
             let log = Log::of(&members(names), &mut cluster);

@@ -37,13 +37,13 @@ thread_local! {
 ///
 /// # Panics
 /// If the test panics, or one of the variables is malformed.
-pub fn each_seed(seeds: Range<u64>, mut story: impl FnMut(u64)) {
+pub fn each_seed(seeds: Range<u64>, mut test: impl FnMut(u64)) {
     let variable = |name: &str| std::env::var(name).ok();
     let seeds = chosen(seeds, variable(SEED).as_deref(), variable(SEEDS).as_deref());
     for seed in seeds.unwrap_or_else(|wrong| panic!("{wrong}")) {
-        let told = Telling { seed, before: PRESENT.replace(Some(seed)) };
-        story(seed);
-        drop(told);
+        let described = SeedGuard { seed, before: PRESENT.replace(Some(seed)) };
+        test(seed);
+        drop(described);
     }
 }
 
@@ -62,15 +62,15 @@ fn chosen(seeds: Range<u64>, one: Option<&str>, some: Option<&str>) -> Result<Ra
 }
 
 /// Prints the seed if the test panics.
-struct Telling {
+struct SeedGuard {
     seed: u64,
     before: Option<u64>,
 }
 
-impl Drop for Telling {
+impl Drop for SeedGuard {
     fn drop(&mut self) {
         if thread::panicking() {
-            eprintln!("the story fails with seed {}; again: {}", self.seed, replay(self.seed));
+            eprintln!("the test fails with seed {}; again: {}", self.seed, replay(self.seed));
         }
         PRESENT.set(self.before);
     }
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_environment_chooses_seeds_and_is_told_what_is_wrong() {
+    fn seeds_from_the_environment_are_validated() {
         assert_eq!(chosen(0..3, None, None), Ok(0..3));
         assert_eq!(chosen(0..3, None, Some("5..9")), Ok(5..9));
         assert_eq!(chosen(0..3, Some("7"), Some("5..9")), Ok(7..8));

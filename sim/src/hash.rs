@@ -70,9 +70,9 @@ mod tests {
     fn spreads<T: Hash>(key: impl Fn(usize) -> T) {
         let hasher = BuildHasherDefault::<FastHasher>::default();
         for shift in [0, 24, 48] {
-            let places: HashSet<u64> =
+            let slots: HashSet<u64> =
                 (0..10_000).map(|n| hasher.hash_one(key(n)) >> shift & 0xffff).collect();
-            assert!(places.len() > 9_000, "{} at {shift}", places.len());
+            assert!(slots.len() > 9_000, "{} at {shift}", slots.len());
         }
     }
 

@@ -52,7 +52,7 @@ pub(crate) enum HostInput {
         payload: Bytes,
     },
     /// A write of the rider has ended.
-    Kept {
+    RiderPersisted {
         id: PersistId,
         token: Token,
         result: Result<(), String>,
@@ -93,7 +93,7 @@ impl HostInput {
             }
             Self::Stream { name: StreamName::Rider(_), .. }
             | Self::Message { .. }
-            | Self::Kept { .. }
+            | Self::RiderPersisted { .. }
             | Self::Stop => return None,
         })
     }
@@ -348,17 +348,17 @@ impl<R> Host<R> {
         if self.frozen > 0 || self.busy_until > now {
             return None;
         }
-        let place = match self.blocked {
+        let index = match self.blocked {
             0 => 0,
             _ => self.inbox.iter().position(|input| !input.is_network())?,
         };
-        let input = self.inbox.remove(place)?;
+        let input = self.inbox.remove(index)?;
         self.inbox_bytes -= input.buffered().unwrap_or(0);
         Some(input)
     }
 
     /// Whether to deliver a stream event: the process may have closed the stream meanwhile.
-    pub(crate) fn hears(&mut self, name: StreamName, event: &StreamInput) -> bool {
+    pub(crate) fn accepts(&mut self, name: StreamName, event: &StreamInput) -> bool {
         match event {
             StreamInput::Failed(_) => self.streams.remove(&name).is_some(),
             _ => self.streams.contains_key(&name),

@@ -183,6 +183,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod action_log;
 #[doc(hidden)]
 pub mod bench;
 pub mod build;
@@ -229,7 +230,6 @@ pub mod speed;
 pub mod spread;
 pub mod statistics;
 mod storm;
-mod story;
 mod streams;
 mod ties;
 mod trace;

@@ -198,13 +198,13 @@ impl<R: Rider> Plan<R> {
             world.start(host, some.as_ref().or(view.as_ref()).map_or(Start::Fresh, Start::Converged));
         }
         let mut cluster = Cluster::of(world);
-        cluster.story.alone = alone;
-        cluster.story.shuffle_ties = self.shuffle_ties;
+        cluster.action_log.alone = alone;
+        cluster.action_log.shuffle_ties = self.shuffle_ties;
         if self.machine != Machine::default() {
-            cluster.story.beyond.insert("how able the machines are");
+            cluster.action_log.beyond.insert("how able the machines are");
         }
         if !cluster.net().zone_of.is_empty() || !cluster.net().zones.is_empty() {
-            cluster.story.beyond.insert("zones");
+            cluster.action_log.beyond.insert("zones");
         }
         cluster
     }

@@ -112,7 +112,7 @@ pub struct Queue<T> {
     /// Memory of buckets that were emptied, for those that fill next.
     spare: Vec<Vec<Entry<T>>>,
     /// What was pushed into that bucket since it was sorted.
-    fresh: BinaryHeap<Reverse<Entry<T>>>,
+    newly_pushed: BinaryHeap<Reverse<Entry<T>>>,
     /// The finest bucket that is being popped, counted from time 0.
     tick: u64,
     pushed: u64,
@@ -134,7 +134,7 @@ impl<T> Queue<T> {
             far: BinaryHeap::new(),
             front: Vec::new(),
             spare: Vec::new(),
-            fresh: BinaryHeap::new(),
+            newly_pushed: BinaryHeap::new(),
             tick: 0,
             pushed: 0,
             len: 0,
@@ -163,13 +163,13 @@ impl<T> Queue<T> {
     /// As [`push`](Self::push), but among events of the same time those of a lower `order` come first.
     pub fn push_ordered(&mut self, at: u64, order: u64, what: T) {
         self.len += 1;
-        self.place(Entry { at, order, what });
+        self.enqueue(Entry { at, order, what });
     }
 
-    fn place(&mut self, entry: Entry<T>) {
+    fn enqueue(&mut self, entry: Entry<T>) {
         let tick = entry.at >> FINE_BITS;
         if tick <= self.tick {
-            return self.fresh.push(Reverse(entry));
+            return self.newly_pushed.push(Reverse(entry));
         }
         // The highest differing bit gives the level whose rotation they share.
         let level = (63 - (tick ^ self.tick).leading_zeros()) / BUCKET_BITS;
@@ -181,22 +181,22 @@ impl<T> Queue<T> {
 
     /// Takes out the next event if it is due by `until`.
     pub fn pop(&mut self, until: u64) -> Option<(u64, T)> {
-        while self.front.is_empty() && self.fresh.is_empty() {
+        while self.front.is_empty() && self.newly_pushed.is_empty() {
             if !self.advance(until) {
                 return None;
             }
         }
-        let fresh = self.fresh.peek().map(|Reverse(entry)| entry.rank());
+        let newly_pushed = self.newly_pushed.peek().map(|Reverse(entry)| entry.rank());
         let front = self.front.last().map(Entry::rank);
-        let (next, from_front) = match (front, fresh) {
-            (Some(front), Some(fresh)) => (front.min(fresh), front < fresh),
+        let (next, from_front) = match (front, newly_pushed) {
+            (Some(front), Some(newly_pushed)) => (front.min(newly_pushed), front < newly_pushed),
             (Some(front), None) => (front, true),
-            (None, fresh) => (fresh?, false),
+            (None, newly_pushed) => (newly_pushed?, false),
         };
         if next.0 > until {
             return None;
         }
-        let entry = if from_front { self.front.pop()? } else { self.fresh.pop()?.0 };
+        let entry = if from_front { self.front.pop()? } else { self.newly_pushed.pop()?.0 };
         self.len -= 1;
         Some((entry.at, entry.what))
     }
@@ -208,8 +208,8 @@ impl<T> Queue<T> {
             let next = bucket(self.tick, level) + 1;
             let Some(found) = self.levels[level as usize].first(next) else { continue };
             let shift = level * BUCKET_BITS;
-            let turn = self.tick >> (shift + BUCKET_BITS) << BUCKET_BITS;
-            let tick = (turn | found as u64) << shift;
+            let rotation = self.tick >> (shift + BUCKET_BITS) << BUCKET_BITS;
+            let tick = (rotation | found as u64) << shift;
             if tick > until {
                 return false;
             }
@@ -229,7 +229,7 @@ impl<T> Queue<T> {
             && entry.at >> FINE_BITS >> top == tick >> top
             && let Some(Reverse(entry)) = self.far.pop()
         {
-            self.place(entry);
+            self.enqueue(entry);
         }
         true
     }
@@ -241,7 +241,7 @@ impl<T> Queue<T> {
             std::mem::swap(&mut self.front, &mut entries);
         } else {
             for entry in entries.drain(..) {
-                self.place(entry);
+                self.enqueue(entry);
             }
         }
         if self.spare.len() < SPARE_MAX && entries.capacity() <= SPARE_ENTRIES_MAX {

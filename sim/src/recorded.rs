@@ -32,22 +32,22 @@ impl<R: Rider> Cluster<R> {
     /// ```
     #[must_use]
     pub fn script(&self) -> (Script, Vec<&'static str>) {
-        let story = &self.story;
-        let mut beyond = story.beyond.clone();
+        let action_log = &self.action_log;
+        let mut beyond = action_log.beyond.clone();
         if TypeId::of::<R>() != TypeId::of::<()>() {
             beyond.insert("riders");
         }
-        if story.alone && !story.joined {
+        if action_log.alone && !action_log.joined {
             beyond.insert("that hosts start alone: a script's join through n0 at once");
         }
         let mut fault: Vec<Fault> = self.faults().cloned().collect();
-        fault.extend(story.crashes.iter().map(|(_, fault)| fault.clone()));
+        fault.extend(action_log.crashes.iter().map(|(_, fault)| fault.clone()));
         for lasts in fault.iter_mut().filter_map(|fault| fault.lasts.as_mut()) {
             // A fault that was undone at once still happened.
             *lasts = (*lasts).max(Duration::from_nanos(1));
         }
         let mut work: Vec<Work> = self.works().cloned().collect();
-        work.extend(story.work.iter().cloned());
+        work.extend(action_log.work.iter().cloned());
         let config = self.settings().unwrap_or_else(|| {
             beyond.insert("the hosts' configuration");
             Settings::default()
@@ -58,10 +58,10 @@ impl<R: Rider> Cluster<R> {
             members: self.hosts().len(),
             time: self.now().since(Time::ZERO).max(Duration::from_millis(1)),
             quiet: Duration::from_secs(600),
-            converged: !story.alone,
+            converged: !action_log.alone,
             known: None,
             seeds: 1,
-            shuffle_ties: story.shuffle_ties,
+            shuffle_ties: action_log.shuffle_ties,
             random: None,
             core: None,
             registry: self.registry_settings(),

@@ -115,14 +115,14 @@ pub enum RiderOutput {
 /// use tidings_core::{Event, Node, Time};
 /// use tidings_sim::{Cluster, Rider, RiderInput, RiderOutput};
 ///
-/// /// Counts the members it was told of.
+/// /// Counts the members in its events.
 /// #[derive(Default)]
 /// struct Counter(usize);
 ///
 /// impl Rider for Counter {
 ///     fn handle_input(&mut self, _: Time, _: &Node, input: RiderInput<'_>) {
-///         if let RiderInput::Event(Event::Members(news)) = input {
-///             self.0 += news.members.len();
+///         if let RiderInput::Event(Event::Members(event)) = input {
+///             self.0 += event.members.len();
 ///         }
 ///     }
 ///

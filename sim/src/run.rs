@@ -9,7 +9,7 @@ use tidings_core::{Config, State, Time};
 
 #[cfg(feature = "testing")]
 use crate::check::Checks;
-use crate::check::quiescence::{self, LOOK, SETTLE};
+use crate::check::quiescence::{self, POLL_INTERVAL, SETTLE};
 use crate::cluster::Cluster;
 use crate::digest::Digest;
 use crate::evidence::Log;
@@ -167,7 +167,7 @@ pub(crate) fn run_once(
     let mut cluster = script.start(seed);
     before(&mut cluster);
     // A node that panics must not take the other seeds' outcomes with it.
-    let ended = panic::catch_unwind(AssertUnwindSafe(|| whole(&mut cluster, &script)));
+    let ended = panic::catch_unwind(AssertUnwindSafe(|| run_phases(&mut cluster, &script)));
     let (violation, healed_after) = match ended {
         Ok(Ok(healed)) => (None, healed),
         Ok(Err(violation)) => (Some(violation), None),
@@ -205,16 +205,16 @@ pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Viola
     let script = script.expand(seed);
     let mut cluster = script.start(seed);
     cluster.end = Some(time);
-    let violation = whole(&mut cluster, &script).err();
+    let violation = run_phases(&mut cluster, &script).err();
     cluster.end = None;
     (cluster, violation.filter(|found| !found.is_end()))
 }
 
 /// Runs all phases: faults, healing, convergence, quiescence. Returns the time from the last fault, if any,
 /// to convergence.
-fn whole(cluster: &mut Cluster, script: &Script) -> Result<Option<Duration>, Violation> {
+fn run_phases(cluster: &mut Cluster, script: &Script) -> Result<Option<Duration>, Violation> {
     let apart = !script.converged && script.seeds > 1;
-    let mut healed = Healed { core: None, lies: script.has_lies(), apart, agreed: None };
+    let mut healed = Healed { core: None, tainted: script.has_lies(), apart, agreed: None };
     let (start, fault_over) = (cluster.now(), last_fault_over(script));
     // A chosen core can converge only after it is healed.
     let watched = fault_over.filter(|_| script.core.is_none()).unwrap_or(script.time);
@@ -268,7 +268,7 @@ fn exhaustion(cluster: &Cluster) -> Duration {
 /// The hosts that must come to agree: a chosen core, or all.
 struct Healed {
     core: Option<Vec<HostId>>,
-    lies: bool,
+    tainted: bool,
     /// Hosts joined through seeds that know nothing of each other.
     apart: bool,
     /// When all agreed for the first time since the last fault.
@@ -291,7 +291,7 @@ impl Healed {
     fn rejoin(&self, cluster: &mut Cluster) {
         let came_back = |cluster: &Cluster, host| cluster.host(host).life() > 0;
         self.join(cluster, |cluster, host| {
-            self.apart || has_nobody(cluster, host) || came_back(cluster, host)
+            self.apart || is_isolated(cluster, host) || came_back(cluster, host)
         });
     }
 
@@ -314,15 +314,15 @@ impl Healed {
 
     fn agreement_on_members(&self, cluster: &Cluster) -> Result<(), Disagreement> {
         let living = self.living(cluster);
-        if self.lies { cluster.agreement_among_lies(&living) } else { cluster.agreement_among(&living) }
+        if self.tainted { cluster.agreement_among_lies(&living) } else { cluster.agreement_among(&living) }
     }
 
     /// Lets time pass, and notes when all agree for the first time.
     fn pass(&mut self, cluster: &mut Cluster, time: Duration) -> Result<(), Violation> {
         let (start, until) = (cluster.now(), cluster.now() + time);
         while self.agreed.is_none() && cluster.now() < until {
-            let look = look_again(cluster.now().since(start));
-            cluster.try_run(look.min(until.since(cluster.now())))?;
+            let interval = next_poll(cluster.now().since(start));
+            cluster.try_run(interval.min(until.since(cluster.now())))?;
             self.agreed = self.agreement(cluster).is_ok().then(|| cluster.now());
         }
         cluster.try_run(until.since(cluster.now()))
@@ -339,10 +339,10 @@ impl Healed {
             }
             if waited >= retry {
                 // When hundreds join at once, the contacts reject some.
-                self.join(cluster, has_nobody);
+                self.join(cluster, is_isolated);
                 retry = waited + RETRY;
             }
-            cluster.try_run(look_again(waited))?;
+            cluster.try_run(next_poll(waited))?;
         }
         Ok(())
     }
@@ -374,16 +374,16 @@ impl Healed {
         }
         // A TTL may have just expired, and the update may still be spreading.
         self.agree(cluster, SETTLE)?;
-        quiescence::last(cluster, &living, self.lies)
+        quiescence::last(cluster, &living, self.tainted)
     }
 }
 
 /// The pause before the next convergence check. Comparing all views takes much of a long wait.
-const fn look_again(waited: Duration) -> Duration {
-    if waited.as_nanos() < SETTLE.as_nanos() { LOOK } else { Duration::from_secs(5) }
+const fn next_poll(waited: Duration) -> Duration {
+    if waited.as_nanos() < SETTLE.as_nanos() { POLL_INTERVAL } else { Duration::from_secs(5) }
 }
 
-fn has_nobody(cluster: &Cluster, host: HostId) -> bool {
+fn is_isolated(cluster: &Cluster, host: HostId) -> bool {
     cluster.host(host).node().is_some_and(|node| quiescence::is_alone(&node.stats()))
 }
 

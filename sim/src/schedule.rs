@@ -85,7 +85,7 @@ impl Schedule {
     pub(crate) fn push(&mut self, at: Time, cause: Cause, event: SimEvent) {
         let at = at.max(self.now).as_nanos();
         match &mut self.ties {
-            Some(ties) => self.queue.push_ordered(at, ties.place(cause), event),
+            Some(ties) => self.queue.push_ordered(at, ties.rank(cause), event),
             None => self.queue.push(at, event),
         }
     }

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_speed_is_told_in_one_line() {
+    fn a_speed_is_shown_in_one_line() {
         let speed = Speed {
             virtual_time: Duration::from_secs(60),
             wall_time: Duration::from_millis(500),
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_system_tells_how_much_memory_and_processor_time_is_in_use() {
+    fn the_system_reports_memory_and_processor_time() {
         assert!(!cfg!(target_os = "linux") || resident_bytes().is_some_and(|bytes| bytes > 100_000));
         assert!(!cfg!(target_os = "linux") || processor_time().is_some());
     }

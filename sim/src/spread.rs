@@ -117,7 +117,7 @@ impl Spread {
             }
             None
         });
-        let heard = cluster.collect(|at, _, output| match output {
+        let receipts = cluster.collect(|at, _, output| match output {
             Output::Event(Event::User(event)) => Some((event.name.to_string(), at)),
             _ => None,
         });
@@ -136,13 +136,13 @@ impl Spread {
         measured.copies = copies.get() as f64 / all;
         measured.packets = ((after.0 - before.0) as f64 - quiet[0] * passed) / all;
         measured.bytes = ((after.1 - before.1) as f64 - quiet[1] * passed) / all;
-        let heard = heard.take();
+        let receipts = receipts.take();
         let mut took: Vec<Duration> =
-            heard.iter().filter_map(|(name, at)| Some(at.since(*sent.get(name)?))).collect();
+            receipts.iter().filter_map(|(name, at)| Some(at.since(*sent.get(name)?))).collect();
         took.sort_unstable();
-        let place = |share: f64| ((took.len() as f64 * share) as usize).min(took.len().saturating_sub(1));
+        let index = |share: f64| ((took.len() as f64 * share) as usize).min(took.len().saturating_sub(1));
         measured.reached =
-            [0.5, 0.99, 1.0].map(|share| took.get(place(share)).copied().unwrap_or(Duration::ZERO));
+            [0.5, 0.99, 1.0].map(|share| took.get(index(share)).copied().unwrap_or(Duration::ZERO));
         let in_time = took.iter().filter(|took| **took <= LATE).count();
         measured.late = (all as usize - in_time, all as usize);
     }

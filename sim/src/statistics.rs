@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_milliseconds_is_told_in_them() {
+    fn short_times_are_shown_in_milliseconds() {
         let samples = [vec![12.5], vec![], vec![0.0042], vec![], vec![0.25], vec![]];
         let text = Statistics { samples }.to_string();
         let line = |name: &str| text.lines().find(|line| line.starts_with(name)).unwrap().to_owned();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_measured_is_not_a_number() {
+    fn a_figure_without_samples_has_no_value() {
         let figure = &Statistics::default().figures()[0];
         assert_eq!((figure.samples, figure.mean.value, figure.quantiles[0].value), (0, None, None));
         assert!(Statistics::default().to_string().contains("first detection"));

@@ -25,7 +25,7 @@ pub(crate) fn own(usual: u64, taken: &[u64]) -> u64 {
 pub(crate) type Parts<'s> = Vec<(u64, &'s mut Option<u64>)>;
 
 /// Makes default streams explicit, so that changes to other parts cannot move them.
-pub(crate) fn tell(parts: Parts<'_>) {
+pub(crate) fn make_explicit(parts: Parts<'_>) {
     let mut taken = Vec::new();
     for (usual, stream) in parts {
         taken.push(*stream.get_or_insert_with(|| own(usual, &taken)));

@@ -27,7 +27,7 @@ impl Ties {
     }
 
     /// The rank of the next event of this cause.
-    pub(crate) fn place(&mut self, cause: Cause) -> u64 {
+    pub(crate) fn rank(&mut self, cause: Cause) -> u64 {
         let caused = self.caused.entry(cause).or_default();
         *caused += 1;
         let (kind, number) = match cause {
@@ -45,14 +45,14 @@ mod tests {
     use crate::rng::Purpose;
 
     #[test]
-    fn places_follow_from_the_cause_alone() {
+    fn ranks_follow_from_the_cause_alone() {
         let mut alone = Ties::new(SeededRng::of(1, Purpose::Ties, 0));
         let mut beside = alone.clone();
         let (host, fault) = (Cause::Host(3), Cause::Fault(3));
         for _ in 0..100 {
-            beside.place(fault);
-            assert_eq!(alone.place(host), beside.place(host));
+            beside.rank(fault);
+            assert_eq!(alone.rank(host), beside.rank(host));
         }
-        assert_ne!(alone.place(host), alone.place(host));
+        assert_ne!(alone.rank(host), alone.rank(host));
     }
 }

@@ -118,9 +118,10 @@ impl<R> Carrier<'_, R> {
         let within = |held: &DelayedDatagram| {
             core.is_none_or(|core| core.contains(&held.from) && core.contains(&held.to))
         };
-        let (free, kept): (Vec<DelayedDatagram>, Vec<DelayedDatagram>) = held.into_iter().partition(within);
-        if !kept.is_empty() {
-            self.traffic.held.insert(condition, kept);
+        let (free, remaining): (Vec<DelayedDatagram>, Vec<DelayedDatagram>) =
+            held.into_iter().partition(within);
+        if !remaining.is_empty() {
+            self.traffic.held.insert(condition, remaining);
         }
         let (mut last, mut losses) = (BTreeMap::new(), Vec::new());
         for datagram in free {
@@ -166,9 +167,9 @@ impl<R> Carrier<'_, R> {
     pub(crate) fn stream_action(&mut self, host: HostId, name: StreamName, action: StreamAction) {
         match action {
             StreamAction::Connect { to } => self.connect(host, name, to),
-            StreamAction::Send(bytes) => self.say(host, name, Part::Data(bytes)),
+            StreamAction::Send(bytes) => self.send_part(host, name, Part::Data(bytes)),
             StreamAction::Close => {
-                self.say(host, name, Part::End);
+                self.send_part(host, name, Part::End);
                 self.hosts[host].streams.remove(&name);
             }
             // The core knows no other action.
@@ -191,7 +192,7 @@ impl<R> Carrier<'_, R> {
         self.push_part(connection, 0, Part::Open);
     }
 
-    fn say(&mut self, host: HostId, name: StreamName, part: Part) {
+    fn send_part(&mut self, host: HostId, name: StreamName, part: Part) {
         if let Some(&(connection, side)) = self.hosts[host].streams.get(&name) {
             self.push_part(connection, side, part);
         }
@@ -305,11 +306,11 @@ impl<R> Carrier<'_, R> {
         if over {
             self.traffic.connections.close(connection);
         }
-        Some((host, HostInput::Stream { name: name?, event: self.as_heard(peer, part)? }))
+        Some((host, HostInput::Stream { name: name?, event: self.to_input(peer, part)? }))
     }
 
     /// The node's input for this segment from `peer`.
-    fn as_heard(&self, peer: HostId, part: Part) -> Option<StreamInput> {
+    fn to_input(&self, peer: HostId, part: Part) -> Option<StreamInput> {
         let addr = self.hosts[peer].config.advertise;
         Some(match part {
             Part::Open => return None,
@@ -349,9 +350,9 @@ impl<R> Carrier<'_, R> {
     }
 
     /// Drops the streams of an ended process, with a reset by its kernel or silently.
-    pub(crate) fn drop_streams(&mut self, host: HostId, tell: bool) {
+    pub(crate) fn drop_streams(&mut self, host: HostId, sends_reset: bool) {
         for (connection, side) in std::mem::take(&mut self.hosts[host].streams).into_values() {
-            if tell {
+            if sends_reset {
                 self.push_part(connection, side, Part::Reset);
             } else {
                 self.traffic.connections.close(connection);
@@ -365,13 +366,13 @@ impl<R> Carrier<'_, R> {
         let ends = found.ends.clone();
         self.traffic.connections.close(connection);
         let peers = [ends[1].host, ends[0].host];
-        let told = ends.into_iter().zip(peers).filter_map(|(end, peer)| {
+        let inputs = ends.into_iter().zip(peers).filter_map(|(end, peer)| {
             let host = &self.hosts[end.host];
             let current = host.life == end.life && host.node.is_some();
-            let (name, event) = (end.name.filter(|_| current)?, self.as_heard(peer, Part::Reset)?);
+            let (name, event) = (end.name.filter(|_| current)?, self.to_input(peer, Part::Reset)?);
             Some((end.host, HostInput::Stream { name, event }))
         });
-        told.collect()
+        inputs.collect()
     }
 
     /// Dials a host in another's name, sends each part at its time, and ignores the reply.
@@ -393,8 +394,8 @@ fn damaged(payload: &Bytes, damage: Damage) -> Bytes {
         Damage::Cut(at) => payload.slice(..at.min(payload.len())),
         Damage::Flip(bit) => {
             let mut bytes = payload.to_vec();
-            let place = (bit / 8) as usize % bytes.len().max(1);
-            if let Some(byte) = bytes.get_mut(place) {
+            let index = (bit / 8) as usize % bytes.len().max(1);
+            if let Some(byte) = bytes.get_mut(index) {
                 *byte ^= 1 << (bit % 8);
             }
             bytes.into()

@@ -32,7 +32,7 @@ impl WakeSlot {
     }
 
     /// Sets the deadline; returns whether a wake-up must be queued for it.
-    pub(crate) fn want(&mut self, due: Time) -> bool {
+    pub(crate) fn set_deadline(&mut self, due: Time) -> bool {
         self.due = due;
         let sooner = due < self.armed;
         self.armed = self.armed.min(due);
@@ -63,18 +63,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_wake_ups_one_counts_and_it_comes_when_it_is_wanted() {
+    fn only_the_wake_up_at_the_deadline_counts() {
         let at = Time::from_nanos;
         let mut host = WakeSlot::new(crate::address(0));
         assert_eq!(host.wake(at(5)), Wake::Void);
-        assert!(host.want(at(50)));
-        assert!(host.want(at(30)), "sooner");
-        assert!(!host.want(at(80)), "one is queued before that");
+        assert!(host.set_deadline(at(50)));
+        assert!(host.set_deadline(at(30)), "sooner");
+        assert!(!host.set_deadline(at(80)), "one is queued before that");
         assert_eq!(host.wake(at(30)), Wake::Later(at(80)));
         assert_eq!(host.wake(at(50)), Wake::Void);
         assert_eq!(host.wake(at(80)), Wake::Now);
         assert_eq!(host.wake(at(80)), Wake::Void, "once");
-        assert!(host.want(at(90)));
+        assert!(host.set_deadline(at(90)));
         host.disarm();
         assert_eq!(host.wake(at(90)), Wake::Void);
     }

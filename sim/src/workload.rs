@@ -148,7 +148,7 @@ impl Task {
     /// The actions of one repetition of the task, in order.
     pub(crate) fn actions<R>(
         &self,
-        turn: u32,
+        repetition: u32,
         selector: &Selector<'_, R>,
         mut draw: SeededRng,
     ) -> Vec<Action> {
@@ -159,7 +159,7 @@ impl Task {
         match self {
             Self::Event { members, name, bytes } => each(selector.running(members, draw), |host| {
                 // Each payload is unique.
-                let mut payload = format!("{turn}/{host}/{}", selector.now).into_bytes();
+                let mut payload = format!("{repetition}/{host}/{}", selector.now).into_bytes();
                 payload.resize((*bytes).max(payload.len()), b'.');
                 let (name, payload) = (name.clone(), Bytes::from(payload));
                 Action::Command(host, Command::UserEvent { name, payload, coalesce: false })
@@ -177,7 +177,7 @@ impl Task {
                 hosts.map(query).collect()
             }
             Self::Tags { members, key } => each(selector.running(members, draw), |host| {
-                let set = vec![(key.clone(), format!("{turn}-{}", selector.now.as_nanos()))];
+                let set = vec![(key.clone(), format!("{repetition}-{}", selector.now.as_nanos()))];
                 Action::Command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
             }),
             Self::Join { members, via } => {
@@ -186,9 +186,9 @@ impl Task {
             }
             Self::Leave { members } => each(selector.running(members, draw), Action::Leave),
             Self::ForceLeave { members, prune } => {
-                let gone = selector.picked(members, draw);
+                let departed = selector.picked(members, draw);
                 let Some(by) = selector.running(&Pick::All, draw).first().copied() else { return Vec::new() };
-                each(gone, |host| {
+                each(departed, |host| {
                     let node = selector.hosts[host].name().to_owned();
                     Action::Command(by, Command::ForceLeave { node, prune: *prune })
                 })
@@ -203,7 +203,7 @@ impl Task {
             }
             Self::Registry(task) => {
                 let command = |(host, command)| Action::Command(host, Command::Registry(Box::new(command)));
-                task.commands(turn, selector, draw).into_iter().map(command).collect()
+                task.commands(repetition, selector, draw).into_iter().map(command).collect()
             }
         }
     }
@@ -225,7 +225,7 @@ pub(crate) struct Jobs(Vec<Job>);
 /// One repetition of a job.
 pub(crate) struct Occurrence {
     pub(crate) what: Task,
-    pub(crate) turn: u32,
+    pub(crate) repetition: u32,
     pub(crate) draw: SeededRng,
     /// After how long it is done again.
     pub(crate) again: Option<Duration>,
@@ -267,6 +267,6 @@ impl Jobs {
         *done += 1;
         let draw = SeededRng::of(seed, Purpose::Work, *stream).part(u64::from(*done));
         let again = work.every.filter(|_| *done < work.times);
-        Some(Occurrence { what: work.what.clone(), turn: *done, draw, again })
+        Some(Occurrence { what: work.what.clone(), repetition: *done, draw, again })
     }
 }

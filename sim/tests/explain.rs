@@ -22,8 +22,9 @@ fn holds_together(why: &Explanation) {
     assert!(why.steps.iter().rev().map(|step| step.at).is_sorted(), "{why}");
     for (step, cause) in why.steps.iter().zip(&why.steps[1..]) {
         let told = |detail: &String| {
-            let rest =
-                detail.strip_prefix("told by ").or(detail.strip_prefix("learned in a push/pull with "))?;
+            let rest = detail
+                .strip_prefix("received from ")
+                .or(detail.strip_prefix("learned in a push/pull with "))?;
             Some(rest.split([' ', ',']).next()?.to_owned())
         };
         let teller = step.details.iter().find_map(told);
@@ -33,7 +34,10 @@ fn holds_together(why: &Explanation) {
 
 /// Times that news was told in a datagram.
 fn hops(why: &Explanation) -> usize {
-    why.steps.iter().filter(|step| step.details.iter().any(|detail| detail.starts_with("told by "))).count()
+    why.steps
+        .iter()
+        .filter(|step| step.details.iter().any(|detail| detail.starts_with("received from ")))
+        .count()
 }
 
 fn details(why: &Explanation) -> String {
@@ -55,7 +59,7 @@ fn a_crash_is_explained_by_the_probe_that_nobody_answered() {
         for part in [
             format!("ping {accuser} → n3: lost to a process that does not run"),
             format!("stream {accuser} → n3: failed: "),
-            "no answer in time: helpers are asked".into(),
+            "no answer in time: indirect probes start".into(),
             format!("indirect ping {accuser} → "),
             "its suspicion ran out undefended".into(),
             "n3 did not run then".into(),
@@ -142,7 +146,7 @@ fn a_refutation_is_followed_to_the_accusation() {
     let text = "members = 6\ntime = '60s'\n[[fault]]\nat = '5s'\nfor = '4s'\ndo.freeze = { members = [2] }\n";
     let why = why(text, 2, 50, "n0", "n2");
     assert!(why.headline.ends_with("holds n2 alive."), "{why}");
-    let defence = why.steps.iter().find(|step| step.what.contains("defends itself")).expect("a refutation");
+    let defence = why.steps.iter().find(|step| step.what.contains("refutes")).expect("a refutation");
     assert_eq!(defence.member, "n2");
     assert!(details(&why).contains("n2 was frozen then"), "{why}");
 }

@@ -5,15 +5,15 @@ use std::collections::HashMap;
 use regex::Regex;
 use tidings_core::{Command, CommandError, Query, QueryId, Reply, Token};
 
-use super::place::CheckContext;
+use super::context::CheckContext;
 use crate::host::Host;
 use crate::net::HostId;
 use crate::watch::Violation;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Audiences {
-    asking: HashMap<(HostId, Token), Audience>,
-    asked: HashMap<QueryId, Audience>,
+    pending: HashMap<(HostId, Token), Audience>,
+    queries: HashMap<QueryId, Audience>,
 }
 
 /// The members that a query is for: those of these names (empty: any) whose tags all match.
@@ -39,28 +39,28 @@ impl Audiences {
         // The node refuses a query whose expression cannot be compiled.
         let Some(tags) = tags.collect::<Option<Vec<_>>>() else { return };
         if !params.nodes.is_empty() || !tags.is_empty() {
-            self.asking.insert((host, token), Audience { names: params.nodes.clone(), tags });
+            self.pending.insert((host, token), Audience { names: params.nodes.clone(), tags });
         }
     }
 
     pub(super) fn on_reply(&mut self, host: HostId, token: Token, result: &Result<Reply, CommandError>) {
-        let audience = self.asking.remove(&(host, token));
+        let audience = self.pending.remove(&(host, token));
         if let (Some(audience), Ok(Reply::QueryStarted { id, .. })) = (audience, result) {
-            self.asked.insert(*id, audience);
+            self.queries.insert(*id, audience);
         }
     }
 
     /// Checks a query that a host delivers.
     pub(super) fn on_query<R>(
         &self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         query: &Query,
     ) -> Option<Violation> {
-        if self.asked.get(&query.id).is_none_or(|audience| audience.includes(host)) {
+        if self.queries.get(&query.id).is_none_or(|audience| audience.includes(host)) {
             return None;
         }
         let what = format!("it delivers query {}, whose filters exclude it", query.name);
-        place.violation("S4 query", "", what)
+        cx.violation("S4 query", "", what)
     }
 }

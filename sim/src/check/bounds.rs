@@ -43,18 +43,18 @@ pub(super) fn refutation(config: &Config, n: usize) -> Option<Duration> {
 /// L1: time until no member sees a crashed one as alive. It is probed within `2n - 1` periods, stretched by
 /// the worst local health; then the longest suspicion passes, and the update spreads.
 pub(super) fn completeness(config: &Config, n: usize) -> Option<Duration> {
-    let turn = config.probe.interval * config.awareness.max.max(1) * (2 * n as u32 - 1);
+    let cycle = config.probe.interval * config.awareness.max.max(1) * (2 * n as u32 - 1);
     let suspicion = config.suspicion.fixed.unwrap_or_else(|| {
         let scale = config.suspicion.mult * config.suspicion.max_mult.max(1.0);
         config.probe.interval.mul_f64(scale * (n as f64).log10().max(1.0))
     });
-    Some(turn + suspicion + spread(config, n)?)
+    Some(cycle + suspicion + spread(config, n)?)
 }
 
 /// L3: time until members that see each other as dead have reconnected. `log_miss_chance` is the logarithm of
 /// the chance that every reconnect of one round fails.
-pub(super) fn heal(config: &Config, n: usize, luck: f64) -> Option<Duration> {
-    let rounds = (2.0 * (NEVER / luck.min(-1e-9)).ceil()).max(ROUNDS_MIN) + 1.0;
+pub(super) fn heal(config: &Config, n: usize, log_miss_chance: f64) -> Option<Duration> {
+    let rounds = (2.0 * (NEVER / log_miss_chance.min(-1e-9)).ceil()).max(ROUNDS_MIN) + 1.0;
     if rounds > ROUNDS_MAX {
         return None;
     }
@@ -62,7 +62,7 @@ pub(super) fn heal(config: &Config, n: usize, luck: f64) -> Option<Duration> {
 }
 
 /// M15: time until an address conflict is resolved: the vote, and the update that starts it.
-pub(super) fn contest(config: &Config, n: usize) -> Option<Duration> {
+pub(super) fn conflict_vote(config: &Config, n: usize) -> Option<Duration> {
     let decades = (n + 1).checked_ilog10().map_or(1, |log| log + 1);
     let vote = config.gossip.interval * config.queries.timeout_mult * decades;
     Some(2 * vote + spread(config, n)?)
@@ -70,7 +70,7 @@ pub(super) fn contest(config: &Config, n: usize) -> Option<Duration> {
 
 /// M15: time until the winner replaces the loser in all views. The loser is declared dead, its entry blocks
 /// other addresses for a while, and then the winner's update spreads.
-pub(super) fn burial(config: &Config, n: usize) -> Option<Duration> {
+pub(super) fn replacement(config: &Config, n: usize) -> Option<Duration> {
     Some(completeness(config, n)? + config.gossip.to_the_dead + spread(config, n)?)
 }
 

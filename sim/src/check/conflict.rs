@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use tidings_core::{Event, Node, Time};
 
 use super::bounds;
-use super::liveness::is_peace;
-use super::place::CheckContext;
+use super::context::CheckContext;
+use super::liveness::is_fault_free;
 use super::scene::Scene;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -22,7 +22,7 @@ pub(super) struct Conflicts {
     /// The deadline for resolving each conflict.
     due: BTreeMap<String, Time>,
     /// The deadline for the winner to replace the loser in all views.
-    told: BTreeMap<String, Time>,
+    replacement_due: BTreeMap<String, Time>,
 }
 
 impl Conflicts {
@@ -31,48 +31,48 @@ impl Conflicts {
         scene: &mut Scene<'_, R>,
         observed: &Observation<'_>,
     ) -> Option<Violation> {
-        let Scene { world, place, .. } = *scene;
+        let Scene { world, cx, .. } = *scene;
         match observed {
             Observation::Fault { .. } => *self = Conflicts::default(),
             // A process that starts with the name begins a new conflict.
             Observation::Started => {
-                self.due.remove(place.name);
-                self.told.remove(place.name);
+                self.due.remove(cx.name);
+                self.replacement_due.remove(cx.name);
             }
             Observation::Output(tidings_core::Output::Event(event)) => {
-                return self.on_event(world, place, event);
+                return self.on_event(world, cx, event);
             }
             _ => {}
         }
         if let Some(name) = take_due(&mut self.due, world.now()) {
-            let config = world.host(place.host).config();
-            if let Some(bound) = bounds::burial(config, world.hosts().len()) {
-                self.told.insert(name.clone(), world.now() + bound);
+            let config = world.host(cx.host).config();
+            if let Some(bound) = bounds::replacement(config, world.hosts().len()) {
+                self.replacement_due.insert(name.clone(), world.now() + bound);
             }
-            return at_most_one(world, place, &name);
+            return at_most_one(world, cx, &name);
         }
-        let name = take_due(&mut self.told, world.now())?;
-        let lied = scene.lies.concern(scene.names.id(&name));
-        if lied { None } else { held_there(world, place, &name) }
+        let name = take_due(&mut self.replacement_due, world.now())?;
+        let is_tainted = scene.tainted.concern(scene.names.id(&name));
+        if is_tainted { None } else { held_there(world, cx, &name) }
     }
 
     fn on_event<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         event: &Event,
     ) -> Option<Violation> {
         match event {
             Event::Conflict { existing, .. } => {
-                let config = world.host(place.host).config();
+                let config = world.host(cx.host).config();
                 // A member that merely restarted at another address waits until its old entry is dead and
                 // forgotten. That is no conflict.
                 if running(world, existing.name()).count() < 2 {
                     return None;
                 }
                 let votes = world.hosts().iter().all(|host| host.config().members.resolve_conflicts);
-                let bound = bounds::contest(config, world.hosts().len());
-                if let (true, Some(bound)) = (votes && is_peace(world, config), bound) {
+                let bound = bounds::conflict_vote(config, world.hosts().len());
+                if let (true, Some(bound)) = (votes && is_fault_free(world, config), bound) {
                     self.due.entry(existing.name().to_owned()).or_insert(world.now() + bound);
                 }
                 None
@@ -82,7 +82,7 @@ impl Conflicts {
                     return None;
                 }
                 let what = format!("it gives its name up with {matching} of {responses} votes");
-                place.violation(NAME, place.name, what)
+                cx.violation(NAME, cx.name, what)
             }
             _ => None,
         }
@@ -108,20 +108,20 @@ fn running<'w, R: Rider>(world: &'w World<R>, name: &'w str) -> impl Iterator<It
 }
 
 /// M15 after the vote: at most one process has the name.
-fn at_most_one<R: Rider>(world: &World<R>, place: CheckContext<'_>, name: &str) -> Option<Violation> {
+fn at_most_one<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> Option<Violation> {
     let mut left = running(world, name).map(|host| world.host(host).addr());
     let (one, other) = (left.next()?, left.next()?);
-    place.violation(NAME, name, format!("it runs at {one} and at {other}"))
+    cx.violation(NAME, name, format!("it runs at {one} and at {other}"))
 }
 
 /// M15 later: every view with the name has the winner's address. A forged packet may have claimed an address
 /// that no host had.
-fn held_there<R: Rider>(world: &World<R>, place: CheckContext<'_>, name: &str) -> Option<Violation> {
+fn held_there<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> Option<Violation> {
     let winner = world.host(running(world, name).next()?).addr();
     let elsewhere = world.hosts().iter().find(|host| {
         let held = host.node().and_then(|node| node.members().get(name).map(|member| member.addr()));
         held.is_some_and(|held| held != winner)
     })?;
     let what = format!("it is left at {winner}, and {} holds it elsewhere", elsewhere.name());
-    place.violation(NAME, name, what)
+    cx.violation(NAME, name, what)
 }

@@ -8,8 +8,8 @@ use tidings_core::wire::frame::{Side, StreamMessage};
 use tidings_core::{State, StreamEvent, StreamId};
 
 use super::claim::{Claim, Update};
+use super::context::CheckContext;
 use super::names::Names;
-use super::place::CheckContext;
 use crate::decode::StreamDecoder;
 use crate::host::Host;
 use crate::net::HostId;
@@ -28,31 +28,31 @@ impl Exchanges {
     pub(super) fn opened<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         id: StreamId,
         side: Side,
         peer: SocketAddr,
     ) {
         // A dialled stream comes from a port of its own.
-        let own = world.host(place.host).addr();
+        let own = world.host(cx.host).addr();
         let there = world.net().addresses.get(&SocketAddr::new(peer.ip(), own.port()));
         let node = there.and_then(|host| world.host(*host).node());
-        let held = node.and_then(|node| node.members().get(place.name));
+        let held = node.and_then(|node| node.members().get(cx.name));
         if held.is_some_and(|held| held.state() != State::Alive && held.addr() == own) {
-            self.streams.insert((place.host, id), StreamDecoder::new(side));
+            self.streams.insert((cx.host, id), StreamDecoder::new(side));
         }
     }
 
     /// What a host is about to read about itself in the peer's state.
     pub(super) fn on_event<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         names: &mut Names,
         id: StreamId,
         event: &StreamEvent<'_>,
     ) -> Option<Arc<[Claim]>> {
-        let stream = (place.host, id);
+        let stream = (cx.host, id);
         let StreamEvent::Data(bytes) = event else {
             if matches!(event, StreamEvent::Closed | StreamEvent::Failed(_)) {
                 self.streams.remove(&stream);
@@ -62,9 +62,9 @@ impl Exchanges {
         let decoder = self.streams.get_mut(&stream)?;
         let frame = decoder.feed(host.config(), bytes)?;
         self.streams.remove(&stream);
-        let frame = frame.ok().filter(|_| !place.has_timers_due(host))?;
+        let frame = frame.ok().filter(|_| !cx.has_timers_due(host))?;
         let Ok(StreamMessage::PushPull(state)) = frame.message() else { return None };
-        let own = state.nodes.flatten().find(|node| node.name == place.name)?;
+        let own = state.nodes.flatten().find(|node| node.name == cx.name)?;
         let update = match own.state {
             State::Alive => return None,
             State::Left => Update::Dead,

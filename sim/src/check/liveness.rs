@@ -22,7 +22,7 @@ type HeldMember = (HostId, Arc<str>);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Liveness {
     due: BTreeMap<(Time, u64), Obligation>,
-    promised: u64,
+    next_id: u64,
     /// The members that each host holds suspect or dead, and since when.
     doubted: BTreeMap<HeldMember, Time>,
     /// When each host's process started.
@@ -39,13 +39,13 @@ pub(super) struct Liveness {
 #[derive(Clone, Debug)]
 struct Obligation {
     made: Time,
-    what: Promised,
+    what: Goal,
 }
 
 #[derive(Clone, Debug)]
-enum Promised {
+enum Goal {
     /// L1: no member that had ended before is held alive.
-    Buried,
+    Detected,
     /// L4: the member is held alive again.
     Refuted { at: HostId, member: Arc<str> },
     /// L3: all members that were held suspect or dead before are held alive again.
@@ -64,10 +64,10 @@ impl Liveness {
         observed: &Observation<'_>,
     ) -> Option<Violation> {
         let due = self.due.first_key_value().is_some_and(|((due, _), _)| *due <= world.now());
-        let found = if due { self.look(world) } else { None };
+        let found = if due { self.check_due(world) } else { None };
         if self.unhealed && world.is_peaceful() && world.net().is_calm() {
             self.unhealed = false;
-            self.must_bury(world);
+            self.must_detect(world);
             self.must_heal(world);
         }
         match observed {
@@ -84,7 +84,7 @@ impl Liveness {
             }
             Observation::Stopped => {
                 self.ended.insert(host, world.now());
-                self.must_bury(world);
+                self.must_detect(world);
                 self.doubted.retain(|(at, _), _| *at != host);
                 self.joining.retain(|(at, _), _| *at != host);
             }
@@ -103,9 +103,9 @@ impl Liveness {
         found
     }
 
-    fn promise(&mut self, made: Time, due: Time, what: Promised) {
-        self.promised += 1;
-        self.due.insert((due, self.promised), Obligation { made, what });
+    fn require(&mut self, made: Time, due: Time, what: Goal) {
+        self.next_id += 1;
+        self.due.insert((due, self.next_id), Obligation { made, what });
     }
 
     fn on_command(&mut self, host: HostId, token: Token, command: &Command) {
@@ -137,20 +137,20 @@ impl Liveness {
         }
         self.doubted.insert(key, now);
         let n = world.hosts().len();
-        if let (true, Some(bound)) = (is_peace(world, config), bounds::refutation(config, n)) {
-            self.promise(now, now + bound, Promised::Refuted { at, member: member.clone() });
+        if let (true, Some(bound)) = (is_fault_free(world, config), bounds::refutation(config, n)) {
+            self.require(now, now + bound, Goal::Refuted { at, member: member.clone() });
         }
     }
 
     /// Creates the L1 obligation for processes that have ended, now or during faults.
-    fn must_bury<R: Rider>(&mut self, world: &World<R>) {
+    fn must_detect<R: Rider>(&mut self, world: &World<R>) {
         let n = world.hosts().len();
-        if self.ended.is_empty() || !world.hosts().iter().all(|host| is_peace(world, host.config())) {
+        if self.ended.is_empty() || !world.hosts().iter().all(|host| is_fault_free(world, host.config())) {
             return;
         }
         let bounds = world.hosts().iter().map(|host| bounds::completeness(host.config(), n));
         if let Some(slowest) = bounds.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max()) {
-            self.promise(world.now(), world.now() + slowest, Promised::Buried);
+            self.require(world.now(), world.now() + slowest, Goal::Detected);
         }
     }
 
@@ -159,29 +159,29 @@ impl Liveness {
         let now = world.now();
         let Some(first) = world.hosts().first().filter(|_| !self.doubted.is_empty()) else { return };
         let config = first.config();
-        let bound = bounds::heal(config, world.hosts().len(), self.luck(world));
-        if let (true, Some(bound)) = (is_peace(world, config), bound) {
-            self.promise(now, now + bound, Promised::Healed);
+        let bound = bounds::heal(config, world.hosts().len(), self.log_miss_chance(world));
+        if let (true, Some(bound)) = (is_fault_free(world, config), bound) {
+            self.require(now, now + bound, Goal::Healed);
         }
     }
 
     /// The logarithm of the chance that every reconnect of one round fails.
-    fn luck<R: Rider>(&self, world: &World<R>) -> f64 {
+    fn log_miss_chance<R: Rider>(&self, world: &World<R>) -> f64 {
         let mut failed: BTreeMap<HostId, (usize, usize)> = BTreeMap::new();
         for (at, member) in self.doubted.keys() {
             let counts = failed.entry(*at).or_default();
             counts.0 += usize::from(self.reachable(world, *at, member, world.now()).is_some());
             counts.1 += 1;
         }
-        let mut luck = 0.0;
+        let mut log_chance = 0.0;
         for (at, (reachable, all)) in failed {
             let Some(node) = world.host(at).node() else { continue };
             let stats = node.stats();
             let others = (stats.members - stats.failed - stats.left).max(1);
             let share = (all as f64 / others as f64).min(1.0) * reachable as f64 / all as f64;
-            luck += (1.0 - share).ln();
+            log_chance += (1.0 - share).ln();
         }
-        luck
+        log_chance
     }
 
     /// Whether a running, reachable member is suspect or dead in some view.
@@ -191,7 +191,7 @@ impl Liveness {
 
     fn on_joined<R: Rider>(&mut self, world: &World<R>, newcomer: HostId, contacts: &[SocketAddr]) {
         let config = world.host(newcomer).config();
-        if !is_peace(world, config) || self.is_healing(world) {
+        if !is_fault_free(world, config) || self.is_healing(world) {
             return;
         }
         let known: Vec<View> = contacts
@@ -201,7 +201,7 @@ impl Liveness {
             .collect();
         let n = world.hosts().len();
         if let (false, Some(bound)) = (known.is_empty(), bounds::spread(config, n)) {
-            self.promise(world.now(), world.now() + bound, Promised::Joined { newcomer, known });
+            self.require(world.now(), world.now() + bound, Goal::Joined { newcomer, known });
         }
     }
 
@@ -227,20 +227,20 @@ impl Liveness {
         let there = world.host(host);
         let same = there.name() == member && there.addr() == addr;
         let both = self.was_there(here, at, since) && self.was_there(there, host, since);
-        (same && both && speak(here.config(), there.config())).then_some(host)
+        (same && both && are_compatible(here.config(), there.config())).then_some(host)
     }
 
-    fn look<R: Rider>(&mut self, world: &World<R>) -> Option<Violation> {
+    fn check_due<R: Rider>(&mut self, world: &World<R>) -> Option<Violation> {
         while let Some(first) = self.due.first_entry() {
             if first.key().0 > world.now() {
                 return None;
             }
-            let promise = first.remove();
-            let found = match &promise.what {
-                Promised::Buried => self.buried(world, promise.made),
-                Promised::Refuted { at, member } => self.refuted(world, promise.made, *at, member),
-                Promised::Healed => self.healed(world, promise.made),
-                Promised::Joined { newcomer, known } => self.joined(world, promise.made, *newcomer, known),
+            let obligation = first.remove();
+            let found = match &obligation.what {
+                Goal::Detected => self.check_detected(world, obligation.made),
+                Goal::Refuted { at, member } => self.refuted(world, obligation.made, *at, member),
+                Goal::Healed => self.healed(world, obligation.made),
+                Goal::Joined { newcomer, known } => self.joined(world, obligation.made, *newcomer, known),
             };
             if found.is_some() {
                 return found;
@@ -249,24 +249,24 @@ impl Liveness {
         None
     }
 
-    fn buried<R: Rider>(&self, world: &World<R>, made: Time) -> Option<Violation> {
+    fn check_detected<R: Rider>(&self, world: &World<R>, made: Time) -> Option<Violation> {
         let runs = |name: &str| world.hosts().iter().any(|host| host.name() == name && host.node().is_some());
         for (of, since) in self.ended.iter().filter(|(_, since)| **since <= made) {
-            let gone = world.host(*of);
+            let stopped = world.host(*of);
             let holds = |(at, machine): &(HostId, &Host<R>)| {
-                let held = machine.node().and_then(|node| node.members().get(gone.name()));
+                let held = machine.node().and_then(|node| node.members().get(stopped.name()));
                 let alive = held.is_some_and(|held| matches!(held.state(), State::Alive | State::Suspect));
                 alive && self.was_there(machine, *at, made)
             };
             if let Some((at, machine)) = world.hosts().iter().enumerate().find(holds)
-                && !runs(gone.name())
+                && !runs(stopped.name())
             {
                 let what = format!(
                     "{} has not run since {since}, and {} still holds it alive",
-                    gone.name(),
+                    stopped.name(),
                     machine.name()
                 );
-                return violation(world, "L1 completeness", at, gone.name(), what);
+                return violation(world, "L1 completeness", at, stopped.name(), what);
             }
         }
         None
@@ -284,7 +284,7 @@ impl Liveness {
             return None;
         }
         let there = world.host(self.reachable(world, at, member, made)?);
-        if is_contested(world, member, there.addr()) || !is_known(world, world.host(at)) {
+        if has_conflict(world, member, there.addr()) || !is_known(world, world.host(at)) {
             return None;
         }
         let what = format!(
@@ -300,7 +300,7 @@ impl Liveness {
             .map(|(held, _)| held)
             .find(|(at, member)| self.reachable(world, *at, member, made).is_some())?;
         let name = world.host(*at).name();
-        let what = format!("peace since {made}, and {name} still holds {member} dead, which runs");
+        let what = format!("no faults since {made}, and {name} still holds {member} dead, which runs");
         violation(world, "L3 heal", *at, member, what)
     }
 
@@ -347,7 +347,7 @@ impl Liveness {
             if host == newcomer
                 || !was_known
                 || !self.was_there(there, host, made)
-                || !speak(me.config(), there.config())
+                || !are_compatible(me.config(), there.config())
             {
                 continue;
             }
@@ -363,12 +363,12 @@ impl Liveness {
 }
 
 /// Whether no fault is active and messages are fast, so that the bounds hold.
-pub(super) fn is_peace<R: Rider>(world: &World<R>, config: &Config) -> bool {
+pub(super) fn is_fault_free<R: Rider>(world: &World<R>, config: &Config) -> bool {
     world.is_peaceful() && world.net().is_calm() && bounds::is_prompt(world.net(), config)
 }
 
 /// Whether some view has this name at a previous address. Such members do not forward its updates.
-fn is_contested<R: Rider>(world: &World<R>, name: &str, addr: SocketAddr) -> bool {
+fn has_conflict<R: Rider>(world: &World<R>, name: &str, addr: SocketAddr) -> bool {
     let nodes = world.hosts().iter().filter_map(Host::node);
     nodes.into_iter().any(|node| node.members().get(name).is_some_and(|held| held.addr() != addr))
 }
@@ -386,7 +386,7 @@ fn is_known<R: Rider>(world: &World<R>, host: &Host<R>) -> bool {
 }
 
 /// Whether two members understand each other.
-fn speak(a: &Config, b: &Config) -> bool {
+fn are_compatible(a: &Config, b: &Config) -> bool {
     a.security == b.security
 }
 

@@ -7,21 +7,21 @@ use tidings_core::{
 };
 
 use super::claim::Claim;
+use super::context::CheckContext;
 use super::names::{ByName, NameId, Names};
-use super::place::CheckContext;
 use super::scene::Scene;
 use super::suspicion::Suspicion;
-use super::transition::{Turns, is_live};
+use super::transition::{Transitions, is_live};
 use crate::host::Host;
 use crate::rider::Rider;
 use crate::watch::Violation;
-use crate::world::told_tags;
+use crate::world::describe_tags;
 
 /// What members have published about themselves.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Membership {
     /// By the numbers of their names.
-    said: Vec<Issued>,
+    owners: Vec<Issued>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -88,30 +88,30 @@ pub(super) struct HostState {
     live: usize,
     /// It has received a leave command.
     pub(super) leaving: bool,
-    told: Notified,
-    doubts: ByName<Suspicion>,
-    pub(super) turns: Turns,
+    notified: Notified,
+    suspicions: ByName<Suspicion>,
+    pub(super) transitions: Transitions,
 }
 
 impl HostState {
     /// Whether the host suspects this member, and knows that its port was found closed.
     pub(super) fn has_closed_port(&self, member: NameId) -> bool {
-        self.doubts.get(&member).is_some_and(Suspicion::has_closed_port)
+        self.suspicions.get(&member).is_some_and(Suspicion::has_closed_port)
     }
 
     pub(super) fn starting(view: View) -> Self {
-        let told = Notified { start: view.clone(), since: ByName::default() };
-        HostState { live: view.all().live(), view, told, ..HostState::default() }
+        let notified = Notified { start: view.clone(), since: ByName::default() };
+        HostState { live: view.all().live(), view, notified, ..HostState::default() }
     }
 
     /// Stores the view after a step; returns the previous one.
-    pub(super) fn look_at(&mut self, view: View) -> View {
+    pub(super) fn replace_view(&mut self, view: View) -> View {
         self.live = view.all().live();
         std::mem::replace(&mut self.view, view)
     }
 
-    pub(super) fn doubts_any(&self) -> bool {
-        !self.doubts.is_empty()
+    pub(super) fn suspects_any(&self) -> bool {
+        !self.suspicions.is_empty()
     }
 }
 
@@ -119,15 +119,15 @@ impl Membership {
     /// Notes the incarnation and tags that a running host has now.
     pub(super) fn published<R>(&mut self, names: &mut Names, host: &Host<R>) {
         let Some(own) = host.node().and_then(|node| node.members().local()) else { return };
-        let place = names.id(own.name()).place();
-        if self.said.len() <= place {
-            self.said.resize_with(place + 1, Issued::default);
+        let index = names.id(own.name()).index();
+        if self.owners.len() <= index {
+            self.owners.resize_with(index + 1, Issued::default);
         }
-        self.said[place].publish(&own.identity().meta, own.incarnation());
+        self.owners[index].publish(&own.identity().meta, own.incarnation());
     }
 
     /// Notes the same of all hosts that have this name.
-    fn ask<R: Rider>(&mut self, scene: &mut Scene<'_, R>, name: &str) {
+    fn refresh<R: Rider>(&mut self, scene: &mut Scene<'_, R>, name: &str) {
         for host in scene.world.hosts().iter().filter(|host| host.name() == name) {
             self.published(scene.names, host);
         }
@@ -140,26 +140,30 @@ impl Membership {
         id: NameId,
         at_least: Incarnation,
     ) -> Incarnation {
-        let known = |said: &[Issued]| said.get(id.place()).map_or(0, |said| said.highest);
-        if known(&self.said) < at_least {
+        let known = |owners: &[Issued]| owners.get(id.index()).map_or(0, |owners| owners.highest);
+        if known(&self.owners) < at_least {
             let name = scene.names.text(id).to_owned();
-            self.ask(scene, &name);
+            self.refresh(scene, &name);
         }
-        known(&self.said)
+        known(&self.owners)
     }
 
     /// M2: checks a claim that a host sends.
-    pub(super) fn says<R: Rider>(&mut self, scene: &mut Scene<'_, R>, claim: &Claim) -> Option<Violation> {
+    pub(super) fn check_claim<R: Rider>(
+        &mut self,
+        scene: &mut Scene<'_, R>,
+        claim: &Claim,
+    ) -> Option<Violation> {
         let Claim { member, incarnation, .. } = *claim;
-        if scene.lies.concern(member) {
+        if scene.tainted.concern(member) {
             return None;
         }
         let issued = self.issued(scene, member, incarnation);
         if incarnation <= issued {
             return None;
         }
-        let what = format!("says incarnation {incarnation}, {issued} is the highest issued");
-        scene.place.violation("M2 owner-only incarnation", scene.names.text(member), what)
+        let what = format!("claims incarnation {incarnation}, {issued} is the highest issued");
+        scene.cx.violation("M2 owner-only incarnation", scene.names.text(member), what)
     }
 
     /// A host's view of a member has changed.
@@ -170,48 +174,44 @@ impl Membership {
         old: Option<&Member>,
         new: Option<&Member>,
     ) -> Option<Violation> {
-        let Scene { world, place, .. } = *scene;
+        let Scene { world, cx, .. } = *scene;
         let Some(new) = new else {
             let old = old?;
-            seen.told
+            seen.notified
                 .since
                 .insert(scene.names.id(old.name()), (Status::None, old.addr(), bytes::Bytes::new()));
             return None;
         };
         let name = new.name();
         let id = scene.names.id(name);
-        if name == place.name {
-            self.published(scene.names, &world.hosts()[place.host]);
+        if name == cx.name {
+            self.published(scene.names, &world.hosts()[cx.host]);
             if !seen.leaving && new.state() != State::Alive {
-                return place.violation(
-                    "M6 self is alive",
-                    name,
-                    format!("it holds itself {:?}", new.state()),
-                );
+                return cx.violation("M6 self is alive", name, format!("it holds itself {:?}", new.state()));
             }
         }
         // The entry that SWIM compared the update with; it has none of a forgotten member.
         let mut held = old;
         if let Some(old) = old {
-            let turns = &mut seen.turns;
-            if let Some(found) = turns.step(place, world.host(place.host), id, old, new) {
+            let transitions = &mut seen.transitions;
+            if let Some(found) = transitions.step(cx, world.host(cx.host), id, old, new) {
                 return Some(found);
             }
-            held = held.filter(|old| old.state() != State::Forgotten && !turns.has_forgotten(name));
+            held = held.filter(|old| old.state() != State::Forgotten && !transitions.has_forgotten(name));
         }
-        if !scene.lies.concern(id) {
+        if !scene.tainted.concern(id) {
             // This also covers streams, which are not decoded.
             let issued = self.issued(scene, id, new.incarnation());
             if new.incarnation() > issued {
                 let what = format!("holds incarnation {}, {issued} is the highest issued", new.incarnation());
-                return place.violation("M2 owner-only incarnation", name, what);
+                return cx.violation("M2 owner-only incarnation", name, what);
             }
             let found = self.tags(scene, id, held, new);
             if found.is_some() {
                 return found;
             }
         }
-        told_as_held(place, seen, id, new)
+        check_events_match(cx, seen, id, new)
     }
 
     /// S7: tags change only with a rising incarnation, to tags that the member published at an incarnation in
@@ -235,42 +235,42 @@ impl Membership {
         let held = held.filter(|held| held.addr() == new.addr());
         let (risen, to) = (held.map_or(0, |held| held.incarnation().saturating_add(1)), new.incarnation());
         let from = if new.state() == State::Alive { risen.max(to) } else { risen };
-        let published = |said: &[Issued]| {
-            let said = said.get(id.place());
-            from <= to && said.is_some_and(|said| said.has_published(meta, from, to))
+        let published = |owners: &[Issued]| {
+            let owners = owners.get(id.index());
+            from <= to && owners.is_some_and(|owners| owners.has_published(meta, from, to))
         };
-        if published(&self.said) {
+        if published(&self.owners) {
             return None;
         }
-        self.ask(scene, new.name());
-        if published(&self.said) {
+        self.refresh(scene, new.name());
+        if published(&self.owners) {
             return None;
         }
-        let what = format!("it holds {} out of order", told_tags(&new.tags()));
-        scene.place.violation("S7 tags", new.name(), what)
+        let what = format!("it holds {} out of order", describe_tags(&new.tags()));
+        scene.cx.violation("S7 tags", new.name(), what)
     }
 }
 
 const EVENTS: &str = "M16 events match state";
 
 /// M16: once all events are delivered, they match the view.
-fn told_as_held(place: CheckContext<'_>, seen: &HostState, id: NameId, new: &Member) -> Option<Violation> {
+fn check_events_match(cx: CheckContext<'_>, seen: &HostState, id: NameId, new: &Member) -> Option<Violation> {
     let name = new.name();
-    let told = seen.told.get(id, name);
+    let notified = seen.notified.get(id, name);
     let held = match new.status() {
         Status::Leaving => Status::Alive,
         other => other,
     };
-    if told != held {
-        return place.violation(EVENTS, name, format!("held {held}, told {told}"));
+    if notified != held {
+        return cx.violation(EVENTS, name, format!("held {held}, delivered {notified}"));
     }
     if held == Status::Alive
-        && seen.told.identity(id, name).map(|(_, tags)| tags) != Some(&new.identity().meta)
+        && seen.notified.identity(id, name).map(|(_, tags)| tags) != Some(&new.identity().meta)
     {
-        return place.violation(
+        return cx.violation(
             EVENTS,
             name,
-            format!("its tags were not told: it has {}", told_tags(&new.tags())),
+            format!("its tags were not delivered: it has {}", describe_tags(&new.tags())),
         );
     }
     None
@@ -278,17 +278,17 @@ fn told_as_held(place: CheckContext<'_>, seen: &HostState, id: NameId, new: &Mem
 
 /// M16: each event is a change.
 pub(super) fn on_event(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     names: &mut Names,
     seen: &mut HostState,
     event: &Event,
 ) -> Option<Violation> {
-    let Event::Members(news) = event else { return None };
-    for member in &news.members {
+    let Event::Members(member_event) = event else { return None };
+    for member in &member_event.members {
         let name = member.name();
         let id = names.id(name);
-        let before = seen.told.get(id, name);
-        let after = match news.kind {
+        let before = seen.notified.get(id, name);
+        let after = match member_event.kind {
             MemberEventKind::Join => Status::Alive,
             MemberEventKind::Leave => Status::Left,
             MemberEventKind::Failed => Status::Failed,
@@ -296,42 +296,43 @@ pub(super) fn on_event(
             MemberEventKind::Reap => Status::None,
         };
         // A node that starts alone delivers its own join, before or after the checker is attached.
-        let itself = name == place.name && !seen.told.since.contains_key(&id);
-        let change = before != after || news.kind == MemberEventKind::Update || itself;
-        if !change || news.kind != MemberEventKind::Join && before == Status::None {
-            let what = format!("{} of a member that was {before}", news.kind);
-            return place.violation(EVENTS, name, what);
+        let itself = name == cx.name && !seen.notified.since.contains_key(&id);
+        let change = before != after || member_event.kind == MemberEventKind::Update || itself;
+        if !change || member_event.kind != MemberEventKind::Join && before == Status::None {
+            let what = format!("{} of a member that was {before}", member_event.kind);
+            return cx.violation(EVENTS, name, what);
         }
         let tags = &member.identity().meta;
-        if news.kind == MemberEventKind::Update && seen.told.identity(id, name) == Some((member.addr(), tags))
+        if member_event.kind == MemberEventKind::Update
+            && seen.notified.identity(id, name) == Some((member.addr(), tags))
         {
-            return place.violation(
+            return cx.violation(
                 EVENTS,
                 name,
-                format!("an update to the address and tags it had: it has {}", told_tags(&member.tags())),
+                format!("an update to the address and tags it had: it has {}", describe_tags(&member.tags())),
             );
         }
-        seen.told.since.insert(id, (after, member.addr(), tags.clone()));
+        seen.notified.since.insert(id, (after, member.addr(), tags.clone()));
     }
     None
 }
 
 /// M3, M7 and M12: checks a traced decision.
 pub(super) fn on_trace<R>(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
     seen: &mut HostState,
     trace: &Trace,
 ) -> Option<Violation> {
-    seen.turns.on_decision(place, host, names, &trace.decision);
+    seen.transitions.on_decision(cx, host, names, &trace.decision);
     match &trace.decision {
         Decision::State { member, before, after, .. } => {
             seen.live += usize::from(is_live(*after));
             seen.live -= usize::from(before.is_some_and(is_live));
             if let (Some(State::Left), State::Suspect | State::Dead) = (before, after) {
                 let what = format!("a member that left is now {after:?}");
-                return place.violation("M5 left stays left", member, what);
+                return cx.violation("M5 left stays left", member, what);
             }
             let legal = match (before, after) {
                 (None | Some(State::Forgotten), after) => *after == State::Alive,
@@ -343,30 +344,30 @@ pub(super) fn on_trace<R>(
             };
             if !legal {
                 let what = format!("from {before:?} to {after:?}");
-                return place.violation("M3 precedence", member, what);
+                return cx.violation("M3 precedence", member, what);
             }
-            let doubt = seen.doubts.remove(&names.id(member));
+            let doubt = seen.suspicions.remove(&names.id(member));
             if let (Some(doubt), State::Dead, Cause::Timer) = (doubt, after, &trace.cause) {
-                return doubt.on_timeout(place, host, member);
+                return doubt.on_timeout(cx, host, member);
             }
             None
         }
         Decision::Suspicion { member, from, confirmations, remaining } => {
             let (id, from_id) = (names.id(member), names.id(from));
-            if let Some(doubt) = seen.doubts.get_mut(&id) {
-                return doubt.on_confirmed(place, member, from_id, from, *confirmations, *remaining);
+            if let Some(doubt) = seen.suspicions.get_mut(&id) {
+                return doubt.on_confirmed(cx, member, from_id, from, *confirmations, *remaining);
             }
             // The view may have changed within the step.
             let is_fast = seen.view.has_fast_detection() || host.node()?.members().has_fast_detection();
-            seen.doubts.insert(id, Suspicion::new(place.local, seen.live, is_fast, from_id, *remaining));
+            seen.suspicions.insert(id, Suspicion::new(cx.local, seen.live, is_fast, from_id, *remaining));
             None
         }
         Decision::PortClosed { member, .. } => {
-            seen.doubts.get_mut(&names.id(member))?.on_port_closed(place.local);
+            seen.suspicions.get_mut(&names.id(member))?.on_port_closed(cx.local);
             None
         }
         Decision::SuspicionExtended { member, remaining } => {
-            seen.doubts.get_mut(&names.id(member))?.on_extended(place.local + *remaining);
+            seen.suspicions.get_mut(&names.id(member))?.on_extended(cx.local + *remaining);
             None
         }
         Decision::Awareness { after, .. } => {
@@ -374,7 +375,7 @@ pub(super) fn on_trace<R>(
             if *after < most {
                 return None;
             }
-            place.violation("M12 LHM bounds", "", format!("health score {after} of {most}"))
+            cx.violation("M12 LHM bounds", "", format!("health score {after} of {most}"))
         }
         _ => None,
     }

@@ -2,7 +2,7 @@
 
 use tidings_core::{Input, ResourceUsage};
 
-use super::place::CheckContext;
+use super::context::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
@@ -10,7 +10,7 @@ use crate::watch::Violation;
 /// datagrams fill drain with time, so checking at time-outs is enough.
 #[inline]
 pub(super) fn bounded<R>(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     host: &Host<R>,
     filled: &mut bool,
     input: &Input<'_>,
@@ -18,16 +18,16 @@ pub(super) fn bounded<R>(
     if matches!(input, Input::Datagram { .. }) || !std::mem::take(filled) {
         return None;
     }
-    over(place, host.node()?.holdings())
+    over(cx, host.node()?.holdings())
 }
 
 /// Reports the first resource over its limit.
 pub(super) fn over(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     mut holdings: impl Iterator<Item = ResourceUsage>,
 ) -> Option<Violation> {
     let found = holdings.find(ResourceUsage::is_over)?;
-    place.violation("L7 bounded memory", "", found.to_string())
+    cx.violation("L7 bounded memory", "", found.to_string())
 }
 
 #[cfg(test)]
@@ -39,10 +39,10 @@ mod tests {
     #[test]
     fn what_is_more_than_allowed_is_found() {
         let name = &"n0".to_owned();
-        let place = CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host: 0 };
+        let cx = CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host: 0 };
         let holding = |held| ResourceUsage { what: "event queue", held, most: 10 };
-        assert_eq!(over(place, [holding(0), holding(10)].into_iter()), None);
-        let found = over(place, [holding(10), holding(11)].into_iter()).unwrap();
+        assert_eq!(over(cx, [holding(0), holding(10)].into_iter()), None);
+        let found = over(cx, [holding(10), holding(11)].into_iter()).unwrap();
         assert_eq!((&*found.invariant, &*found.what), ("L7 bounded memory", "event queue: 11 of at most 10"));
     }
 }

@@ -67,33 +67,33 @@ mod audience;
 mod bounds;
 mod claim;
 mod conflict;
+mod context;
 mod exchanges;
-mod heard;
-mod lies;
+mod expiring_map;
 mod liveness;
 mod membership;
 mod memory;
 mod nacks;
 mod names;
 mod packets;
-mod peaks;
-mod place;
 mod probes;
 pub(crate) mod quiescence;
-mod recent;
+mod received;
 mod registry;
 mod rings;
 mod routine;
 mod scene;
 mod serf;
+mod sliding_max;
 mod suspicion;
+mod tainted;
 mod transition;
 mod updates;
 
 use tidings_core::wire::frame::Side;
 use tidings_core::{Command, Decision, Event, Input, Output, State, StreamAction, StreamEvent, Trace, View};
 
-use self::place::CheckContext;
+use self::context::CheckContext;
 use self::scene::Scene;
 use crate::host::Host;
 use crate::net::HostId;
@@ -118,7 +118,7 @@ pub struct Checks {
     conflicts: conflict::Conflicts,
     audiences: audience::Audiences,
     exchanges: exchanges::Exchanges,
-    lies: lies::TaintedMembers,
+    tainted: tainted::TaintedMembers,
     /// Violations of other invariants are ignored.
     only: Option<&'static str>,
 }
@@ -148,69 +148,69 @@ impl Checks {
     }
 
     /// Checks the changes of a host's view since the last check.
-    fn look_at_view<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>) -> Option<Violation> {
-        let host = &world.hosts()[place.host];
+    fn check_view<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
+        let host = &world.hosts()[cx.host];
         let node = host.node()?;
-        let seen = &mut self.hosts[place.host];
+        let seen = &mut self.hosts[cx.host];
         if node.shows(&seen.membership.view) {
             return None;
         }
         let view = node.view();
-        let before = seen.membership.look_at(view.clone());
+        let before = seen.membership.replace_view(view.clone());
         seen.probes.known(view.all().len());
         let mut changed = Vec::new();
         before.all().diff(view.all(), |old, new| changed.push((old.cloned(), new.cloned())));
-        let scene = &mut Scene { world, place, names: &mut self.names, lies: &mut self.lies };
+        let scene = &mut Scene { world, cx, names: &mut self.names, tainted: &mut self.tainted };
         for (old, new) in changed {
             let found = self.membership.changed(scene, &mut seen.membership, old.as_ref(), new.as_ref());
             if found.is_some() {
                 return found;
             }
         }
-        seen.membership.turns.looked();
+        seen.membership.transitions.reset();
         None
     }
 
     /// Checks the effects of a host's last input.
-    fn last_step<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>) -> Option<Violation> {
-        let host = world.host(place.host);
+    fn last_step<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>) -> Option<Violation> {
+        let host = world.host(cx.host);
         let Checks { hosts, names, packets, .. } = self;
-        let seen = &mut hosts[place.host];
-        if let Some(claims) = seen.packets.heard.take()
-            && let Some(found) = heard::ignored(place, host, names, &seen.membership.turns, &claims)
+        let seen = &mut hosts[cx.host];
+        if let Some(claims) = seen.packets.received.take()
+            && let Some(found) = received::ignored(cx, host, names, &seen.membership.transitions, &claims)
         {
             return Some(found);
         }
         seen.probes.rest(host.node()?);
-        let overdue = packets.nacks.overdue(place, host, &mut seen.packets.owed);
-        overdue.or_else(|| self.look_at_view(world, place))
+        let overdue = packets.nacks.overdue(cx, host, &mut seen.packets.pending_nacks);
+        overdue.or_else(|| self.check_view(world, cx))
     }
 
     /// Records the input that a host is about to handle.
-    fn next_step<R: Rider>(&mut self, world: &World<R>, place: CheckContext<'_>, input: &Input<'_>) {
-        let Checks { hosts, names, packets, audiences, exchanges, lies, .. } = self;
-        let seen = &mut hosts[place.host];
+    fn next_step<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>, input: &Input<'_>) {
+        let Checks { hosts, names, packets, audiences, exchanges, tainted, .. } = self;
+        let seen = &mut hosts[cx.host];
         match input {
             Input::Datagram { from, payload } => {
                 packets.on_arrival(
-                    &mut Scene { world, place, names, lies },
+                    &mut Scene { world, cx, names, tainted },
                     &mut seen.packets,
                     *from,
                     payload,
                 );
                 if seen.membership.leaving {
-                    seen.packets.heard = None;
+                    seen.packets.received = None;
                 }
             }
             Input::Stream { id, event: StreamEvent::Accepted { from } } => {
-                exchanges.opened(world, place, *id, Side::Accepted, *from);
+                exchanges.opened(world, cx, *id, Side::Accepted, *from);
             }
             Input::Stream { id, event } if !seen.membership.leaving => {
-                seen.packets.heard = exchanges.on_event(place, world.host(place.host), names, *id, event);
+                seen.packets.received = exchanges.on_event(cx, world.host(cx.host), names, *id, event);
             }
             Input::Command { token, command } => {
                 seen.membership.leaving |= matches!(command, Command::Leave);
-                audiences.on_command(place.host, *token, command);
+                audiences.on_command(cx.host, *token, command);
             }
             _ => {}
         }
@@ -219,24 +219,24 @@ impl Checks {
     fn on_trace<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         trace: &Trace,
     ) -> Option<Violation> {
-        let host = &world.hosts()[place.host];
-        let (seen, names) = (&mut self.hosts[place.host], &mut self.names);
+        let host = &world.hosts()[cx.host];
+        let (seen, names) = (&mut self.hosts[cx.host], &mut self.names);
         seen.packets.updates.on_trace(names, trace);
         if let Decision::Forgotten { member }
         | Decision::State {
             member, before: Some(State::Dead | State::Left), after: State::Alive, ..
         } = &trace.decision
         {
-            self.packets.rings.count_anew(place.world_time, place.host, member);
+            self.packets.rings.reset_counts(cx.world_time, cx.host, member);
         }
         if let Decision::State { member, after: State::Dead | State::Left, .. } = &trace.decision {
-            self.packets.rings.on_parted(world, place.host, member);
+            self.packets.rings.on_departed(world, cx.host, member);
         }
-        let found = membership::on_trace(place, host, names, &mut seen.membership, trace);
-        found.or_else(|| probes::on_trace(place, host, names, &mut seen.probes, &seen.membership, trace))
+        let found = membership::on_trace(cx, host, names, &mut seen.membership, trace);
+        found.or_else(|| probes::on_trace(cx, host, names, &mut seen.probes, &seen.membership, trace))
     }
 
     /// Updates a host's activity flags after a check.
@@ -246,22 +246,22 @@ impl Checks {
         if let Observation::Output(Output::Trace(trace)) = observed
             && routine::is_probe(&trace.decision)
         {
-            busy.doubts |= seen.probes.buddy.is_some();
+            busy.suspicions |= seen.probes.buddy.is_some();
             return;
         }
-        busy.doubts = seen.membership.doubts_any() || seen.probes.buddy.is_some();
-        busy.helps = !seen.packets.owed.is_empty();
+        busy.suspicions = seen.membership.suspects_any() || seen.probes.buddy.is_some();
+        busy.helps = !seen.packets.pending_nacks.is_empty();
         if !routine::is_routine(observed) {
-            busy.news = true;
+            busy.is_dirty = true;
         } else if let Observation::Input(_) = observed {
-            busy.news = false;
+            busy.is_dirty = false;
         }
         if let Observation::Started = observed {
             busy.registry = world.host(host).config().registry.enabled;
         }
     }
 
-    fn look<R: Rider>(
+    fn observe<R: Rider>(
         &mut self,
         world: &World<R>,
         host: HostId,
@@ -274,12 +274,12 @@ impl Checks {
         }
         let local = machine.clock().local(world.now());
         let name = &machine.config().name;
-        let place = CheckContext { world_time: world.now(), local, name, host };
+        let cx = CheckContext { world_time: world.now(), local, name, host };
         if let Observation::Output(Output::Trace(trace)) = observed
             && routine::is_probe(&trace.decision)
         {
             let PerHost { probes, membership, .. } = &mut self.hosts[host];
-            return probes::on_trace(place, machine, &mut self.names, probes, membership, trace);
+            return probes::on_trace(cx, machine, &mut self.names, probes, membership, trace);
         }
         if let Some(found) = self.liveness.see(world, host, observed) {
             return Some(found);
@@ -287,14 +287,14 @@ impl Checks {
         if let Some(found) = self.packets.rings.overdue(world) {
             return Some(found);
         }
-        let Checks { registry, liveness, conflicts, names, lies, .. } = self;
+        let Checks { registry, liveness, conflicts, names, tainted, .. } = self;
         if (self.busy[host].registry || matches!(observed, Observation::Started | Observation::Fault { .. }))
             && let Some(found) =
-                registry.see(world, place, observed, lies.concern_serf(), || liveness.is_healing(world))
+                registry.see(world, cx, observed, tainted.concern_serf(), || liveness.is_healing(world))
         {
             return Some(found);
         }
-        if let Some(found) = conflicts.see(&mut Scene { world, place, names, lies }, observed) {
+        if let Some(found) = conflicts.see(&mut Scene { world, cx, names, tainted }, observed) {
             return Some(found);
         }
         match observed {
@@ -302,33 +302,33 @@ impl Checks {
                 let view = machine.node()?.view();
                 self.hosts[host] = PerHost::start(view);
                 self.membership.published(&mut self.names, machine);
-                self.packets.sent.started(place, machine);
+                self.packets.sent.started(cx, machine);
                 self.packets.rings.on_started(world.now(), host);
-                serf::started(place, machine, &mut self.hosts[host].serf)
+                serf::started(cx, machine, &mut self.hosts[host].serf)
             }
             Observation::Stopped => {
                 self.membership.published(&mut self.names, machine);
                 None
             }
             Observation::Fault { .. } => {
-                self.lies.on_fault(world);
+                self.tainted.on_fault(world);
                 self.packets.rings.on_fault(world.now());
                 None
             }
             Observation::Input(input) => {
-                let found = self.last_step(world, place);
+                let found = self.last_step(world, cx);
                 if found.is_some() {
                     return found;
                 }
-                self.next_step(world, place, input);
+                self.next_step(world, cx, input);
                 let seen = &mut self.hosts[host];
-                let found = memory::bounded(place, machine, &mut seen.filled, input);
+                let found = memory::bounded(cx, machine, &mut seen.filled, input);
                 seen.filled |= !routine::is_routine(observed);
-                found.or_else(|| self.serf.on_input(place, machine, &mut seen.serf, input))
+                found.or_else(|| self.serf.on_input(cx, machine, &mut seen.serf, input))
             }
             Observation::Output(output) => {
                 self.hosts[host].filled |= !routine::is_routine(observed);
-                self.on_output(world, place, output)
+                self.on_output(world, cx, output)
             }
             Observation::Lost { .. } => None,
         }
@@ -337,38 +337,38 @@ impl Checks {
     fn on_output<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         output: &Output,
     ) -> Option<Violation> {
-        let (machine, host) = (world.host(place.host), place.host);
+        let (machine, host) = (world.host(cx.host), cx.host);
         match output {
-            Output::Trace(trace) => self.on_trace(world, place, trace),
+            Output::Trace(trace) => self.on_trace(world, cx, trace),
             Output::Datagram { to, payload } => {
-                let Checks { packets, membership, hosts, names, lies, .. } = self;
-                let scene = &mut Scene { world, place, names, lies };
+                let Checks { packets, membership, hosts, names, tainted, .. } = self;
+                let scene = &mut Scene { world, cx, names, tainted };
                 packets.on_datagram(scene, &mut hosts[host], membership, *to, payload)
             }
             Output::Stream { id, action: StreamAction::Connect { to } } => {
-                self.exchanges.opened(world, place, *id, Side::Dialled, *to);
+                self.exchanges.opened(world, cx, *id, Side::Dialled, *to);
                 None
             }
             Output::Event(event) => {
-                if let (Event::Query(query), false) = (event, self.lies.concern_queries())
-                    && let Some(found) = self.audiences.on_query(place, machine, query)
+                if let (Event::Query(query), false) = (event, self.tainted.concern_queries())
+                    && let Some(found) = self.audiences.on_query(cx, machine, query)
                 {
                     return Some(found);
                 }
                 let seen = &mut self.hosts[host];
                 if let Event::Refused(_) = event {
-                    seen.packets.heard = None;
-                    seen.packets.owed.refused(place);
+                    seen.packets.received = None;
+                    seen.packets.pending_nacks.refused(cx);
                 }
-                membership::on_event(place, &mut self.names, &mut seen.membership, event)
-                    .or_else(|| self.serf.on_event(place, machine, &mut seen.serf, &self.lies, event))
+                membership::on_event(cx, &mut self.names, &mut seen.membership, event)
+                    .or_else(|| self.serf.on_event(cx, machine, &mut seen.serf, &self.tainted, event))
             }
             Output::Reply { token, result } => {
                 self.audiences.on_reply(host, *token, result);
-                self.serf.on_reply(place, &mut self.hosts[host].serf, *token, result)
+                self.serf.on_reply(cx, &mut self.hosts[host].serf, *token, result)
             }
             _ => None,
         }
@@ -377,10 +377,10 @@ impl Checks {
 
 impl<R: Rider> Watch<R> for Checks {
     fn see(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) -> Option<Violation> {
-        if !self.lies.watch() && self.busy.get(host).is_some_and(|busy| busy.passes_by(observed)) {
+        if !self.tainted.watch() && self.busy.get(host).is_some_and(|busy| busy.can_skip(observed)) {
             return None;
         }
-        let found = self.look(world, host, observed);
+        let found = self.observe(world, host, observed);
         self.note(world, host, observed);
         found.filter(|found| self.only.is_none_or(|only| found.invariant == only))
     }

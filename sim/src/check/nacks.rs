@@ -8,8 +8,8 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::wire::message::Message;
 
-use super::place::CheckContext;
-use super::recent::ExpiringMap;
+use super::context::CheckContext;
+use super::expiring_map::ExpiringMap;
 use crate::decode::Decoder;
 use crate::host::Host;
 use crate::net::HostId;
@@ -39,7 +39,7 @@ struct Help {
     /// When the request first arrived, in local time.
     since: Time,
     /// Requests received (packets may be duplicated), and acks forwarded.
-    asks: u32,
+    received: u32,
     acks: u32,
     nacks: u32,
 }
@@ -54,8 +54,8 @@ impl PendingNacks {
     }
 
     /// Drops the requests that the host has just refused.
-    pub(super) fn refused(&mut self, place: CheckContext<'_>) {
-        self.0.retain(|(since, _)| *since != place.local);
+    pub(super) fn refused(&mut self, cx: CheckContext<'_>) {
+        self.0.retain(|(since, _)| *since != cx.local);
     }
 }
 
@@ -64,92 +64,92 @@ impl Nacks {
     ///
     /// A restarted process numbers its probes from 1 again, while its earlier requests may still be in
     /// flight. So the counts are not reset.
-    pub(super) fn asks<R>(&mut self, place: CheckContext<'_>, host: &Host<R>, seq: u32) {
-        self.requests.put((host.addr(), seq), place.world_time);
+    pub(super) fn on_request<R>(&mut self, cx: CheckContext<'_>, host: &Host<R>, seq: u32) {
+        self.requests.put((host.addr(), seq), cx.world_time);
     }
 
     /// Records the requests in a packet that a host is about to handle.
     pub(super) fn on_arrival<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
-        owed: &mut PendingNacks,
+        pending_nacks: &mut PendingNacks,
         from: SocketAddr,
         payload: &[u8],
     ) {
         let config = host.config();
         let Nacks { decoder, requests, .. } = self;
         decoder.read(config, payload, |message| {
-            let Ok(Message::IndirectPing(asked)) = message else { return };
+            let Ok(Message::IndirectPing(ping)) = message else { return };
             // The helper reads in the packet whom to answer, and the packet may be damaged.
-            let request = (asked.source.socket().unwrap_or(from), asked.seq);
+            let request = (ping.source.socket().unwrap_or(from), ping.seq);
             let Some(helpers) = requests.get_mut(&request) else { return };
-            let fresh = Help { since: place.local, ..Help::default() };
-            helpers.entry(place.host).or_insert(fresh).asks += 1;
+            let initial = Help { since: cx.local, ..Help::default() };
+            helpers.entry(cx.host).or_insert(initial).received += 1;
             // A forwarded ack differs from the helper's own only by the missing coordinate.
-            if asked.nack && config.coordinates {
-                owed.0.push_back((place.local, request));
+            if ping.nack && config.coordinates {
+                pending_nacks.0.push_back((cx.local, request));
             }
         });
     }
 
     /// Records a forwarded ack.
-    pub(super) fn acks(&mut self, place: CheckContext<'_>, to: SocketAddr, seq: u32) {
+    pub(super) fn on_ack(&mut self, cx: CheckContext<'_>, to: SocketAddr, seq: u32) {
         if let Some(helpers) = self.requests.get_mut(&(to, seq)) {
-            helpers.entry(place.host).or_default().acks += 1;
+            helpers.entry(cx.host).or_default().acks += 1;
         }
     }
 
     /// Checks a nack that a host sends.
-    pub(super) fn nacks<R>(
+    pub(super) fn on_nack<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         to: SocketAddr,
         seq: u32,
     ) -> Option<Violation> {
-        let help = self.requests.get_mut(&(to, seq))?.get_mut(&place.host)?;
+        let help = self.requests.get_mut(&(to, seq))?.get_mut(&cx.host)?;
         help.nacks += 1;
-        let Help { since, asks, acks, nacks } = *help;
-        let passed = place.local.since(since);
-        if asks == 0 || passed > KNOWN {
+        let Help { since, received, acks, nacks } = *help;
+        let passed = cx.local.since(since);
+        if received == 0 || passed > KNOWN {
             return None;
         }
-        if nacks > asks {
-            let what = format!("{nacks} nacks of probe {seq}, asked for {asks} times");
-            return place.violation(NAME, "", what);
+        if nacks > received {
+            let what = format!("{nacks} nacks of probe {seq}, requested {received} times");
+            return cx.violation(NAME, "", what);
         }
-        if acks >= asks {
-            return place.violation(NAME, "", format!("a nack after the ack of probe {seq}"));
+        if acks >= received {
+            return cx.violation(NAME, "", format!("a nack after the ack of probe {seq}"));
         }
         let least = host.config().probe.nack_after();
         // Only of a single request is it certain when it came.
-        let late = asks == 1 && passed > least + ALLOWANCE && place.was_on_time(host, passed);
+        let late = received == 1 && passed > least + ALLOWANCE && cx.was_on_time(host, passed);
         if passed >= least && !late {
             return None;
         }
-        place.violation(NAME, "", format!("a nack {passed:?} after it was asked for, not {least:?}"))
+        cx.violation(NAME, "", format!("a nack {passed:?} after its request, not {least:?}"))
     }
 
     /// Checks that a host has answered its oldest request in time.
     #[inline]
     pub(super) fn overdue<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
-        owed: &mut PendingNacks,
+        pending_nacks: &mut PendingNacks,
     ) -> Option<Violation> {
-        let (since, request) = *owed.0.front()?;
-        let passed = place.local.since(since);
+        let (since, request) = *pending_nacks.0.front()?;
+        let passed = cx.local.since(since);
         if passed <= host.config().probe.nack_after() + ALLOWANCE {
             return None;
         }
-        owed.0.pop_front();
-        let Help { acks, nacks, .. } = *self.requests.get_mut(&request)?.get(&place.host)?;
-        if acks + nacks > 0 || !place.was_on_time(host, passed) {
+        pending_nacks.0.pop_front();
+        let Help { acks, nacks, .. } = *self.requests.get_mut(&request)?.get(&cx.host)?;
+        if acks + nacks > 0 || !cx.was_on_time(host, passed) {
             return None;
         }
-        let what = format!("neither ack nor nack of probe {}, asked for {passed:?} ago", request.1);
-        place.violation(NAME, "", what)
+        let what = format!("neither ack nor nack of probe {}, requested {passed:?} ago", request.1);
+        cx.violation(NAME, "", what)
     }
 }

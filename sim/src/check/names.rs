@@ -31,13 +31,13 @@ impl Names {
     }
 
     pub(super) fn text(&self, id: NameId) -> &str {
-        &self.texts[id.place()]
+        &self.texts[id.index()]
     }
 }
 
 impl NameId {
     /// Its index in a table of all names.
-    pub(super) const fn place(self) -> usize {
+    pub(super) const fn index(self) -> usize {
         self.0 as usize
     }
 }
@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn a_name_keeps_its_number() {
         let mut names = Names::default();
-        let ids = ["a", "b", "a", "c", "b"].map(|name| names.id(name).place());
+        let ids = ["a", "b", "a", "c", "b"].map(|name| names.id(name).index());
         assert_eq!(ids, [0, 1, 0, 2, 1]);
         let b = names.id("b");
         assert_eq!(names.text(b), "b");

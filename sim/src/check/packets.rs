@@ -10,11 +10,11 @@ use tidings_core::{Config, State, View};
 
 use super::PerHost;
 use super::claim::{Claim, Update};
-use super::heard::{Content, SentPackets};
+use super::context::CheckContext;
 use super::membership::Membership;
 use super::nacks::{Nacks, PendingNacks};
 use super::names::Names;
-use super::place::CheckContext;
+use super::received::{Content, SentPackets};
 use super::rings::Rings;
 use super::scene::Scene;
 use super::updates::Updates;
@@ -38,12 +38,12 @@ pub(super) struct Packets {
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostState {
     /// The claims received in the current step.
-    pub(super) heard: Option<Arc<[Claim]>>,
+    pub(super) received: Option<Arc<[Claim]>>,
     /// The indirect probe requests that it must answer.
-    pub(super) owed: PendingNacks,
+    pub(super) pending_nacks: PendingNacks,
     pub(super) updates: Updates,
     /// Hash of the last packet sent, if it had only claims: the next target of a round usually gets the same.
-    told_last: Option<u64>,
+    last_hash: Option<u64>,
     /// The ring updates in that packet.
     round: SmallVec<[AgedUpdate; 4]>,
 }
@@ -51,7 +51,7 @@ pub(super) struct HostState {
 /// One message, as far as the checkers care.
 enum Statement {
     Update(Claim),
-    Asks(u32),
+    IndirectPing(u32),
     Ack(u32),
     Nack(u32),
 }
@@ -65,25 +65,25 @@ impl Packets {
         to: SocketAddr,
         payload: &[u8],
     ) -> Option<Violation> {
-        let Scene { world, place, .. } = *scene;
-        let host = world.host(place.host);
+        let Scene { world, cx, .. } = *scene;
+        let host = world.host(cx.host);
         let config = host.config();
         let (seen, held, buddy) = (&mut state.packets, &state.membership, state.probes.buddy.take());
         if payload.len() > config.packet.size {
             let most = self.most(config, payload);
             if payload.len() > most {
                 let what = format!("a datagram of {} bytes, allowed are {most}", payload.len());
-                return place.violation("M11 packet bound", "", what);
+                return cx.violation("M11 packet bound", "", what);
             }
         }
-        if scene.lies.watch() {
-            scene.lies.on_sent(place, hash(payload));
+        if scene.tainted.watch() {
+            scene.tainted.on_sent(cx, hash(payload));
         }
         let plain_ping = payload.first() == Some(&(MessageType::Ping as u8));
         // Only the helper of an indirect probe forwards acks.
-        let plain_ack = payload.first() == Some(&(MessageType::Ack as u8)) && seen.owed.is_empty();
-        if plain_ping && config.suspicion.buddy && held.doubts_any() {
-            let found = unspoken(place, host, &held.view, to, payload);
+        let plain_ack = payload.first() == Some(&(MessageType::Ack as u8)) && seen.pending_nacks.is_empty();
+        if plain_ping && config.suspicion.buddy && held.suspects_any() {
+            let found = check_buddy(cx, host, &held.view, to, payload);
             if found.is_some() {
                 return found;
             }
@@ -92,54 +92,54 @@ impl Packets {
             return None;
         }
         let hash = hash(payload);
-        if seen.told_last == Some(hash) && buddy.is_none() {
+        if seen.last_hash == Some(hash) && buddy.is_none() {
             return self.rings.on_round(scene, &held.view, to, &seen.round);
         }
-        let (mut said, mut updates) = (Vec::new(), RingContent::default());
+        let (mut statements, mut updates) = (Vec::new(), RingContent::default());
         self.decoder.open(config, payload, |bytes| {
             let Ok(message) = Message::decode(bytes) else { return };
-            updates.listen(place.name, bytes, &message);
+            updates.listen(cx.name, bytes, &message);
             if let Message::Ping(ping) = &message {
                 // A claim that precedes a ping to its member is an identity check, not an update.
-                let asked = scene.names.id(ping.node);
-                said.retain(|word: &Statement| word.claim().is_none_or(|claim| claim.member != asked));
+                let pinged = scene.names.id(ping.node);
+                statements.retain(|word: &Statement| word.claim().is_none_or(|claim| claim.member != pinged));
             }
-            said.extend(listen(scene.names, host, &message));
+            statements.extend(listen(scene.names, host, &message));
         });
-        let claims = || said.iter().filter_map(Statement::claim);
+        let claims = || statements.iter().filter_map(Statement::claim);
         if let Some(target) = buddy
             && !claims().any(|claim| claim.member == target && matches!(claim.update, Update::Suspect))
         {
-            let what = "a ping to a suspect does not say so".into();
-            return place.violation("M13 buddy", scene.names.text(target), what);
+            let what = "a ping to a suspect lacks the suspicion".into();
+            return cx.violation("M13 buddy", scene.names.text(target), what);
         }
-        let told = claims().count();
-        seen.told_last = (told == said.len()).then_some(hash);
-        seen.round = if updates.given { SmallVec::new() } else { std::mem::take(&mut updates.told) };
-        let found = self.rings.on_said(scene, to, &updates);
+        let claim_count = claims().count();
+        seen.last_hash = (claim_count == statements.len()).then_some(hash);
+        seen.round = if updates.given { SmallVec::new() } else { std::mem::take(&mut updates.aged) };
+        let found = self.rings.check_digests(scene, to, &updates);
         let found = found.or_else(|| self.rings.on_round(scene, &held.view, to, &seen.round));
         if found.is_some() {
             return found;
         }
-        let asks = said.iter().any(|word| matches!(word, Statement::Asks(_)));
-        if told > 0 || asks || !updates.named.is_empty() {
+        let has_request = statements.iter().any(|word| matches!(word, Statement::IndirectPing(_)));
+        if claim_count > 0 || has_request || !updates.named.is_empty() {
             let (claims, named) = (claims().copied().collect(), updates.named.into());
-            self.sent.on_sent(place, hash, Content { claims, asks, named });
+            self.sent.on_sent(cx, hash, Content { claims, has_request, named });
         }
-        for word in said {
+        for word in statements {
             let found = match word {
                 Statement::Update(claim) => membership
-                    .says(scene, &claim)
-                    .or_else(|| seen.updates.on_told(place, scene.names, &claim)),
-                Statement::Asks(seq) => {
-                    self.nacks.asks(place, host, seq);
+                    .check_claim(scene, &claim)
+                    .or_else(|| seen.updates.on_sent_claim(cx, scene.names, &claim)),
+                Statement::IndirectPing(seq) => {
+                    self.nacks.on_request(cx, host, seq);
                     None
                 }
                 Statement::Ack(seq) => {
-                    self.nacks.acks(place, to, seq);
+                    self.nacks.on_ack(cx, to, seq);
                     None
                 }
-                Statement::Nack(seq) => self.nacks.nacks(place, host, to, seq),
+                Statement::Nack(seq) => self.nacks.on_nack(cx, host, to, seq),
             };
             if found.is_some() {
                 return found;
@@ -170,31 +170,31 @@ impl Packets {
         from: SocketAddr,
         payload: &[u8],
     ) {
-        let Scene { world, place, .. } = *scene;
-        let host = world.host(place.host);
-        if scene.lies.watch() {
-            scene.lies.on_arrival(scene.names, host.config(), payload, hash(payload));
+        let Scene { world, cx, .. } = *scene;
+        let host = world.host(cx.host);
+        if scene.tainted.watch() {
+            scene.tainted.on_arrival(scene.names, host.config(), payload, hash(payload));
         }
         let first = payload.first().copied().and_then(MessageType::from_u8);
         let plain = matches!(first, Some(MessageType::Ping | MessageType::Ack));
         if plain || self.sent.is_empty() {
             return;
         }
-        let packet = self.sent.on_arrival(place, host, payload, hash(payload));
+        let packet = self.sent.on_arrival(cx, host, payload, hash(payload));
         // A packet that was damaged or cut off may still have a request in it.
-        if scene.lies.may_alter() || packet.as_ref().is_some_and(|packet| packet.content.asks) {
-            self.nacks.on_arrival(place, host, &mut seen.owed, from, payload);
+        if scene.tainted.may_alter() || packet.as_ref().is_some_and(|packet| packet.content.has_request) {
+            self.nacks.on_arrival(cx, host, &mut seen.pending_nacks, from, payload);
         }
         if let Some(packet) = &packet {
-            self.rings.on_reminded(world, place, from, packet);
+            self.rings.on_advertised(world, cx, from, packet);
         }
-        seen.heard = packet.map(|packet| packet.content.claims);
+        seen.received = packet.map(|packet| packet.content.claims);
     }
 }
 
 /// M13: no ping goes to a suspect without the suspicion, in direct or indirect probes.
-fn unspoken<R>(
-    place: CheckContext<'_>,
+fn check_buddy<R>(
+    cx: CheckContext<'_>,
     host: &Host<R>,
     before: &View,
     to: SocketAddr,
@@ -207,7 +207,7 @@ fn unspoken<R>(
     if !suspect(before) || !suspect(host.node()?.members()) {
         return None;
     }
-    place.violation("M13 buddy", ping.node, "a ping to a suspect does not say so".into())
+    cx.violation("M13 buddy", ping.node, "a ping to a suspect lacks the suspicion".into())
 }
 
 /// Packets are long, and are hashed on sending and on arrival. So four independent lanes run in parallel.
@@ -219,11 +219,11 @@ fn hash(payload: &[u8]) -> u64 {
             part.write_u64(u64::from_le_bytes(*word));
         }
     }
-    let mut whole = FastHasher::default();
-    whole.write(chunks.remainder());
-    parts.iter().for_each(|part| whole.write_u64(part.finish()));
-    whole.write_usize(payload.len());
-    whole.finish()
+    let mut combined = FastHasher::default();
+    combined.write(chunks.remainder());
+    parts.iter().for_each(|part| combined.write_u64(part.finish()));
+    combined.write_usize(payload.len());
+    combined.finish()
 }
 
 impl Statement {
@@ -243,7 +243,7 @@ fn listen<R>(names: &mut Names, host: &Host<R>, message: &Message<'_>) -> Option
         }
         Message::Dead(dead) => (dead.node, dead.incarnation, Update::Dead),
         Message::Suspect(suspect) => (suspect.node, suspect.incarnation, Update::Suspect),
-        Message::IndirectPing(request) => return Some(Statement::Asks(request.seq)),
+        Message::IndirectPing(request) => return Some(Statement::IndirectPing(request.seq)),
         // An ack of one's own carries a coordinate; one that is passed on does not.
         Message::Ack(ack) if ack.payload.is_empty() && host.config().coordinates => {
             return Some(Statement::Ack(ack.seq));

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tidings_core::{Decision, Node, ProbeResult, State, Time, Trace};
 
+use super::context::CheckContext;
 use super::membership;
 use super::names::{NameId, Names};
-use super::peaks::SlidingMax;
-use super::place::CheckContext;
+use super::sliding_max::SlidingMax;
 use super::transition::is_live;
 use crate::hash::{FastHasher, FastMap};
 use crate::host::Host;
@@ -59,7 +59,7 @@ impl HostState {
 }
 
 pub(super) fn on_trace<R>(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
     seen: &mut HostState,
@@ -67,7 +67,7 @@ pub(super) fn on_trace<R>(
     trace: &Trace,
 ) -> Option<Violation> {
     match &trace.decision {
-        Decision::ProbeStarted { target, seq } => started(place, host, names, seen, membership, target, *seq),
+        Decision::ProbeStarted { target, seq } => started(cx, host, names, seen, membership, target, *seq),
         Decision::ExtraProbe { .. } => {
             seen.is_extra = true;
             None
@@ -83,7 +83,7 @@ pub(super) fn on_trace<R>(
             // A time-out longer than the interval ends with it.
             let base = probe.timeout.min(probe.interval);
             let least = if membership.has_closed_port(names.id(target)) { Duration::ZERO } else { base };
-            stretched(place, host, target, "helpers are asked", *since, least, base)
+            stretched(cx, host, target, "indirect probes start", *since, least, base)
         }
         Decision::ProbeEnded { target, seq, result } => {
             let running = seen.running.take();
@@ -91,14 +91,14 @@ pub(super) fn on_trace<R>(
             let Some((.., since)) = known else {
                 let running = running.map(|(known, number, _)| (known, number));
                 let what = format!("probe {seq} ends, but {running:?} was under way");
-                return place.violation("M8 one probe", target, what);
+                return cx.violation("M8 one probe", target, what);
             };
             if *result == ProbeResult::Acked {
                 return None;
             }
             let probe = &host.config().probe;
             let least = if seen.is_refused { probe.timeout / 5 } else { probe.interval };
-            stretched(place, host, target, "the probe ends", *since, least, probe.interval)
+            stretched(cx, host, target, "the probe ends", *since, least, probe.interval)
         }
         Decision::State { member, before, after, .. } => {
             seen.came += u32::from(is_live(*after) && !before.is_some_and(is_live));
@@ -115,14 +115,14 @@ pub(super) fn on_trace<R>(
                 return None;
             }
             let what = format!("sent {transmits} times, {limit} are allowed among {most}");
-            place.violation("M10 retransmit limit", "", what)
+            cx.violation("M10 retransmit limit", "", what)
         }
         _ => None,
     }
 }
 
 fn started<R>(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     host: &Host<R>,
     names: &mut Names,
     seen: &mut HostState,
@@ -134,23 +134,24 @@ fn started<R>(
     let node = host.node()?;
     let view = node.members();
     if let Some((running, ..)) = &seen.running {
-        return place.violation(ONE, target, format!("the probe of {running} is not over"));
+        return cx.violation(ONE, target, format!("the probe of {running} is not over"));
     }
-    if **target == **place.name {
-        return place.violation(ONE, target, "it probes itself".into());
+    if **target == **cx.name {
+        return cx.violation(ONE, target, "it probes itself".into());
     }
     // The usual case, in which no member has to be looked up.
-    let well = view.all().live() == view.all().len() && !membership.doubts_any();
+    let well = view.all().live() == view.all().len() && !membership.suspects_any();
     let held = |view: &tidings_core::View| view.get(target).map(|member| member.state());
     let after = if well { Some(State::Alive) } else { held(view) };
     let before = if well || node.shows(&membership.view) { after } else { held(&membership.view) };
-    let gone = |state: Option<State>| matches!(state, Some(State::Dead | State::Left | State::Forgotten));
-    if gone(before) && gone(after) {
-        return place.violation(ONE, target, format!("it is held {after:?}"));
+    let is_departed =
+        |state: Option<State>| matches!(state, Some(State::Dead | State::Left | State::Forgotten));
+    if is_departed(before) && is_departed(after) {
+        return cx.violation(ONE, target, format!("it is held {after:?}"));
     }
     let suspect = before == Some(State::Suspect) && after == Some(State::Suspect);
     seen.buddy = (suspect && host.config().suspicion.buddy).then(|| names.id(target));
-    seen.running = Some((target.clone(), seq, place.local));
+    seen.running = Some((target.clone(), seq, cx.local));
     seen.is_refused = false;
     if std::mem::take(&mut seen.is_extra) {
         return None;
@@ -164,12 +165,12 @@ fn started<R>(
         return None;
     }
     let what = format!("probed again after {gap} probes, {most} members at most, {came} new ones");
-    place.violation("M9 round robin", target, what)
+    cx.violation("M9 round robin", target, what)
 }
 
 /// M12: checks a duration of a probe. Local health stretches it up to a bound; only a closed port shortens it.
 fn stretched<R>(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     host: &Host<R>,
     target: &str,
     what: &str,
@@ -177,13 +178,13 @@ fn stretched<R>(
     least: Duration,
     base: Duration,
 ) -> Option<Violation> {
-    let (took, most) = (place.local.since(since), base * host.config().awareness.max.max(1));
-    let late = took > most + Duration::from_millis(1) && place.was_on_time(host, took);
+    let (took, most) = (cx.local.since(since), base * host.config().awareness.max.max(1));
+    let late = took > most + Duration::from_millis(1) && cx.was_on_time(host, took);
     if took >= least && !late {
         return None;
     }
     let what = format!("{what} after {took:?}; allowed are {least:?} to {most:?}");
-    place.violation("M12 LHM bounds", target, what)
+    cx.violation("M12 LHM bounds", target, what)
 }
 
 /// How often an update may be sent among `n` members.

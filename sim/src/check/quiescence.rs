@@ -14,13 +14,13 @@ pub(crate) const SETTLE: Duration = Duration::from_secs(60);
 /// Maximum number of such periods to wait for one in which no record changes.
 const PAUSES: u32 = 30;
 /// Interval of convergence checks in the first minute; ten times longer afterwards.
-pub(crate) const LOOK: Duration = Duration::from_millis(500);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Packets allowed per probe in a quiet cluster: a ping and an ack, plus the same for briefly unreachable members.
 const QUIET_PACKETS: f64 = 3.0;
 
 /// Checks that these converged hosts become quiet and can still communicate. `tainted`: packets were forged
 /// or corrupted.
-pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], lies: bool) -> Result<(), Violation> {
+pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], tainted: bool) -> Result<(), Violation> {
     let (before, datagrams) = pause(cluster, living)?;
     let rate = datagrams as f64 / SETTLE.as_secs_f64();
     let probes = living.iter().map(|host| cluster.host(*host)).map(|host| {
@@ -30,10 +30,10 @@ pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], lies: bool) -> Resu
     let most = QUIET_PACKETS * probes.sum::<f64>();
     if rate > most {
         let what = format!("{rate:.1} packets a second in all, {most:.1} are allowed");
-        return Err(restless(cluster, "L5 quiescence", living[0], what));
+        return Err(violation(cluster, "L5 quiescence", living[0], what));
     }
     for (host, before) in living.iter().copied().zip(before) {
-        at_rest(cluster, host, living, before, lies)?;
+        at_rest(cluster, host, living, before, tainted)?;
     }
     // The event comes first: a host that refuses it because of its clock must not have time to set that.
     spread(cluster, living)?;
@@ -50,16 +50,16 @@ fn pause(cluster: &mut Cluster, living: &[HostId]) -> Result<(Vec<usize>, u64), 
     };
     let mut passed = 0;
     loop {
-        let heard = living.iter().map(|host| cluster.host(*host).events().len()).collect();
+        let received = living.iter().map(|host| cluster.host(*host).events().len()).collect();
         let (known, datagrams) = (records(cluster), sent(cluster, living));
-        let told = living
+        let is_drained = living
             .iter()
             .filter_map(|host| cluster.host(*host).node())
             .all(|node| queued(&node.stats()) == 0);
         cluster.try_run(SETTLE)?;
         passed += 1;
-        if passed == PAUSES || told && known.same(&records(cluster)) {
-            return Ok((heard, sent(cluster, living) - datagrams));
+        if passed == PAUSES || is_drained && known.same(&records(cluster)) {
+            return Ok((received, sent(cluster, living) - datagrams));
         }
     }
 }
@@ -70,7 +70,7 @@ fn sent(cluster: &Cluster, hosts: &[HostId]) -> u64 {
     nodes.map(|node| node.metrics().datagrams_out).sum()
 }
 
-fn restless(cluster: &Cluster, invariant: &str, host: HostId, what: String) -> Violation {
+fn violation(cluster: &Cluster, invariant: &str, host: HostId, what: String) -> Violation {
     let members = vec![cluster.host(host).name().to_owned()];
     Violation { invariant: invariant.into(), at: cluster.now(), members, what }
 }
@@ -82,7 +82,7 @@ fn at_rest(
     host: HostId,
     living: &[HostId],
     events_before: usize,
-    lies: bool,
+    tainted: bool,
 ) -> Result<(), Violation> {
     let runs = |name: &str| living.iter().any(|host| cluster.host(*host).name() == name);
     let knows = |host: &&HostId, name: &str| {
@@ -93,15 +93,15 @@ fn at_rest(
         // The few hosts that still know a departed member, perhaps one behind a permanent fault, may learn
         // late that it left or was pruned. These steps (failed, left, forgotten) happen once and never
         // reverse. Hosts do agree on members that most of them know.
-        Event::Members(news) if matches!(news.kind, MemberEventKind::Leave | MemberEventKind::Reap) => {
-            news.members.iter().any(|member| runs(member.name()) || common(member.name()))
+        Event::Members(change) if matches!(change.kind, MemberEventKind::Leave | MemberEventKind::Reap) => {
+            change.members.iter().any(|member| runs(member.name()) || common(member.name()))
         }
-        Event::Members(news) => !lies || news.kind != MemberEventKind::Update,
+        Event::Members(change) => !tainted || change.kind != MemberEventKind::Update,
         _ => false,
     };
     let machine = cluster.host(host);
     if let Some((_, event)) = machine.events()[events_before..].iter().find(of_members) {
-        return Err(restless(cluster, "L6 no livelock", host, format!("it still hears {event:?}")));
+        return Err(violation(cluster, "L6 no livelock", host, format!("it still delivers {event:?}")));
     }
     let Some(stats) = machine.node().map(Node::stats) else { return Ok(()) };
     if is_alone(&stats) {
@@ -110,11 +110,11 @@ fn at_rest(
     }
     if stats.health_score > 0 {
         let what = format!("health score {} after a quiet time", stats.health_score);
-        return Err(restless(cluster, "L6 no livelock", host, what));
+        return Err(violation(cluster, "L6 no livelock", host, what));
     }
     let queued = queued(&stats);
     if queued > 0 {
-        return Err(restless(cluster, "L5 quiescence", host, format!("{queued} messages still queued")));
+        return Err(violation(cluster, "L5 quiescence", host, format!("{queued} messages still queued")));
     }
     Ok(())
 }
@@ -143,9 +143,9 @@ fn agree_on_time(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violati
         }
         if cluster.now().since(start) > SETTLE * PAUSES {
             let what = format!("its clock of events shows {least}, that of others {most}");
-            return Err(restless(cluster, "L2 convergence", behind, what));
+            return Err(violation(cluster, "L2 convergence", behind, what));
         }
-        cluster.try_run(10 * LOOK)?;
+        cluster.try_run(10 * POLL_INTERVAL)?;
     }
 }
 
@@ -159,13 +159,18 @@ fn spread(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
     for _ in 0..QUERIES {
         let tags = vec![(FILTER.0.to_owned(), FILTER.1.to_owned())];
         cluster.query(*sender, QueryParams { name: name.clone(), tags, ..QueryParams::default() });
-        cluster.try_run(LOOK)?;
+        cluster.try_run(POLL_INTERVAL)?;
     }
-    cluster.try_run(SETTLE - QUERIES * LOOK)?;
+    cluster.try_run(SETTLE - QUERIES * POLL_INTERVAL)?;
     if let Some(host) = living.iter().find(|host| cluster.user_events(**host, &name).len() != 1) {
-        return Err(restless(cluster, "L8 spread", *host, "an event sent in peace did not arrive".into()));
+        return Err(violation(
+            cluster,
+            "L8 spread",
+            *host,
+            "an event sent without faults did not arrive".into(),
+        ));
     }
-    let asked = |host: HostId| {
+    let has_query = |host: HostId| {
         let events = cluster.host(host).events();
         events.iter().any(|(_, event)| matches!(event, Event::Query(query) if *query.name == *name))
     };
@@ -180,10 +185,10 @@ fn spread(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
         let own = cluster.host(host).node().and_then(|node| node.members().local().cloned());
         filter.is_match(own.map(|own| own.tags()).unwrap_or_default().get(FILTER.0).unwrap_or_default())
     };
-    let wrong = |host: HostId| asked(host) != passes(host) && !full(host);
+    let wrong = |host: HostId| has_query(host) != passes(host) && !full(host);
     if let Some(host) = living.iter().find(|host| wrong(**host)) {
-        let did = if asked(*host) { "is for others, and arrived" } else { "did not arrive" };
-        return Err(restless(cluster, "S4 query", *host, format!("a query sent in peace {did}")));
+        let did = if has_query(*host) { "is for others, and arrived" } else { "did not arrive" };
+        return Err(violation(cluster, "S4 query", *host, format!("a query sent without faults {did}")));
     }
     Ok(())
 }
@@ -201,7 +206,7 @@ mod tests {
     use crate::address;
 
     #[test]
-    fn whoever_missed_an_event_must_learn_its_time() {
+    fn event_clocks_must_converge() {
         let mut cluster = Cluster::lan(4).seed(3).start();
         cluster.partition(&[3]).event(0, "tick", &[]);
         cluster.run(Duration::from_secs(1));
@@ -212,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_news_of_members_to_tell_is_not_at_rest() {
+    fn queued_member_updates_violate_quiescence() {
         let mut cluster = Cluster::lan(4).seed(3).start();
         let rest = |cluster: &Cluster| {
             at_rest(cluster, 0, &[0, 1, 2, 3], cluster.host(0).events().len(), false)

@@ -7,10 +7,10 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tidings_core::{Member, State, Time, View};
 
-use super::heard::SentPacket;
-use super::liveness::is_peace;
-use super::place::CheckContext;
-use super::recent::ExpiringMap;
+use super::context::CheckContext;
+use super::expiring_map::ExpiringMap;
+use super::liveness::is_fault_free;
+use super::received::SentPacket;
 use super::scene::Scene;
 use crate::decode::{AgedUpdate, RingContent};
 use crate::hash::FastHasher;
@@ -20,12 +20,12 @@ use crate::watch::Violation;
 use crate::world::World;
 
 /// Live members to which an update is sent, and additional ones for its originator.
-const TOLD: usize = 3;
-const FIRST_TOLD: usize = 4;
+const FAN_OUT: usize = 3;
+const ORIGINATOR_EXTRA: usize = 4;
 /// Minimum time before an update counts as new again.
 const ONCE: Duration = Duration::from_secs(5);
 /// Time within which a member must obtain an advertised update.
-const MADE_UP: Duration = Duration::from_secs(2);
+const REPAIR_TIME: Duration = Duration::from_secs(2);
 /// Longest time that a packet may be in flight or queued.
 const PROMPT: Duration = Duration::from_secs(1);
 /// For this long after a fault, old packets may advertise expired updates.
@@ -42,13 +42,13 @@ struct Copies {
 
 #[derive(Clone, Debug)]
 pub(super) struct Rings {
-    told: ExpiringMap<(HostId, u64), Copies>,
+    gossiped: ExpiringMap<(HostId, u64), Copies>,
     /// When the last fault began or ended: what had waited arrives then.
     fault: Option<Time>,
     /// When each host's process started.
     started: Vec<Time>,
     /// When a host last revived or forgot a member, by host and hash of the name.
-    anew: ExpiringMap<(HostId, u64), Time>,
+    reset_at: ExpiringMap<(HostId, u64), Time>,
     /// Advertised updates that hosts lacked, by deadline.
     missed: BTreeMap<(Time, HostId, u64), HostId>,
 }
@@ -56,10 +56,10 @@ pub(super) struct Rings {
 impl Default for Rings {
     fn default() -> Self {
         Rings {
-            told: ExpiringMap::keeping(ONCE),
+            gossiped: ExpiringMap::with_retention(ONCE),
             fault: None,
             started: Vec::new(),
-            anew: ExpiringMap::keeping(ONCE),
+            reset_at: ExpiringMap::with_retention(ONCE),
             missed: BTreeMap::new(),
         }
     }
@@ -74,8 +74,8 @@ impl Rings {
 
     /// Lets a host resend its updates about a member that it has revived or forgotten. For the new owner of a
     /// free name, an old death is a new update.
-    pub(super) fn count_anew(&mut self, now: Time, host: HostId, member: &str) {
-        *self.anew.put((host, FastHasher::of(member.as_bytes())), now) = now;
+    pub(super) fn reset_counts(&mut self, now: Time, host: HostId, member: &str) {
+        *self.reset_at.put((host, FastHasher::of(member.as_bytes())), now) = now;
     }
 
     /// A fault cancels all obligations.
@@ -92,33 +92,37 @@ impl Rings {
         to: SocketAddr,
         round: &[AgedUpdate],
     ) -> Option<Violation> {
-        let Scene { world, place, .. } = *scene;
-        if scene.lies.any() {
+        let Scene { world, cx, .. } = *scene;
+        if scene.tainted.any() {
             // Of two claims that both seem to be the member's own, each replaces the other.
             return None;
         }
         // An owner resends its registry records after it was suspected. A suspicion counts again once its
         // member has refuted an older one.
-        let started = self.started.get(place.host).copied().unwrap_or_default();
-        for told in round.iter().filter(|told| !(told.is_suspicion || told.is_change && told.hops == 0)) {
-            let copies = self.told.put((place.host, told.id), place.world_time);
-            let anew = told.about.and_then(|member| self.anew.get_mut(&(place.host, member)).copied());
-            let counts_from = anew.map_or(started, |anew| anew.max(started));
-            if place.world_time.since(copies.since) >= ONCE || copies.since <= counts_from {
-                *copies = Copies { since: place.world_time, to: SmallVec::new() };
+        let started = self.started.get(cx.host).copied().unwrap_or_default();
+        for gossiped in round
+            .iter()
+            .filter(|gossiped| !(gossiped.is_suspicion || gossiped.is_change && gossiped.hops == 0))
+        {
+            let copies = self.gossiped.put((cx.host, gossiped.id), cx.world_time);
+            let reset_at =
+                gossiped.about.and_then(|member| self.reset_at.get_mut(&(cx.host, member)).copied());
+            let counts_from = reset_at.map_or(started, |reset_at| reset_at.max(started));
+            if cx.world_time.since(copies.since) >= ONCE || copies.since <= counts_from {
+                *copies = Copies { since: cx.world_time, to: SmallVec::new() };
             }
-            if copies.to.contains(&to) && !is_shared(world.host(place.host).node()?.members(), to) {
-                let after = place.world_time.since(copies.since);
-                let what = format!("it tells an update that it told {after:?} before");
-                return place.violation("M18 told once", &world.name_at(to), what);
+            if copies.to.contains(&to) && !is_shared(world.host(cx.host).node()?.members(), to) {
+                let after = cx.world_time.since(copies.since);
+                let what = format!("it resends an update that it sent {after:?} before");
+                return cx.violation("M18 told once", &world.name_at(to), what);
             }
             copies.to.push(to);
-            let most = if told.hops == 0 { TOLD + FIRST_TOLD } else { TOLD };
+            let most = if gossiped.hops == 0 { FAN_OUT + ORIGINATOR_EXTRA } else { FAN_OUT };
             if copies.to.len() <= most {
                 continue;
             }
             // Dead members get the update too, so that they can refute.
-            let view = world.host(place.host).node()?.members();
+            let view = world.host(cx.host).node()?.members();
             let is_live = |to: &&SocketAddr| {
                 let held =
                     |view: &View| view.get(&world.name_at(**to)).is_some_and(|held| is_live_at(held, **to));
@@ -132,72 +136,72 @@ impl Rings {
             }
             let living = living.into_iter().filter(lives).count();
             if living > most {
-                let what = format!("it tells {living} members an update, {most} are enough");
-                return place.violation("M18 told once", "", what);
+                let what = format!("it sends {living} members an update, {most} are enough");
+                return cx.violation("M18 told once", "", what);
             }
         }
         None
     }
 
     /// M19: a digest's receiver supports rings, and its sender has the advertised updates.
-    pub(super) fn on_said<R: Rider>(
+    pub(super) fn check_digests<R: Rider>(
         &self,
         scene: &Scene<'_, R>,
         to: SocketAddr,
-        said: &RingContent,
+        digests: &RingContent,
     ) -> Option<Violation> {
         // The receiver of a corrupted ping may mistake its sender for another member.
-        if !said.any || scene.lies.any() {
+        if !digests.any || scene.tainted.any() {
             return None;
         }
-        let Scene { world, place, .. } = *scene;
-        let (node, name) = (world.host(place.host).node()?, world.name_at(to));
+        let Scene { world, cx, .. } = *scene;
+        let (node, name) = (world.host(cx.host).node()?, world.name_at(to));
         let held = node.members().get(&name).filter(|held| held.addr() == to);
         if held.is_some_and(|held| !held.identity().on_rings()) && !is_shared(node.members(), to) {
-            return place.violation(
+            return cx.violation("M19 digests", &name, "it is sent a digest, and is not on the rings".into());
+        }
+        if digests.named.iter().any(|id| !node.knows_update(*id)) {
+            return cx.violation(
                 "M19 digests",
                 &name,
-                "it is told of updates, and is not on the rings".into(),
+                "it is offered an update that the sender lacks".into(),
             );
-        }
-        if said.named.iter().any(|id| !node.knows_update(*id)) {
-            return place.violation("M19 digests", &name, "it is told of an update that nobody knows".into());
         }
         None
     }
 
     /// Records the updates that a packet advertises to a host.
-    pub(super) fn on_reminded<R: Rider>(
+    pub(super) fn on_advertised<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         from: SocketAddr,
         packet: &SentPacket,
     ) {
         let named = &packet.content.named;
-        let calm = self.fault.is_none_or(|fault| place.world_time.since(fault) >= CALM);
-        if named.is_empty() || place.world_time.since(packet.sent) > PROMPT || !calm {
+        let calm = self.fault.is_none_or(|fault| cx.world_time.since(fault) >= CALM);
+        if named.is_empty() || cx.world_time.since(packet.sent) > PROMPT || !calm {
             // A delayed packet may advertise expired updates.
             return;
         }
-        let host = world.host(place.host);
+        let host = world.host(cx.host);
         let Some(sender) = world.net().addresses.get(&from) else { return };
         let Some(node) = host.node() else { return };
-        let is_new = self.started.get(place.host).is_none_or(|start| place.world_time.since(*start) < NEW);
+        let is_new = self.started.get(cx.host).is_none_or(|start| cx.world_time.since(*start) < NEW);
         let listens = !is_new
-            && know_each_other(world, place.host, *sender)
-            && is_peace(world, host.config())
-            && place.was_on_time(host, NEW);
+            && know_each_other(world, cx.host, *sender)
+            && is_fault_free(world, host.config())
+            && cx.was_on_time(host, NEW);
         if !listens {
             return;
         }
         for id in named.iter().filter(|id| !node.knows_update(**id)) {
-            self.missed.insert((place.world_time + MADE_UP, place.host, *id), *sender);
+            self.missed.insert((cx.world_time + REPAIR_TIME, cx.host, *id), *sender);
         }
     }
 
     /// A host exchanges no updates with a member while it sees that as dead or left.
-    pub(super) fn on_parted<R: Rider>(&mut self, world: &World<R>, at: HostId, member: &str) {
+    pub(super) fn on_departed<R: Rider>(&mut self, world: &World<R>, at: HostId, member: &str) {
         let is_member = |host: HostId| world.host(host).name() == member;
         self.missed.retain(|(_, host, _), from| {
             !(*from == at && is_member(*host) || *host == at && is_member(*from))
@@ -213,7 +217,7 @@ impl Rings {
             let knows = |host: HostId| world.host(host).node().is_some_and(|node| node.knows_update(id));
             if !knows(host) && knows(from) && know_each_other(world, host, from) {
                 let (at, what) =
-                    (world.now(), format!("it still lacks an update {MADE_UP:?} after it was named"));
+                    (world.now(), format!("it still lacks an update {REPAIR_TIME:?} after it was named"));
                 let members = [host, from].map(|host| world.host(host).name().to_owned()).into();
                 return Some(Violation { invariant: "L10 made up for".into(), at, members, what });
             }

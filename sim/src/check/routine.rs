@@ -13,9 +13,9 @@ const SMALL: usize = 256;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Busy {
     /// Something other than a probe has happened since the last check.
-    pub(super) news: bool,
+    pub(super) is_dirty: bool,
     /// It suspects a member, and its pings to that member must carry the suspicion.
-    pub(super) doubts: bool,
+    pub(super) suspicions: bool,
     /// It helps with an indirect probe, and forwards acks.
     pub(super) helps: bool,
     /// It has a registry, whose invariants apply at all times.
@@ -24,13 +24,13 @@ pub(super) struct Busy {
 
 impl Busy {
     #[inline]
-    pub(super) fn passes_by(self, observed: &Observation<'_>) -> bool {
+    pub(super) fn can_skip(self, observed: &Observation<'_>) -> bool {
         match observed {
             Observation::Input(Input::Datagram { payload, .. }) => {
-                !self.news && !self.registry && plain(payload).is_some()
+                !self.is_dirty && !self.registry && plain(payload).is_some()
             }
             Observation::Output(Output::Datagram { payload, .. }) => match plain(payload) {
-                Some(MessageType::Ping) => !self.doubts,
+                Some(MessageType::Ping) => !self.suspicions,
                 Some(_) => !self.helps,
                 None => false,
             },

@@ -1,15 +1,15 @@
 //! The arguments of checkers that need more than their own state.
 
-use super::lies::TaintedMembers;
+use super::context::CheckContext;
 use super::names::Names;
-use super::place::CheckContext;
+use super::tainted::TaintedMembers;
 use crate::rider::Rider;
 use crate::world::World;
 
 /// The host and time of an observation, with the cluster and the tables that all checkers share.
 pub(super) struct Scene<'a, R: Rider> {
     pub(super) world: &'a World<R>,
-    pub(super) place: CheckContext<'a>,
+    pub(super) cx: CheckContext<'a>,
     pub(super) names: &'a mut Names,
-    pub(super) lies: &'a mut TaintedMembers,
+    pub(super) tainted: &'a mut TaintedMembers,
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tidings_core::serf::told::DeliveredEvents;
 use tidings_core::{AnswerKind, Command, CommandError, Event, Input, QueryId, Reply, Restored, Time, Token};
 
-use super::lies::TaintedMembers;
-use super::place::CheckContext;
+use super::context::CheckContext;
+use super::tainted::TaintedMembers;
 use crate::digest::Digest;
 use crate::host::Host;
 use crate::watch::Violation;
@@ -18,7 +18,7 @@ pub(super) struct Serf {
     /// User events issued, by name and payload.
     issued: HashSet<u64>,
     /// Queries issued, likewise.
-    asked: HashSet<u64>,
+    queries: HashSet<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub(super) struct HostState {
     /// The time of the last user event before the restart, from the snapshot.
     past: u64,
     /// The events delivered before the restart, if it records them.
-    told: DeliveredEvents,
+    delivered_before: DeliveredEvents,
     /// User events delivered by this process. With an empty disk, none counts as delivered before.
     delivered: HashSet<u64>,
     /// The latest time of an event delivered.
@@ -42,9 +42,9 @@ pub(super) struct HostState {
     /// Commands that must be refused, with what they are and their size.
     too_large: HashMap<Token, (&'static str, usize)>,
     /// The node filters of queries that have no ID yet.
-    asking: HashMap<Token, Vec<String>>,
+    pending: HashMap<Token, Vec<String>>,
     /// The node filters of open queries.
-    asked: HashMap<QueryId, Vec<String>>,
+    queries: HashMap<QueryId, Vec<String>>,
     /// Until when answers to a query count, by the host's clock.
     deadlines: HashMap<QueryId, Time>,
 }
@@ -60,7 +60,7 @@ fn event_key(ltime: u64, name: &str, payload: &[u8]) -> u64 {
 impl Serf {
     pub(super) fn on_input<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         seen: &mut HostState,
         input: &Input<'_>,
@@ -71,14 +71,14 @@ impl Serf {
         }
         // Intents expire with time, which advances by time-outs.
         if matches!(input, Input::Timeout)
-            && let Some(found) = old_intent(place, host)
+            && let Some(found) = old_intent(cx, host)
         {
             return Some(found);
         }
         let clocks = host.node()?.clocks();
         let before = std::mem::replace(&mut seen.clocks, clocks);
         if before.iter().zip(&clocks).any(|(before, after)| after < before) {
-            return place.violation("S1 Lamport", "", format!("clocks {clocks:?} after {before:?}"));
+            return cx.violation("S1 Lamport", "", format!("clocks {clocks:?} after {before:?}"));
         }
         None
     }
@@ -92,9 +92,9 @@ impl Serf {
                 ("an event", name.len() + payload.len(), config.events.size_limit)
             }
             Command::Query(params) => {
-                self.asked.insert(event_key(0, &params.name, &params.payload));
+                self.queries.insert(event_key(0, &params.name, &params.payload));
                 if !params.nodes.is_empty() {
-                    seen.asking.insert(token, params.nodes.clone());
+                    seen.pending.insert(token, params.nodes.clone());
                 }
                 ("a query", params.name.len() + params.payload.len(), config.queries.size_limit)
             }
@@ -110,10 +110,10 @@ impl Serf {
 
     pub(super) fn on_event<R>(
         &self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         seen: &mut HostState,
-        lies: &TaintedMembers,
+        tainted: &TaintedMembers,
         event: &Event,
     ) -> Option<Violation> {
         match event {
@@ -121,7 +121,7 @@ impl Serf {
                 let ltime = event.ltime.0;
                 if !seen.delivered.insert(event_key(ltime, &event.name, &event.payload)) {
                     let what = format!("event {} of time {ltime} delivered again", event.name);
-                    return place.violation("S2 at most once", "", what);
+                    return cx.violation("S2 at most once", "", what);
                 }
                 // A flipped bit can make it 0, the value of an empty disk.
                 if seen.past > 0 && ltime <= seen.past {
@@ -129,21 +129,24 @@ impl Serf {
                         "event {} of time {ltime} delivered, {} is on its disk",
                         event.name, seen.past
                     );
-                    return place.violation("S2 at most once", "", what);
+                    return cx.violation("S2 at most once", "", what);
                 }
-                if !lies.concern_serf() && !self.issued.contains(&event_key(0, &event.name, &event.payload)) {
+                if !tainted.concern_serf()
+                    && !self.issued.contains(&event_key(0, &event.name, &event.payload))
+                {
                     let what = format!("event {} of time {ltime} was never issued", event.name);
-                    return place.violation("S3 no phantom", "", what);
+                    return cx.violation("S3 no phantom", "", what);
                 }
-                if seen.told.contains(event.ltime, &event.name, &event.payload) {
-                    let what = format!("event {} of time {ltime} told again after a restart", event.name);
-                    return place.violation("S2 at most once", "", what);
+                if seen.delivered_before.contains(event.ltime, &event.name, &event.payload) {
+                    let what =
+                        format!("event {} of time {ltime} delivered again after a restart", event.name);
+                    return cx.violation("S2 at most once", "", what);
                 }
                 let is_held = !host.config().events.order_within.is_zero();
                 let window = host.config().events.buffer.max(1) as u64;
                 if !is_held && ltime.saturating_add(window) < seen.clocks[1] {
                     let what = format!("an event of time {ltime} delivered at {}", seen.clocks[1]);
-                    return place.violation("S2 at most once", "", what);
+                    return cx.violation("S2 at most once", "", what);
                 }
                 let latest = seen.latest.replace(seen.latest.unwrap_or(0).max(ltime));
                 if std::mem::take(&mut seen.sending)
@@ -151,48 +154,49 @@ impl Serf {
                     && latest.is_some_and(|latest| ltime <= latest)
                 {
                     let what = format!("its own event has time {ltime} after {latest:?} was witnessed");
-                    return place.violation("S1 Lamport", "", what);
+                    return cx.violation("S1 Lamport", "", what);
                 }
                 let now = host.node()?.clocks()[1];
                 if now <= ltime {
                     let what = format!("the event clock shows {now} after an event of time {ltime}");
-                    return place.violation("S1 Lamport", "", what);
+                    return cx.violation("S1 Lamport", "", what);
                 }
                 None
             }
             Event::Query(query) => {
-                if lies.concern_serf() || self.asked.contains(&event_key(0, &query.name, &query.payload)) {
+                if tainted.concern_serf() || self.queries.contains(&event_key(0, &query.name, &query.payload))
+                {
                     return None;
                 }
-                place.violation("S3 no phantom", "", format!("query {} was never asked", query.name))
+                cx.violation("S3 no phantom", "", format!("query {} was never issued", query.name))
             }
-            Event::Answer(answer) => answered(place, seen, answer),
+            Event::Answer(answer) => answered(cx, seen, answer),
             _ => None,
         }
     }
 
     pub(super) fn on_reply(
         &self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         seen: &mut HostState,
         token: Token,
         result: &Result<Reply, CommandError>,
     ) -> Option<Violation> {
-        let nodes = seen.asking.remove(&token);
+        let nodes = seen.pending.remove(&token);
         if let Ok(Reply::QueryStarted { id, timeout }) = result {
-            seen.asked.extend(nodes.map(|nodes| (*id, nodes)));
-            seen.deadlines.insert(*id, place.local + *timeout);
+            seen.queries.extend(nodes.map(|nodes| (*id, nodes)));
+            seen.deadlines.insert(*id, cx.local + *timeout);
         }
         let (what, size) = seen.too_large.remove(&token)?;
         if result.is_err() {
             return None;
         }
-        place.violation("S6 size limits", "", format!("{what} of {size} bytes was accepted"))
+        cx.violation("S6 size limits", "", format!("{what} of {size} bytes was accepted"))
     }
 }
 
 /// S1: a restored process starts with clocks above those in its snapshot.
-pub(super) fn started<R>(place: CheckContext<'_>, host: &Host<R>, seen: &mut HostState) -> Option<Violation> {
+pub(super) fn started<R>(cx: CheckContext<'_>, host: &Host<R>, seen: &mut HostState) -> Option<Violation> {
     if !host.restored {
         return None;
     }
@@ -201,38 +205,34 @@ pub(super) fn started<R>(place: CheckContext<'_>, host: &Host<R>, seen: &mut Hos
     if config.events.order_within.is_zero() {
         seen.past = past.event_clock.0;
     } else {
-        seen.told = DeliveredEvents::read(host.disk.snapshot(), config.rejoin_after_leave);
+        seen.delivered_before = DeliveredEvents::read(host.disk.snapshot(), config.rejoin_after_leave);
     }
     let (was, is) = ([past.clock.0, past.event_clock.0, past.query_clock.0], host.node()?.clocks());
     if was.iter().zip(&is).all(|(was, is)| *was == 0 || is > was) {
         return None;
     }
-    place.violation("S1 Lamport", "", format!("clocks {is:?} after a restart, {was:?} on its disk"))
+    cx.violation("S1 Lamport", "", format!("clocks {is:?} after a restart, {was:?} on its disk"))
 }
 
 /// S5: an intent for an unknown member is stored only for its time-out, plus one reap interval.
-fn old_intent<R>(place: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
+fn old_intent<R>(cx: CheckContext<'_>, host: &Host<R>) -> Option<Violation> {
     let since = host.node()?.oldest_intent()?;
     let members = &host.config().members;
     let most = members.recent_intent_timeout + members.reap_interval + Duration::from_secs(1);
-    let kept = place.local.since(since);
-    if kept <= most || !place.was_on_time(host, kept) {
+    let age = cx.local.since(since);
+    if age <= most || !cx.was_on_time(host, age) {
         return None;
     }
-    let what = format!("it keeps an intent for somebody unknown for {kept:?}, {most:?} are allowed");
-    place.violation("S5 intent order", "", what)
+    let what = format!("it stores an unknown member's intent for {age:?}, {most:?} are allowed");
+    cx.violation("S5 intent order", "", what)
 }
 
 /// S4: one ack and one answer of each, none after the end.
-fn answered(
-    place: CheckContext<'_>,
-    seen: &mut HostState,
-    answer: &tidings_core::Answer,
-) -> Option<Violation> {
+fn answered(cx: CheckContext<'_>, seen: &mut HostState, answer: &tidings_core::Answer) -> Option<Violation> {
     const NAME: &str = "S4 query";
     let id = answer.query;
     if seen.over.contains(&id) {
-        return place.violation(NAME, "", "an answer after the deadline".into());
+        return cx.violation(NAME, "", "an answer after the deadline".into());
     }
     let (first, from) = match &answer.kind {
         AnswerKind::Ack { from } => (seen.acks.insert((id, from.to_string())), from),
@@ -243,14 +243,14 @@ fn answered(
             return None;
         }
     };
-    if seen.deadlines.get(&id).is_some_and(|deadline| place.local > *deadline) {
-        return place.violation(NAME, from, "its answer came after the deadline".into());
+    if seen.deadlines.get(&id).is_some_and(|deadline| cx.local > *deadline) {
+        return cx.violation(NAME, from, "its answer came after the deadline".into());
     }
-    if seen.asked.get(&id).is_some_and(|asked| asked.iter().all(|name| *name != **from)) {
-        return place.violation(NAME, from, "it answered what it was not asked".into());
+    if seen.queries.get(&id).is_some_and(|queries| queries.iter().all(|name| *name != **from)) {
+        return cx.violation(NAME, from, "it answered a query that excludes it".into());
     }
     if first {
         return None;
     }
-    place.violation(NAME, from, "it answered twice".into())
+    cx.violation(NAME, from, "it answered twice".into())
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tidings_core::{Config, Time};
 
+use super::context::CheckContext;
 use super::names::NameId;
-use super::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
@@ -33,7 +33,7 @@ impl Suspicion {
     /// An accuser counts once, and the time-out never grows by it.
     pub(super) fn on_confirmed(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         member: &str,
         from_id: NameId,
         from: &str,
@@ -41,15 +41,15 @@ impl Suspicion {
         remaining: Duration,
     ) -> Option<Violation> {
         if self.accusers.contains(&from_id) {
-            return place.violation(NAME, member, format!("{from} counts twice"));
+            return cx.violation(NAME, member, format!("{from} counts twice"));
         }
         self.accusers.push(from_id);
         if self.accusers.len() as u32 != confirmations + 1 {
-            return place.violation(NAME, member, format!("{confirmations} confirmations are too many"));
+            return cx.violation(NAME, member, format!("{confirmations} confirmations are too many"));
         }
-        let deadline = place.local + remaining;
-        if deadline > self.deadline.max(place.local) {
-            return place.violation(NAME, member, "a confirmation made the time-out longer".into());
+        let deadline = cx.local + remaining;
+        if deadline > self.deadline.max(cx.local) {
+            return cx.violation(NAME, member, "a confirmation made the time-out longer".into());
         }
         self.deadline = deadline;
         None
@@ -70,11 +70,11 @@ impl Suspicion {
     /// A death by the host's own timer comes neither too soon nor, timers being on time, too late.
     pub(super) fn on_timeout<R>(
         &self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         member: &str,
     ) -> Option<Violation> {
-        let (config, took) = (host.config(), place.local.since(self.since));
+        let (config, took) = (host.config(), cx.local.since(self.since));
         // It began where it was raised, up to a quarter before it was received, and goes by the members that are left.
         let members = if self.is_fast { 1 } else { self.members.min(host.node()?.members().all().live()) };
         let mut least = shortest(config, members) * 3 / 4;
@@ -87,15 +87,11 @@ impl Suspicion {
         let most =
             shortest(config, self.members).mul_f64(config.suspicion.max_mult).max(config.suspicion.restart);
         let soon = took + Duration::from_millis(1) < least;
-        let late = took > most + Duration::from_millis(1) && place.was_on_time(host, took);
+        let late = took > most + Duration::from_millis(1) && cx.was_on_time(host, took);
         if !soon && !late {
             return None;
         }
-        place.violation(
-            NAME,
-            member,
-            format!("declared dead after {took:?}; allowed are {least:?} to {most:?}"),
-        )
+        cx.violation(NAME, member, format!("declared dead after {took:?}; allowed are {least:?} to {most:?}"))
     }
 }
 

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use tidings_core::{Decision, Member, State, Status, Time};
 
+use super::context::CheckContext;
 use super::names::{ByName, NameId, Names};
-use super::place::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
-use crate::world::told_tags;
+use crate::world::describe_tags;
 
 /// A host's traced decisions since its view was last checked: one step may pass through states that no view shows.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct Transitions {
     forgotten: Vec<Arc<str>>,
     /// Members that the Serf layer has erased.
     erased: Vec<Arc<str>>,
@@ -36,17 +36,17 @@ struct Return {
     free: bool,
 }
 
-impl Turns {
+impl Transitions {
     pub(super) fn on_decision<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         names: &mut Names,
         decision: &Decision,
     ) {
         match decision {
             Decision::Silent { member, addr } => {
-                self.silent.insert(names.id(member), (*addr, place.local));
+                self.silent.insert(names.id(member), (*addr, cx.local));
             }
             Decision::Forgotten { member } => self.forgotten.push(member.clone()),
             Decision::Status { member, after: Status::None, .. } => self.erased.push(member.clone()),
@@ -55,13 +55,13 @@ impl Turns {
                 match (before, after) {
                     (_, State::Forgotten) => self.forgotten.push(member.clone()),
                     (_, State::Dead) if !reclaim.is_zero() => {
-                        self.dead.insert(names.id(member), place.local);
+                        self.dead.insert(names.id(member), cx.local);
                     }
                     (Some(State::Dead | State::Left), State::Alive) => {
                         let dead = self.dead.get(&names.id(member));
-                        let long = || dead.is_none_or(|since| place.local.since(*since) > reclaim);
+                        let long = || dead.is_none_or(|since| cx.local.since(*since) > reclaim);
                         let free = *before == Some(State::Left) || !reclaim.is_zero() && long();
-                        self.returned.push(Return { member: member.clone(), at: place.local, free });
+                        self.returned.push(Return { member: member.clone(), at: cx.local, free });
                     }
                     _ => {}
                 }
@@ -71,7 +71,7 @@ impl Turns {
     }
 
     /// Resets after a check of the view.
-    pub(super) fn looked(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.forgotten.clear();
         self.erased.clear();
         self.returned.clear();
@@ -83,14 +83,14 @@ impl Turns {
     }
 
     /// Whether a new claim about a member may be older than its previous entry.
-    pub(super) fn begins_anew(&self, name: &str) -> bool {
+    pub(super) fn starts_over(&self, name: &str) -> bool {
         self.has_forgotten(name) || self.returned.iter().any(|back| back.free && *back.member == *name)
     }
 
     /// One member, before and after.
     pub(super) fn step<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         id: NameId,
         old: &Member,
@@ -100,11 +100,11 @@ impl Turns {
         let found = if forgotten {
             None
         } else if old.addr() == new.addr() {
-            in_place(place, old, new)
+            check_same_address(cx, old, new)
         } else {
-            self.elsewhere(place, host, id, old, new)
+            self.elsewhere(cx, host, id, old, new)
         };
-        found.or_else(|| self.stays_left(place, old, new)).or_else(|| self.status(place, old, new))
+        found.or_else(|| self.stays_left(cx, old, new)).or_else(|| self.status(cx, old, new))
     }
 
     /// M3 and M1: a name moves to another address only when it is free
@@ -113,23 +113,23 @@ impl Turns {
     /// Otherwise the member must have been pinged, and the incarnation be higher.
     fn elsewhere<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         id: NameId,
         old: &Member,
         new: &Member,
     ) -> Option<Violation> {
         let memory = host.config().gossip.to_the_dead;
-        let asked = self.silent.get(&id).is_some_and(|(addr, at)| {
-            *addr == old.addr() && place.local.since(*at) <= memory && new.incarnation() > old.incarnation()
+        let was_pinged = self.silent.get(&id).is_some_and(|(addr, at)| {
+            *addr == old.addr() && cx.local.since(*at) <= memory && new.incarnation() > old.incarnation()
         });
-        if asked {
+        if was_pinged {
             return None;
         }
         let back = self.returned.iter().rev().find(|back| back.free && *back.member == *new.name());
         let Some(Return { at, .. }) = back else {
             let what = format!("held {:?} at {}, its name goes to {}", old.state(), old.addr(), new.addr());
-            return place.violation("M3 precedence", new.name(), what);
+            return cx.violation("M3 precedence", new.name(), what);
         };
         if new.incarnation() > old.incarnation() {
             return None;
@@ -144,17 +144,17 @@ impl Turns {
             old.incarnation(),
             at.since(before)
         );
-        place.violation("M1 incarnation-monotone", new.name(), what)
+        cx.violation("M1 incarnation-monotone", new.name(), what)
     }
 
     /// M5: a member that left never becomes failed, unless it came back in between.
-    fn stays_left(&self, place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
+    fn stays_left(&self, cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
         let state = old.state() == State::Left && new.state() == State::Dead;
         let status = old.status() == Status::Left && new.status() == Status::Failed;
         if !(state || status) || self.was_back(new.name()) {
             return None;
         }
-        place.violation("M5 left stays left", new.name(), "a member that left is now failed".into())
+        cx.violation("M5 left stays left", new.name(), "a member that left is now failed".into())
     }
 
     /// Whether a departed member came back in this step.
@@ -163,7 +163,7 @@ impl Turns {
     }
 
     /// S5: intents count if they are newer than the status, and nothing makes it older.
-    fn status(&self, place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
+    fn status(&self, cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
         let name = new.name();
         // Of a member that was pruned, the Serf layer has forgotten everything.
         if new.status() == Status::None || self.erased.iter().any(|known| **known == *name) {
@@ -180,7 +180,7 @@ impl Turns {
             return None;
         }
         let what = format!("{} of time {after} after {} of time {before}", new.status(), old.status());
-        place.violation("S5 intent order", name, what)
+        cx.violation("S5 intent order", name, what)
     }
 }
 
@@ -190,27 +190,23 @@ pub(super) const fn is_live(state: State) -> bool {
 
 /// M1, M3, M4: where a member stays, only a higher incarnation clears it, changes its description or
 /// brings it back.
-fn in_place(place: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
+fn check_same_address(cx: CheckContext<'_>, old: &Member, new: &Member) -> Option<Violation> {
     let (name, before, after) = (new.name(), old.incarnation(), new.incarnation());
     if after < before {
-        return place.violation(
-            "M1 incarnation-monotone",
-            name,
-            format!("incarnation {after} after {before}"),
-        );
+        return cx.violation("M1 incarnation-monotone", name, format!("incarnation {after} after {before}"));
     }
     if after > before {
         return None;
     }
     let cleared = old.state() == State::Suspect && new.state() == State::Alive;
     if cleared || old.identity().meta != new.identity().meta {
-        let tags = told_tags(&new.tags());
+        let tags = describe_tags(&new.tags());
         let what = format!("{:?}, with {tags}, at incarnation {after} as before", new.state());
-        return place.violation("M3 precedence", name, what);
+        return cx.violation("M3 precedence", name, what);
     }
     if !is_live(old.state()) && is_live(new.state()) {
         let what = format!("{:?} at {after} after {:?} at {before}", new.state(), old.state());
-        return place.violation("M4 no resurrection", name, what);
+        return cx.violation("M4 no resurrection", name, what);
     }
     None
 }

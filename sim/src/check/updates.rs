@@ -3,8 +3,8 @@
 use tidings_core::{Decision, Incarnation, State, Trace};
 
 use super::claim::{Claim, Update};
+use super::context::CheckContext;
 use super::names::{ByName, Names};
-use super::place::CheckContext;
 use crate::watch::Violation;
 
 /// The newest update that a host has sent about a member.
@@ -28,25 +28,25 @@ impl Updates {
             return;
         };
         let id = names.id(member);
-        let anew = match &trace.decision {
+        let starts_over = match &trace.decision {
             Decision::State {
                 before: Some(State::Dead | State::Left),
                 after: State::Alive,
                 incarnation,
                 ..
-            } => self.newest.get(&id).is_some_and(|told| *incarnation <= told.incarnation),
+            } => self.newest.get(&id).is_some_and(|sent| *incarnation <= sent.incarnation),
             Decision::State { before, .. } => before.is_none(),
             _ => true,
         };
-        if anew {
+        if starts_over {
             self.newest.remove(&id);
         }
     }
 
     /// Checks an update that a host sends. Suspicions do not replace each other, since each names another accuser.
-    pub(super) fn on_told(
+    pub(super) fn on_sent_claim(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         names: &Names,
         claim: &Claim,
     ) -> Option<Violation> {
@@ -56,8 +56,8 @@ impl Updates {
             && (incarnation < known.incarnation || incarnation == known.incarnation && known.dead && !dead)
         {
             let (now, newest) = (incarnation, known.incarnation);
-            let what = format!("it tells {update} at {now} after it told news at {newest}");
-            return place.violation("M10 retransmit limit", names.text(id), what);
+            let what = format!("it sends {update} at {now} after it sent an update at {newest}");
+            return cx.violation("M10 retransmit limit", names.text(id), what);
         }
         if !matches!(update, Update::Suspect) {
             self.newest.insert(id, Newest { incarnation, dead });

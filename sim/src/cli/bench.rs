@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::ProgressBar;
 
-use super::{Failure, pages, say};
+use super::{Failure, pages, print_line};
 use crate::bench::{Progress, SCENARIOS, Scenario};
 use crate::speed::Speed;
 
@@ -77,11 +77,13 @@ impl Bench {
         bar.enable_steady_tick(TICK);
         let measured = scenario.measure_telling(self.seed, self.checked, &mut |progress| match progress {
             Progress::Made(took) => bar.suspend(|| {
-                say(format_args!("{name}: {members} members, made in {:.2} s", took.as_secs_f64()));
+                print_line(format_args!("{name}: {members} members, made in {:.2} s", took.as_secs_f64()));
             }),
             Progress::At(time) => bar.set_message(format!("{name}: at {time} of virtual time")),
-            Progress::Quiet(speed) => bar.suspend(|| say(format_args!("  quiet     {}", of(speed)))),
-            Progress::Crash(speed) => bar.suspend(|| say(format_args!("  {crash} crash  {}", of(speed)))),
+            Progress::Quiet(speed) => bar.suspend(|| print_line(format_args!("  quiet     {}", of(speed)))),
+            Progress::Crash(speed) => {
+                bar.suspend(|| print_line(format_args!("  {crash} crash  {}", of(speed))))
+            }
         });
         bar.finish_and_clear();
         if !measured.agreed {

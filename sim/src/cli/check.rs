@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::{Failure, Printer, describe, is_printed, junit, pages, read, run_again, say, write};
+use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, read, run_again, write};
 use crate::report::Recording;
 use crate::run::{Outcome, run};
 use crate::script::Script;
@@ -64,13 +64,13 @@ impl Check {
             return Err("--budget 0s: no run would begin; allowed is more, as in `60s`".to_owned().into());
         }
         let files = self.json.iter().chain(&self.junit).chain(&self.stats);
-        let voice = Printer::beside(files.clone())?;
+        let printer = Printer::beside(files.clone())?;
         for path in files.filter(|path| !is_printed(path)) {
             // Fail before the long run if the file is not writable.
             write(path, "")?;
         }
         let wall = Instant::now();
-        let (outcomes, statistics) = self.run_all(&script, wall, voice);
+        let (outcomes, statistics) = self.run_all(&script, wall, printer);
         self.report(&outcomes)?;
         self.report_statistics(&statistics)?;
         let violations = outcomes.iter().filter(|outcome| outcome.violation.is_some()).count();
@@ -80,9 +80,10 @@ impl Check {
         let over = self.budget.is_some_and(|most| wall.elapsed() >= most);
         if over && violations == 0 && (outcomes.len() as u64) < self.seeds.1 - self.seeds.0 {
             let next = outcomes.last().map_or(self.seeds.0, |outcome| outcome.seed + 1);
-            voice.say(format_args!("the budget was over: seeds {next}..{} were not run", self.seeds.1));
+            printer
+                .print_line(format_args!("the budget was over: seeds {next}..{} were not run", self.seeds.1));
         }
-        voice.say(format_args!(
+        printer.print_line(format_args!(
             "{} seeds in {seconds:.1} s ({:.1} times real), {:.2} M events/s: {violations} with violations",
             outcomes.len(),
             virtual_time.as_secs_f64() / seconds,
@@ -92,7 +93,7 @@ impl Check {
     }
 
     /// Threads take seed after seed; what each does depends on its seed alone.
-    fn run_all(&self, script: &Script, wall: Instant, voice: Printer) -> (Vec<Outcome>, Statistics) {
+    fn run_all(&self, script: &Script, wall: Instant, printer: Printer) -> (Vec<Outcome>, Statistics) {
         let (from, to) = self.seeds;
         let next = AtomicU64::new(from);
         let stop = AtomicBool::new(false);
@@ -115,7 +116,7 @@ impl Check {
                         }
                         let (outcome, recording) = self.run_seed(script, seed);
                         if let Some(text) = describe(&self.script, &outcome) {
-                            bar.suspend(|| voice.say(text));
+                            bar.suspend(|| printer.print_line(text));
                             stop.store(!self.collect, Ordering::Relaxed);
                         }
                         bar.inc(1);
@@ -150,7 +151,7 @@ impl Check {
     fn report_statistics(&self, statistics: &Statistics) -> Result<(), String> {
         let Some(path) = &self.stats else { return Ok(()) };
         if is_printed(path) {
-            say(statistics.to_string().trim_end());
+            print_line(statistics.to_string().trim_end());
             return Ok(());
         }
         let json = serde_json::to_string_pretty(&statistics.figures());

@@ -33,7 +33,7 @@ pub(super) struct Compare {
 impl Compare {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let scripts = [read(&self.a)?, read(&self.b)?];
-        let voice = Printer::beside(&self.csv)?;
+        let printer = Printer::beside(&self.csv)?;
         if let Some(path) = self.csv.as_ref().filter(|path| !is_printed(path)) {
             // Fail before the long run if the file is not writable.
             write(path, "")?;
@@ -42,7 +42,7 @@ impl Compare {
         if let Some(path) = &self.csv {
             write(path, comparison.csv().trim_end())?;
         }
-        voice.say(format_args!("A: {}\nB: {}\n{comparison}", self.a.display(), self.b.display()));
+        printer.print_line(format_args!("A: {}\nB: {}\n{comparison}", self.a.display(), self.b.display()));
         Ok(())
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use super::say;
+use super::print_line;
 use crate::detection::Setup;
 
 /// How long members are blocked, and how long they run in between, in milliseconds.
@@ -46,19 +46,19 @@ impl Detect {
     pub(super) fn run(&self) {
         let sizes = self.members.iter().map(|members| *members as usize);
         if self.fault == Scenario::Blocked {
-            say("healthy members reported failed (of these, by healthy members)");
-            say("members  blocked for            fast         without");
+            print_line("healthy members reported failed (of these, by healthy members)");
+            print_line("members  blocked for            fast         without");
             for (members, millis) in sizes.flat_map(|members| BLOCKED.map(|millis| (members, millis))) {
                 let [fast, without] =
                     [true, false].map(|is_fast| self.false_positives(members, is_fast, millis));
-                say(format_args!("{members:>7} {millis:>9} ms {fast:>15} {without:>15}"));
+                print_line(format_args!("{members:>7} {millis:>9} ms {fast:>15} {without:>15}"));
             }
         } else {
-            say("seconds until all members hold it failed: median / longest");
-            say("members            fast         without");
+            print_line("seconds until all members hold it failed: median / longest");
+            print_line("members            fast         without");
             for members in sizes {
                 let [fast, without] = [true, false].map(|is_fast| self.times(members, is_fast));
-                say(format_args!("{members:>7} {fast:>15} {without:>15}"));
+                print_line(format_args!("{members:>7} {fast:>15} {without:>15}"));
             }
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use tidings_core::Time;
 
-use super::{Failure, read, say};
+use super::{Failure, print_line, read};
 
 /// Explain why a member sees another as suspect, failed, left or alive: from the last update it received back
 /// to the failed probe, and to the cause of each lost ping and ack.
@@ -33,7 +33,7 @@ impl Explain {
         let script = read(&self.script)?;
         let at = Time::ZERO + self.at;
         let why = crate::explain::explain(&script, self.seed, at, &self.member, &self.about)?;
-        say(why.to_string().trim_end());
+        print_line(why.to_string().trim_end());
         Ok(())
     }
 }

@@ -77,7 +77,7 @@ enum Action {
     },
     /// Reproduce a published experiment. Exit status 1: a figure is outside its band without a stated reason.
     Paper(paper::Paper),
-    Spread(spread::Ask),
+    Spread(spread::SpreadArgs),
     Detect(detect::Detect),
     Trace(trace::TraceArgs),
     Explain(explain::Explain),
@@ -118,8 +118,8 @@ impl From<String> for Failure {
 pub fn main() -> ExitCode {
     let line = match CommandLine::try_parse() {
         Ok(line) => line,
-        Err(asked) if asked.kind() == ErrorKind::DisplayVersion => {
-            say(format_args!("tidings-sim {}", crate::build::id()));
+        Err(requested) if requested.kind() == ErrorKind::DisplayVersion => {
+            print_line(format_args!("tidings-sim {}", crate::build::id()));
             return ExitCode::SUCCESS;
         }
         Err(wrong) => wrong.exit(),
@@ -133,7 +133,7 @@ pub fn main() -> ExitCode {
         Action::Check(check) => check.run(),
         Action::Expand { script, seed } => {
             let text = read(&script).map(|script| script.expand(seed).to_text());
-            text.map(|text| say(text.trim_end())).map_err(Failure::from)
+            text.map(|text| print_line(text.trim_end())).map_err(Failure::from)
         }
         Action::Paper(paper) => paper.run(),
         Action::Spread(spread) => spread.run(),
@@ -168,7 +168,7 @@ fn read(path: &Path) -> Result<Script, String> {
 }
 
 /// Prints lines. The reader may close the pipe early, as `head` does.
-fn say(text: impl std::fmt::Display) {
+fn print_line(text: impl std::fmt::Display) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
@@ -191,17 +191,15 @@ impl Printer {
         }
         match printed.len() {
             printed @ 0..=1 => Ok(Printer { aside: printed == 1 }),
-            printed => {
-                Err(format!("{printed} files are `-`: allowed is one, or nobody could tell them apart"))
-            }
+            printed => Err(format!("{printed} files are `-`: allowed is one, or their output would mix")),
         }
     }
 
-    fn say(self, text: impl std::fmt::Display) {
+    fn print_line(self, text: impl std::fmt::Display) {
         if self.aside {
             let _ = writeln!(std::io::stderr(), "{text}");
         } else {
-            say(text);
+            print_line(text);
         }
     }
 }
@@ -214,7 +212,7 @@ fn is_printed(path: &Path) -> bool {
 /// Writes a file, or prints it.
 fn write(path: &Path, text: &str) -> Result<(), String> {
     if is_printed(path) {
-        say(text);
+        print_line(text);
         return Ok(());
     }
     fs::write(path, text).map_err(unwritable(path))
@@ -310,7 +308,7 @@ fn run_one(path: &Path, seed: u64, twice: bool, files: &Files) -> Result<(), Fai
     let script = read(path)?;
     pages::enlarge(script.members);
     files.check()?;
-    let voice = Printer::beside(files.json.iter().chain(&files.report))?;
+    let printer = Printer::beside(files.json.iter().chain(&files.report))?;
     let mut outcome = files.run(path, &script, seed)?;
     if twice && outcome.violation.is_none() {
         run_again(&script, &mut outcome);
@@ -319,14 +317,17 @@ fn run_one(path: &Path, seed: u64, twice: bool, files: &Files) -> Result<(), Fai
         let text = serde_json::to_string_pretty(&outcome.record()).map_err(|error| error.to_string())?;
         write(json, &text)?;
     }
-    voice.say(format_args!("seed {seed}  digest {}  {}", outcome.digest, outcome.speed()));
+    printer.print_line(format_args!("seed {seed}  digest {}  {}", outcome.digest, outcome.speed()));
     match describe(path, &outcome) {
         Some(text) => {
-            voice.say(text);
+            printer.print_line(text);
             Err(Failure::Found)
         }
         None => {
-            voice.say(format_args!("no violation; {} datagrams, {} bytes", outcome.datagrams, outcome.bytes));
+            printer.print_line(format_args!(
+                "no violation; {} datagrams, {} bytes",
+                outcome.datagrams, outcome.bytes
+            ));
             Ok(())
         }
     }
@@ -345,7 +346,7 @@ fn shrink(path: &Path, seed: u64, runs: u32) -> Result<(), Failure> {
     };
     let more = if found.runs < runs { "" } else { ", as many as --runs allows: it may become smaller yet" };
     eprintln!("{} still does not hold; {} runs{more}", found.invariant, found.runs);
-    say(format_args!("# seed {seed}: {}\n{}", found.invariant, found.script.to_text().trim_end()));
+    print_line(format_args!("# seed {seed}: {}\n{}", found.invariant, found.script.to_text().trim_end()));
     Ok(())
 }
 
@@ -355,15 +356,15 @@ mod tests {
 
     #[test]
     fn paths_are_printed_as_a_shell_reads_them() {
-        for (path, told) in
+        for (path, described) in
             [("a/b-1.toml", "a/b-1.toml"), ("my script.toml", "'my script.toml'"), ("a'b", "'a'\\''b'")]
         {
-            assert_eq!(quoted(Path::new(path)), told);
+            assert_eq!(quoted(Path::new(path)), described);
         }
     }
 
     #[test]
-    fn a_seed_that_cannot_be_is_told_what_can() {
+    fn an_invalid_seed_reports_the_valid_range() {
         let wrong = CommandLine::try_parse_from(["tidings-sim", "run", "x.toml", "--seed", "-1"])
             .unwrap_err()
             .to_string();

@@ -8,7 +8,7 @@ const MEMBERS_MIN: usize = 500;
 pub(super) fn enlarge(members: usize) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if members >= MEMBERS_MIN {
-        glibc::start_anew();
+        glibc::reexec();
     }
     #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
     let _ = members >= MEMBERS_MIN;
@@ -24,12 +24,12 @@ mod glibc {
     const SETTINGS: &str = "GLIBC_TUNABLES";
     const PAGES: &str = "glibc.malloc.hugetlb";
     /// Marks a re-executed process. The tunables alone cannot: the system strips them from privileged programs.
-    const STARTED_ANEW: &str = "TIDINGS_SIM_STARTED_ANEW";
+    const REEXECUTED: &str = "TIDINGS_SIM_STARTED_ANEW";
 
     /// Re-executes this process with huge pages. Returns if that fails, was already done, or the user has set
     /// the tunable, even to `0`.
-    pub(super) fn start_anew() {
-        if env::var_os(STARTED_ANEW).is_some() {
+    pub(super) fn reexec() {
+        if env::var_os(REEXECUTED).is_some() {
             return;
         }
         let Some(settings) = with_larger_pages(env::var(SETTINGS)) else { return };
@@ -40,7 +40,7 @@ mod glibc {
             again.arg0(name);
         }
         // Returns only on failure; the process then continues with normal pages.
-        let _error = again.args(args).env(SETTINGS, settings).env(STARTED_ANEW, "1").exec();
+        let _error = again.args(args).env(SETTINGS, settings).env(REEXECUTED, "1").exec();
     }
 
     /// The settings with larger pages added; `None`: they are not to be touched.

@@ -25,7 +25,7 @@ pub(super) struct Paper {
     #[arg(value_enum)]
     experiment: Experiment,
     /// A part of the experiment that takes minutes on two cores, as run on every change. Without it
-    /// `lifeguard` runs the paper's whole grid for all five configurations and nine tunings: 63,180
+    /// `lifeguard` runs the paper's full grid for all five configurations and nine tunings: 63,180
     /// runs, some seven hours of processor time; see --times and --runs.
     #[arg(long)]
     reduced: bool,
@@ -57,14 +57,14 @@ pub(super) struct Paper {
 impl Paper {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let files = self.json.iter().chain(&self.csv);
-        let voice = Printer::beside(files.clone())?;
+        let printer = Printer::beside(files.clone())?;
         for path in files.filter(|path| !is_printed(path)) {
             // Fail before the long run if the file is not writable.
             write(path, "")?;
         }
         let tables = self.tables()?;
         for table in &tables {
-            voice.say(table);
+            printer.print_line(table);
         }
         if let Some(path) = &self.json {
             let records: Vec<_> = tables.iter().map(Table::record).collect();
@@ -75,7 +75,7 @@ impl Paper {
         }
         let count = |verdict| tables.iter().map(|table| table.with(verdict).count()).sum::<usize>();
         let (ok, outside, missed) = (count(Verdict::Ok), count(Verdict::Outside), count(Verdict::Missed));
-        voice.say(format_args!(
+        printer.print_line(format_args!(
             "{ok} figures lie in their bands, {outside} outside as stated, {missed} missed"
         ));
         if missed == 0 { Ok(()) } else { Err(Failure::Found) }
@@ -100,8 +100,8 @@ impl Paper {
         Ok(match self.experiment {
             Experiment::Swim => paper::swim_tables::tables(scale, self.seed, &pool),
             Experiment::Lifeguard => {
-                let told = if self.rings { Dissemination::OnRings } else { Dissemination::AtRandom };
-                paper::lifeguard_tables::tables_told(told, scale, self.seed, &pool, record.as_ref())
+                let dissemination = if self.rings { Dissemination::OnRings } else { Dissemination::AtRandom };
+                paper::lifeguard_tables::tables_told(dissemination, scale, self.seed, &pool, record.as_ref())
             }
             Experiment::Epidemic => paper::epidemic::tables(scale, self.seed, &pool),
         })

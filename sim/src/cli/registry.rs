@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::{Failure, say};
+use super::{Failure, print_line};
 use crate::registry::scenario::{Measured, Scenario, Story};
 
 /// Measure how service changes spread in a large cluster with many registered services.
 #[derive(Debug, Args)]
 pub(super) struct Registry {
     #[command(subcommand)]
-    story: Ask,
+    story: ScenarioArgs,
     /// Hosts.
     #[arg(long, global = true, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: u32,
@@ -24,7 +24,7 @@ pub(super) struct Registry {
 }
 
 #[derive(Clone, Copy, Debug, Subcommand)]
-enum Ask {
+enum ScenarioArgs {
     /// Instances change one after the other. Exit status 1: 99.9 % of the hosts did not know within
     /// three seconds.
     Spread {
@@ -62,11 +62,11 @@ enum Ask {
 impl Registry {
     pub(super) fn run(&self) -> Result<(), Failure> {
         let story = match self.story {
-            Ask::Spread { changes } => Story::Spread { changes: changes as usize },
-            Ask::Partition { hosts, lasts, changes } => {
+            ScenarioArgs::Spread { changes } => Story::Spread { changes: changes as usize },
+            ScenarioArgs::Partition { hosts, lasts, changes } => {
                 Story::Partition { hosts: self.some_hosts(hosts)?, lasts, changes: changes as usize }
             }
-            Ask::Expiry { instances } => {
+            ScenarioArgs::Expiry { instances } => {
                 let instances = instances.unwrap_or(self.services.min(5_000));
                 if instances > self.services {
                     return Err(
@@ -75,12 +75,12 @@ impl Registry {
                 }
                 Story::Expiry { instances: instances as usize }
             }
-            Ask::Storm { hosts } => Story::Storm { hosts: self.some_hosts(hosts)? },
+            ScenarioArgs::Storm { hosts } => Story::Storm { hosts: self.some_hosts(hosts)? },
         };
         let (members, services) = (self.members as usize, self.services as usize);
         let measured = Scenario { members, services, story }.measure(self.seed);
-        say(format_args!("{members} hosts, {services} instances, {story:?}"));
-        say(in_words(&measured));
+        print_line(format_args!("{members} hosts, {services} instances, {story:?}"));
+        print_line(in_words(&measured));
         let bound = Duration::from_secs(3);
         let late =
             matches!(story, Story::Spread { .. }) && measured.known[2].1.is_none_or(|needed| needed > bound);
@@ -91,8 +91,8 @@ impl Registry {
 
 impl Registry {
     /// Validates the requested number of hosts: at least one, and not all.
-    fn some_hosts(&self, asked: Option<u32>) -> Result<usize, Failure> {
-        let hosts = asked.unwrap_or((self.members / 2).min(100));
+    fn some_hosts(&self, requested: Option<u32>) -> Result<usize, Failure> {
+        let hosts = requested.unwrap_or((self.members / 2).min(100));
         if (1..self.members).contains(&hosts) {
             Ok(hosts as usize)
         } else {

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{Failure, say};
+use super::{Failure, print_line};
 use crate::spread::{Spread, Spreading};
 
 /// Measure how events and failure updates reach all members.
 #[derive(Debug, Args)]
-pub(super) struct Ask {
+pub(super) struct SpreadArgs {
     /// Cluster sizes to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "100", value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     members: Vec<u32>,
@@ -42,9 +42,9 @@ pub(super) fn share(text: &str) -> Result<f64, String> {
     part(text).and_then(|share| if share <= 0.9 { Ok(share) } else { Err("must be 0 to 0.9".into()) })
 }
 
-impl Ask {
+impl SpreadArgs {
     pub(super) fn run(&self) -> Result<(), Failure> {
-        say("members  loss   copies  packets   bytes   half     99 %     last    late");
+        print_line("members  loss   copies  packets   bytes   half     99 %     last    late");
         for members in &self.members {
             let spread = Spread {
                 members: *members as usize,
@@ -56,9 +56,9 @@ impl Ask {
                 old: self.old,
             };
             let measured = spread.measure(self.seed);
-            say(row(&spread, &measured));
+            print_line(row(&spread, &measured));
             if self.crash > 0.0 {
-                say(crashes(&measured));
+                print_line(crashes(&measured));
             }
         }
         Ok(())

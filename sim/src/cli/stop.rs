@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use super::{Failure, read, say};
+use super::{Failure, print_line, read};
 use crate::cluster::Cluster;
 use crate::run::stop_at;
 
 /// Differences are listed up to this number, and only counted beyond.
-const TOLD_MAX: usize = 40;
+const LISTED_MAX: usize = 40;
 
 /// Prints the cluster's state at a given time. Fails if a violation occurred by then.
 pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> {
@@ -21,7 +21,7 @@ pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> 
         None if cluster.now() < Time::ZERO + at => "the run was over by then".into(),
         None => "no violation by then".into(),
     };
-    say(format_args!(
+    print_line(format_args!(
         "seed {seed}  {} of virtual time  digest {}\n{}{end}",
         cluster.now(),
         cluster.digest(),
@@ -31,7 +31,7 @@ pub(super) fn stop(path: &Path, seed: u64, at: Duration) -> Result<(), Failure> 
 }
 
 fn picture(cluster: &Cluster) -> String {
-    let mut text = String::from("a line for each member, with what it holds of each in turn:\n");
+    let mut text = String::from("a line for each member, with its view of every member:\n");
     text.push_str(&cluster.picture());
     text.push_str(
         "A alive, s suspect, F failed, l leaving, L left, . unknown; an empty line: it does not run\n",
@@ -44,10 +44,10 @@ fn picture(cluster: &Cluster) -> String {
     if differences.is_empty() {
         text.push_str("all members that run hold the same\n");
     }
-    for wrong in differences.iter().take(TOLD_MAX) {
+    for wrong in differences.iter().take(LISTED_MAX) {
         text.push_str(&format!("about {}: {}: {}\n", wrong.about, wrong.at, wrong.what));
     }
-    if let more @ 1.. = differences.len().saturating_sub(TOLD_MAX) {
+    if let more @ 1.. = differences.len().saturating_sub(LISTED_MAX) {
         text.push_str(&format!("... and {more} more\n"));
     }
     text

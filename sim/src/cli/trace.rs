@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::{Failure, read, say};
+use super::{Failure, print_line, read};
 use crate::files::unreadable;
 use crate::trace::{Divergence, Filter, Line, Source, diff, trace};
 
@@ -100,11 +100,11 @@ impl TraceArgs {
         let (lines, parted) = diff(&left, &right, &filter, self.context)?;
         match parted {
             None => {
-                say(format_args!("no difference in {lines} lines"));
+                print_line(format_args!("no difference in {lines} lines"));
                 Ok(())
             }
             Some(parted) => {
-                say(self.shown(&parted).trim_end());
+                print_line(self.shown(&parted).trim_end());
                 Err(Failure::Found)
             }
         }

@@ -84,7 +84,7 @@ fn user(bytes: &[u8]) -> String {
         SerfType::UserEvent => serf::UserEvent::decode(body).map(|event| {
             format!("event {} of time {}, {} bytes", event.name, event.ltime, event.payload.len())
         }),
-        SerfType::Query => serf::Query::decode(body).map(|query| asked(&query)),
+        SerfType::Query => serf::Query::decode(body).map(|query| request(&query)),
         SerfType::QueryResponse => serf::QueryResponse::decode(body).map(|answer| {
             let kind = if answer.is_ack() { "ack" } else { "answer" };
             format!("{kind} of {} to query {} of time {}", answer.from, answer.id, answer.ltime)
@@ -113,14 +113,14 @@ fn about_updates(body: &[u8]) -> String {
     };
     match Digest::decode(body) {
         Ok(Digest::Have { from, ids }) => format!("{from} has {}", listed(ids)),
-        Ok(Digest::Want { from, ids }) => format!("{from} wants {}", listed(ids)),
+        Ok(Digest::Want { from, ids }) => format!("{from} requests {}", listed(ids)),
         Ok(Digest::Given(ids)) => format!("given {}", listed(ids)),
         Ok(Digest::Ages(ages)) => format!("ages of {}", ages.iter().len()),
         Err(error) => format!("unreadable (digest: {error})"),
     }
 }
 
-fn asked(query: &serf::Query<'_>) -> String {
+fn request(query: &serf::Query<'_>) -> String {
     let nodes = query.filters.iter().filter_map(|filter| match filter {
         Ok(Filter::Nodes(nodes)) => Some(nodes),
         _ => None,
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_told_in_a_few_words() {
+    fn messages_are_described_briefly() {
         let addr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 3));
         let alive = Alive { node: "n2", addr, port: 7946, meta: &[], incarnation: 4, versions: None };
         let leave = serf::Leave { ltime: LamportTime(7), node: "n2", prune: true };
@@ -174,8 +174,8 @@ mod tests {
         ] {
             let mut bytes = Vec::new();
             message.encode(&mut bytes);
-            let told = in_full(Message::decode(&bytes));
-            assert!(told.starts_with(words), "{told}, not {words}");
+            let described = in_full(Message::decode(&bytes));
+            assert!(described.starts_with(words), "{described}, not {words}");
         }
         assert!(in_full(Message::decode(&[MessageType::Alive as u8])).starts_with("unreadable"));
     }

@@ -1,7 +1,7 @@
 //! Decodes packets for observers, as their receivers do.
 
 mod describe;
-mod said;
+mod rings;
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use tidings_core::wire::serf_message::SerfType;
 use tidings_core::{Config, Incarnation, Refusal};
 
 pub(crate) use self::describe::{frame_in_full, in_full};
-pub(crate) use self::said::{AgedUpdate, RingContent};
+pub(crate) use self::rings::{AgedUpdate, RingContent};
 
 /// Reads datagrams, reusing its memory from one to the next.
 #[derive(Clone, Debug, Default)]

@@ -7,52 +7,47 @@ use super::{Step, probe, word};
 use crate::net::HostId;
 
 /// The steps from a change back to its origin.
-pub(super) fn walk(chronicle: &MemberHistory, last: usize) -> Vec<Step> {
+pub(super) fn walk(history: &MemberHistory, last: usize) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut next = Some(last);
-    while let Some(place) = next {
-        let change = &chronicle.changes[place];
+    while let Some(index) = next {
+        let change = &history.changes[index];
         let mut step = Step {
             at: change.at,
-            member: chronicle.name(change.host).to_owned(),
-            what: what(chronicle, change),
+            member: history.name(change.host).to_owned(),
+            what: what(history, change),
             details: Vec::new(),
         };
         next = match change.cause {
-            Origin::Packet(..) if ran_out(chronicle, change).is_none() => {
-                by_packet(chronicle, place, &mut step)
-            }
-            Origin::Stream(peer) => by_stream(chronicle, place, peer, &mut step),
+            Origin::Packet(..) if ran_out(history, change).is_none() => by_packet(history, index, &mut step),
+            Origin::Stream(peer) => by_stream(history, index, peer, &mut step),
             Origin::Command => {
-                step.details.push("as its application told it to".into());
+                step.details.push("by a command of its application".into());
                 None
             }
-            Origin::Own | Origin::Packet(..) => by_itself(chronicle, place, &mut step),
+            Origin::Own | Origin::Packet(..) => by_itself(history, index, &mut step),
         };
         steps.push(step);
     }
     steps
 }
 
-fn what(chronicle: &MemberHistory, change: &Change) -> String {
-    let about = &chronicle.about;
+fn what(history: &MemberHistory, change: &Change) -> String {
+    let about = &history.about;
     match &change.what {
         ChangeKind::Started { held: Some(held) } => format!("starts and holds {about} {}", word(*held)),
         ChangeKind::Started { held: None } => format!("starts and does not know {about}"),
         ChangeKind::Stopped => "ends".into(),
         ChangeKind::Refuted { from, accusation, incarnation } => {
-            format!(
-                "is said to be {} by {from}, and defends itself with incarnation {incarnation}",
-                word(*accusation)
-            )
+            format!("is declared {} by {from}, and refutes with incarnation {incarnation}", word(*accusation))
         }
-        ChangeKind::Suspicion { from } => format!("hears that {from} suspects {about}, too"),
+        ChangeKind::Suspicion { from } => format!("learns that {from} suspects {about}, too"),
         ChangeKind::State { before, after, incarnation, from } => {
             let before = before.map_or("unknown", word);
             let mut text =
                 format!("holds {about} {} at incarnation {incarnation}, was {before}", word(*after));
-            if matches!(after, State::Suspect | State::Dead) && ran_out(chronicle, change).is_none() {
-                text.push_str(&format!("; {from} says so"));
+            if matches!(after, State::Suspect | State::Dead) && ran_out(history, change).is_none() {
+                text.push_str(&format!("; claimed by {from}"));
             }
             text
         }
@@ -60,30 +55,30 @@ fn what(chronicle: &MemberHistory, change: &Change) -> String {
 }
 
 /// The number of confirmations, if the member was declared failed because a suspicion timed out here.
-fn ran_out(chronicle: &MemberHistory, change: &Change) -> Option<u32> {
+fn ran_out(history: &MemberHistory, change: &Change) -> Option<u32> {
     let ChangeKind::State { after: State::Dead, .. } = change.what else { return None };
-    let over = chronicle.overs.iter().find(|(at, host, _)| *at == change.at && *host == change.host);
+    let over = history.overs.iter().find(|(at, host, _)| *at == change.at && *host == change.host);
     over.map(|(_, _, confirmations)| *confirmations)
 }
 
 /// The last matching change at a host before an index.
 fn before(
-    chronicle: &MemberHistory,
-    place: usize,
+    history: &MemberHistory,
+    index: usize,
     host: HostId,
     not_after: Time,
     fits: impl Fn(&ChangeKind) -> bool,
 ) -> Option<usize> {
-    chronicle.changes[..place]
+    history.changes[..index]
         .iter()
         .rposition(|change| change.host == host && change.at <= not_after && fits(&change.what))
 }
 
 /// The change at the sender that matches what it sent: the source of the update.
-fn at_teller(chronicle: &MemberHistory, place: usize, teller: HostId, sent: Time) -> Option<usize> {
-    let told = &chronicle.changes[place].what;
-    let find = |fits: &dyn Fn(&ChangeKind) -> bool| before(chronicle, place, teller, sent, fits);
-    match told {
+fn at_sender(history: &MemberHistory, index: usize, sender: HostId, sent: Time) -> Option<usize> {
+    let described = &history.changes[index].what;
+    let find = |fits: &dyn Fn(&ChangeKind) -> bool| before(history, index, sender, sent, fits);
+    match described {
         ChangeKind::State { after: State::Suspect, from, .. }
         | ChangeKind::Suspicion { from }
         | ChangeKind::Refuted { from, accusation: State::Suspect, .. } => {
@@ -113,61 +108,56 @@ fn at_teller(chronicle: &MemberHistory, place: usize, teller: HostId, sent: Time
     }
 }
 
-fn by_packet(chronicle: &MemberHistory, place: usize, step: &mut Step) -> Option<usize> {
-    let Origin::Packet(teller, packet) = chronicle.changes[place].cause else { return None };
-    let Some(packet) = packet.map(|packet| &chronicle.packets[packet]) else {
-        let teller = teller.map_or("an address nobody has", |teller| chronicle.name(teller));
-        step.details.push(format!("told by {teller}, in a packet that was changed or came twice"));
+fn by_packet(history: &MemberHistory, index: usize, step: &mut Step) -> Option<usize> {
+    let Origin::Packet(sender, packet) = history.changes[index].cause else { return None };
+    let Some(packet) = packet.map(|packet| &history.packets[packet]) else {
+        let sender = sender.map_or("an unused address", |sender| history.name(sender));
+        step.details.push(format!("received from {sender}, in a packet that was changed or came twice"));
         return None;
     };
     let messages: Vec<String> = packet.messages.iter().map(ToString::to_string).collect();
     let read = if let PacketFate::Read(at) = packet.fate { format!(", read {at}") } else { String::new() };
     step.details.push(format!(
-        "told by {} in a datagram sent {}{read}: {}",
-        chronicle.name(packet.from),
+        "received from {} in a datagram sent {}{read}: {}",
+        history.name(packet.from),
         packet.at,
         messages.join("; ")
     ));
-    let next = at_teller(chronicle, place, packet.from, packet.at);
-    if next.is_none() && chronicle.name(packet.from) == chronicle.about {
-        step.details.push(format!("which is what {} says of itself", chronicle.about));
+    let next = at_sender(history, index, packet.from, packet.at);
+    if next.is_none() && history.name(packet.from) == history.about {
+        step.details.push(format!("which is the claim of {} itself", history.about));
     }
     next
 }
 
-fn by_stream(
-    chronicle: &MemberHistory,
-    place: usize,
-    peer: Option<HostId>,
-    step: &mut Step,
-) -> Option<usize> {
-    let change = &chronicle.changes[place];
+fn by_stream(history: &MemberHistory, index: usize, peer: Option<HostId>, step: &mut Step) -> Option<usize> {
+    let change = &history.changes[index];
     let Some(peer) = peer else {
-        step.details.push("learned in a push/pull with somebody".into());
+        step.details.push("learned in a push/pull with an unknown peer".into());
         return None;
     };
-    let next = at_teller(chronicle, place, peer, change.at).or_else(|| {
+    let next = at_sender(history, index, peer, change.at).or_else(|| {
         // A member that is failed in the peer's state only becomes suspect at the receiver.
-        before(chronicle, place, peer, change.at, |what| matches!(what, ChangeKind::State { .. }))
+        before(history, index, peer, change.at, |what| matches!(what, ChangeKind::State { .. }))
     });
-    let held = next.map(|next| &chronicle.changes[next]);
+    let held = next.map(|next| &history.changes[next]);
     let since = match held.map(|held| (&held.what, held.at)) {
         Some((ChangeKind::State { after, .. }, at)) => format!(", which held it {} since {at}", word(*after)),
         _ => String::new(),
     };
-    step.details.push(format!("learned in a push/pull with {}{since}", chronicle.name(peer)));
+    step.details.push(format!("learned in a push/pull with {}{since}", history.name(peer)));
     next
 }
 
-fn by_itself(chronicle: &MemberHistory, place: usize, step: &mut Step) -> Option<usize> {
-    let change = &chronicle.changes[place];
-    if let Some(confirmations) = ran_out(chronicle, change) {
+fn by_itself(history: &MemberHistory, index: usize, step: &mut Step) -> Option<usize> {
+    let change = &history.changes[index];
+    if let Some(confirmations) = ran_out(history, change) {
         step.details
             .push(format!("its suspicion ran out undefended; {confirmations} others had confirmed it"));
-        let begun = before(chronicle, place, change.host, change.at, |what| {
+        let begun = before(history, index, change.host, change.at, |what| {
             matches!(what, ChangeKind::State { after: State::Suspect, .. })
         })?;
-        for confirmed in &chronicle.changes[begun..place] {
+        for confirmed in &history.changes[begun..index] {
             if let (ChangeKind::Suspicion { from }, true) = (&confirmed.what, confirmed.host == change.host) {
                 step.details.push(format!("{}  {from} suspects it, too", confirmed.at));
             }
@@ -175,8 +165,8 @@ fn by_itself(chronicle: &MemberHistory, place: usize, step: &mut Step) -> Option
         return Some(begun);
     }
     if matches!(change.what, ChangeKind::State { after: State::Forgotten, .. }) {
-        step.details.push("as it does with those who are gone for long".into());
-        return before(chronicle, place, change.host, change.at, |what| {
+        step.details.push("as it does with long-departed members".into());
+        return before(history, index, change.host, change.at, |what| {
             matches!(what, ChangeKind::State { .. })
         });
     }
@@ -187,10 +177,10 @@ fn by_itself(chronicle: &MemberHistory, place: usize, step: &mut Step) -> Option
         probe.host == change.host && probe.ended.is_some_and(failed)
     };
     if matches!(change.what, ChangeKind::State { after: State::Suspect, .. } | ChangeKind::Suspicion { .. })
-        && let Some(failed) = chronicle.probes.iter().rev().find(failed)
+        && let Some(failed) = history.probes.iter().rev().find(failed)
     {
         step.details.push(format!("its own probe {} failed:", failed.seq));
-        step.details.extend(probe::story(chronicle, failed));
+        step.details.extend(probe::timeline(history, failed));
     }
     None
 }

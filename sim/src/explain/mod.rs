@@ -82,10 +82,10 @@ pub fn explain(
     about: &str,
 ) -> Result<Explanation, String> {
     if member == about {
-        return Err(format!("{member} always holds itself alive; ask another about it"));
+        return Err(format!("{member} always holds itself alive; choose another member"));
     }
-    let chronicle = Rc::new(RefCell::new(MemberHistory::new(about)));
-    let watching = chronicle.clone();
+    let history = Rc::new(RefCell::new(MemberHistory::new(about)));
+    let watching = history.clone();
     let mut end = Time::ZERO;
     // How the run ends does not matter here: a violation later than the moment is not reached.
     let _ = run_once(
@@ -107,23 +107,23 @@ pub fn explain(
         },
         |cluster| end = cluster.now(),
     );
-    let chronicle = chronicle.take();
+    let history = history.take();
     let at = at.min(end);
-    let holder = chronicle.host(member)?;
-    chronicle.host(about)?;
-    let last = chronicle.changes.iter().rposition(|change| change.host == holder && change.is_own_view());
+    let holder = history.host(member)?;
+    history.host(about)?;
+    let last = history.changes.iter().rposition(|change| change.host == holder && change.is_own_view());
     let Some(last) = last else { return Err(format!("the process of {member} does not run at {at}")) };
-    let headline = match &chronicle.changes[last].what {
+    let headline = match &history.changes[last].what {
         ChangeKind::Stopped => return Err(format!("the process of {member} does not run at {at}")),
         ChangeKind::State { before: Some(before), after: State::Forgotten, .. } => {
-            format!("At {at} {member} holds {about} {}, and no longer tells of it.", word(*before))
+            format!("At {at} {member} holds {about} {}, and no longer gossips about it.", word(*before))
         }
         ChangeKind::State { after: held, .. } | ChangeKind::Started { held: Some(held) } => {
             format!("At {at} {member} holds {about} {}.", word(*held))
         }
         _ => format!("At {at} {member} does not know {about}."),
     };
-    Ok(Explanation { headline, steps: chain::walk(&chronicle, last) })
+    Ok(Explanation { headline, steps: chain::walk(&history, last) })
 }
 
 /// The display name of a state.
@@ -133,7 +133,7 @@ const fn word(state: State) -> &'static str {
         State::Suspect => "suspect",
         State::Dead => "failed",
         State::Left => "left",
-        State::Forgotten => "gone for long",
+        State::Forgotten => "forgotten",
     }
 }
 

@@ -8,46 +8,45 @@ use crate::net::HostId;
 use crate::trace::probe_result;
 
 /// A probe, packet by packet, in the order of time.
-pub(super) fn story(chronicle: &MemberHistory, probe: &Probe) -> Vec<String> {
+pub(super) fn timeline(history: &MemberHistory, probe: &Probe) -> Vec<String> {
     let mut lines: Vec<(Time, String)> = Vec::new();
     let ended = probe.ended.map_or(Time::MAX, |(at, _)| at);
-    let helpers = helpers(chronicle, probe);
-    for packet in chronicle.packets.iter().filter(|packet| packet.at >= probe.started) {
-        if let Some(what) = role(chronicle, probe, &helpers, packet) {
-            let to = packet.to.map_or("an address nobody has", |to| chronicle.name(to));
-            let (from, fate) = (chronicle.name(packet.from), fate(packet, ended));
+    let helpers = helpers(history, probe);
+    for packet in history.packets.iter().filter(|packet| packet.at >= probe.started) {
+        if let Some(what) = role(history, probe, &helpers, packet) {
+            let to = packet.to.map_or("an unused address", |to| history.name(to));
+            let (from, fate) = (history.name(packet.from), fate(packet, ended));
             lines.push((packet.at, format!("{what} {from} → {to}: {fate}")));
         }
     }
     if let Some(late) = probe.late {
         let text =
-            if helpers.is_empty() { "no answer in time" } else { "no answer in time: helpers are asked" };
+            if helpers.is_empty() { "no answer in time" } else { "no answer in time: indirect probes start" };
         lines.push((late, text.to_owned()));
     }
     let of_probe = |at: Time| Some(at) == probe.late;
-    for attempt in chronicle.tries.iter().filter(|attempt| attempt.host == probe.host && of_probe(attempt.at))
-    {
+    for attempt in history.tries.iter().filter(|attempt| attempt.host == probe.host && of_probe(attempt.at)) {
         let outcome = match &attempt.outcome {
             Some((at, text)) if *at <= ended => format!("{text} at {at}"),
             Some((at, text)) => format!("{text} at {at}, after the probe had ended"),
             None => "nothing came back".to_owned(),
         };
-        let (from, to) = (chronicle.name(probe.host), &chronicle.about);
+        let (from, to) = (history.name(probe.host), &history.about);
         lines.push((attempt.at, format!("stream {from} → {to}: {outcome}")));
     }
     lines.sort_by_key(|(at, _)| *at);
-    let mut story: Vec<String> = lines.into_iter().map(|(at, text)| format!("{at}  {text}")).collect();
+    let mut timeline: Vec<String> = lines.into_iter().map(|(at, text)| format!("{at}  {text}")).collect();
     if let Some((at, result)) = probe.ended {
-        story.push(format!("{at}  the probe {}", probe_result(result)));
+        timeline.push(format!("{at}  the probe {}", probe_result(result)));
     }
     for (who, was) in
-        [(chronicle.about.as_str(), probe.target_was), (chronicle.name(probe.host), probe.prober_was)]
+        [(history.about.as_str(), probe.target_was), (history.name(probe.host), probe.prober_was)]
     {
         if let Some(was) = was {
-            story.push(format!("{who} {was} then"));
+            timeline.push(format!("{who} {was} then"));
         }
     }
-    story
+    timeline
 }
 
 /// A host that received an indirect probe request.
@@ -57,37 +56,32 @@ struct Helper {
     seq: Option<u32>,
 }
 
-fn helpers(chronicle: &MemberHistory, probe: &Probe) -> Vec<Helper> {
-    let request = Decoded::IndirectPing { seq: probe.seq, target: chronicle.about.clone() };
-    let asks = |packet: &&Packet| {
+fn helpers(history: &MemberHistory, probe: &Probe) -> Vec<Helper> {
+    let request = Decoded::IndirectPing { seq: probe.seq, target: history.about.clone() };
+    let requests = |packet: &&Packet| {
         packet.from == probe.host && packet.at >= probe.started && packet.messages.contains(&request)
     };
     let helper = |packet: &Packet| {
         let host = packet.to?;
         // It pings as soon as the request arrives.
         let pings = |ping: &&Packet| ping.from == host && packet.fate == PacketFate::Read(ping.at);
-        let seq = chronicle.packets.iter().filter(pings).find_map(|ping| number(chronicle, ping));
+        let seq = history.packets.iter().filter(pings).find_map(|ping| number(history, ping));
         Some(Helper { host, seq })
     };
-    chronicle.packets.iter().filter(asks).filter_map(helper).collect()
+    history.packets.iter().filter(requests).filter_map(helper).collect()
 }
 
 /// The number of the ping to the member in a packet.
-fn number(chronicle: &MemberHistory, packet: &Packet) -> Option<u32> {
+fn number(history: &MemberHistory, packet: &Packet) -> Option<u32> {
     packet.messages.iter().find_map(|message| match message {
-        Decoded::Ping { seq, target } if *target == chronicle.about => Some(*seq),
+        Decoded::Ping { seq, target } if *target == history.about => Some(*seq),
         _ => None,
     })
 }
 
 /// The role of a packet in a probe, if any.
-fn role(
-    chronicle: &MemberHistory,
-    probe: &Probe,
-    helpers: &[Helper],
-    packet: &Packet,
-) -> Option<&'static str> {
-    let from_target = chronicle.host(&chronicle.about).ok() == Some(packet.from);
+fn role(history: &MemberHistory, probe: &Probe, helpers: &[Helper], packet: &Packet) -> Option<&'static str> {
+    let from_target = history.host(&history.about).ok() == Some(packet.from);
     let to_prober = packet.to == Some(probe.host);
     let helps = |host: Option<HostId>, seq: u32| {
         helpers.iter().any(|helper| Some(helper.host) == host && helper.seq == Some(seq))

@@ -155,7 +155,7 @@ impl MemberHistory {
 
     pub(super) fn name(&self, host: HostId) -> &str {
         let name = self.names.iter().find(|(_, known)| **known == host);
-        name.map_or("somebody", |(name, _)| name)
+        name.map_or("an unknown host", |(name, _)| name)
     }
 
     pub(super) fn see(&mut self, world: &World, host: HostId, observed: &Observation<'_>) {

@@ -67,13 +67,13 @@ impl Core {
         if fate == Fate::Dead {
             dead.append(&mut others);
         }
-        let mut troubles = Vec::new();
+        let mut fault_kinds = Vec::new();
         if !dead.is_empty() {
-            troubles
+            fault_kinds
                 .push(FaultKind::PowerLoss { members: Pick::These(dead), comes_back: RestartMode::Never });
         }
         if others.is_empty() || core.is_empty() {
-            return troubles;
+            return fault_kinds;
         }
         let (core, others) = (Pick::These(core.to_vec()), Pick::These(others));
         let links = match fate {
@@ -81,7 +81,7 @@ impl Core {
             Fate::Mute => LinkPick { from: others, to: core, both: false },
             Fate::CutOff | Fate::Dead | Fate::Mixed => LinkPick { from: core, to: others, both: true },
         };
-        troubles.push(FaultKind::Block { datagrams: true, streams: true, links });
-        troubles
+        fault_kinds.push(FaultKind::Block { datagrams: true, streams: true, links });
+        fault_kinds
     }
 }

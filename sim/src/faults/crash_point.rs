@@ -47,5 +47,5 @@ pub(super) struct Doomed {
     pub(super) moment: CrashPoint,
     pub(super) fault: usize,
     /// The host's index among the fault's targets.
-    pub(super) place: u32,
+    pub(super) index: u32,
 }

@@ -72,18 +72,18 @@ impl Group {
     }
 
     /// A fault of this group.
-    pub(crate) fn trouble(self, luck: &mut SeededRng, n: usize) -> FaultKind {
+    pub(crate) fn draw_fault(self, rng: &mut SeededRng, n: usize) -> FaultKind {
         match self {
-            Self::Packets => packets(luck),
-            Self::Delay => delay(luck),
-            Self::Links => link(luck),
-            Self::Partitions => partition(luck),
-            Self::Process => process(luck),
-            Self::Slowness => slowness(luck),
-            Self::Clocks => clock(luck),
-            Self::Resources => FaultKind::FullDisk { members: members(luck) },
-            Self::Damage => damage(luck),
-            Self::Hostile => hostile(luck, n),
+            Self::Packets => packets(rng),
+            Self::Delay => delay(rng),
+            Self::Links => link(rng),
+            Self::Partitions => partition(rng),
+            Self::Process => process(rng),
+            Self::Slowness => slowness(rng),
+            Self::Clocks => clock(rng),
+            Self::Resources => FaultKind::FullDisk { members: members(rng) },
+            Self::Damage => damage(rng),
+            Self::Hostile => hostile(rng, n),
         }
     }
 }
@@ -132,29 +132,29 @@ const fn ms(n: u64) -> Duration {
 }
 
 /// Some members: mostly one or two.
-pub(crate) fn members(luck: &mut SeededRng) -> Pick {
-    match luck.below(4) {
+pub(crate) fn members(rng: &mut SeededRng) -> Pick {
+    match rng.below(4) {
         0 => Pick::Share(0.5),
         1 => Pick::Share(0.25),
-        _ => Pick::Random(1 + luck.index(2)),
+        _ => Pick::Random(1 + rng.index(2)),
     }
 }
 
-fn links(luck: &mut SeededRng) -> LinkPick {
-    match luck.below(4) {
-        0 => LinkPick { from: members(luck), to: Pick::All, both: luck.chance(0.5) },
-        1 => LinkPick { from: members(luck), to: members(luck), both: luck.chance(0.5) },
+fn links(rng: &mut SeededRng) -> LinkPick {
+    match rng.below(4) {
+        0 => LinkPick { from: members(rng), to: Pick::All, both: rng.chance(0.5) },
+        1 => LinkPick { from: members(rng), to: members(rng), both: rng.chance(0.5) },
         _ => LinkPick::default(),
     }
 }
 
-fn shape(luck: &mut SeededRng) -> Shape {
-    match luck.below(10) {
+fn shape(rng: &mut SeededRng) -> Shape {
+    match rng.below(10) {
         0 => Shape::Halves,
         1 => Shape::Thirds,
         2 => Shape::IsolateOne,
         3 => Shape::UniformAssignment,
-        4 => Shape::OneWay(members(luck)),
+        4 => Shape::OneWay(members(rng)),
         5 => Shape::Bridge,
         6 => Shape::Ring,
         7 => Shape::Star,
@@ -163,8 +163,8 @@ fn shape(luck: &mut SeededRng) -> Shape {
     }
 }
 
-fn comes_back(luck: &mut SeededRng) -> RestartMode {
-    match luck.below(6) {
+fn comes_back(rng: &mut SeededRng) -> RestartMode {
+    match rng.below(6) {
         0 => RestartMode::Afresh,
         1 => RestartMode::OldState,
         2 => RestartMode::NewName,
@@ -174,120 +174,120 @@ fn comes_back(luck: &mut SeededRng) -> RestartMode {
     }
 }
 
-fn packets(luck: &mut SeededRng) -> FaultKind {
-    let rate = luck.unit() * 0.3;
-    match luck.below(7) {
-        0 => FaultKind::Loss { rate, links: links(luck) },
-        1 => FaultKind::Burst { enter: 0.1 * luck.unit(), leave: 0.5, rate: 1.0, links: links(luck) },
-        2 => FaultKind::Duplicate { rate, later: ms(luck.below(500)), links: links(luck) },
-        3 => FaultKind::Reorder { rate, later: ms(luck.below(500)), links: links(luck) },
+fn packets(rng: &mut SeededRng) -> FaultKind {
+    let rate = rng.unit() * 0.3;
+    match rng.below(7) {
+        0 => FaultKind::Loss { rate, links: links(rng) },
+        1 => FaultKind::Burst { enter: 0.1 * rng.unit(), leave: 0.5, rate: 1.0, links: links(rng) },
+        2 => FaultKind::Duplicate { rate, later: ms(rng.below(500)), links: links(rng) },
+        3 => FaultKind::Reorder { rate, later: ms(rng.below(500)), links: links(rng) },
         4 => {
-            let until = [ms(1000), ms(30_000), ms(300_000)][luck.index(3)];
-            FaultKind::Replay { rate: 0.1 * rate, after: ms(100), until, links: links(luck) }
+            let until = [ms(1000), ms(30_000), ms(300_000)][rng.index(3)];
+            FaultKind::Replay { rate: 0.1 * rate, after: ms(100), until, links: links(rng) }
         }
-        5 => FaultKind::DropNth { nth: 1 + luck.below(200), links: links(luck) },
+        5 => FaultKind::DropNth { nth: 1 + rng.below(200), links: links(rng) },
         _ => {
-            let message = super::SORT_NAMES[luck.index(super::SORT_NAMES.len())].to_owned();
-            FaultKind::DropType { message, links: links(luck) }
+            let message = super::SORT_NAMES[rng.index(super::SORT_NAMES.len())].to_owned();
+            FaultKind::DropType { message, links: links(rng) }
         }
     }
 }
 
-fn delay(luck: &mut SeededRng) -> FaultKind {
-    match luck.below(3) {
-        0 => FaultKind::Delay { min: ms(luck.below(50)), mean: ms(luck.below(400)), links: links(luck) },
+fn delay(rng: &mut SeededRng) -> FaultKind {
+    match rng.below(3) {
+        0 => FaultKind::Delay { min: ms(rng.below(50)), mean: ms(rng.below(400)), links: links(rng) },
         1 => FaultKind::Rate {
-            bytes_per_second: 500 + luck.below(20_000),
-            queue_bytes: 2000 + luck.below(20_000),
-            links: links(luck),
+            bytes_per_second: 500 + rng.below(20_000),
+            queue_bytes: 2000 + rng.below(20_000),
+            links: links(rng),
         },
-        _ => FaultKind::Mtu { bytes: 128 + luck.index(1300), links: links(luck) },
+        _ => FaultKind::Mtu { bytes: 128 + rng.index(1300), links: links(rng) },
     }
 }
 
-fn link(luck: &mut SeededRng) -> FaultKind {
-    match luck.below(6) {
-        0 => FaultKind::Block { datagrams: true, streams: false, links: links(luck) },
-        1 => FaultKind::Block { datagrams: false, streams: true, links: links(luck) },
-        2 => FaultKind::Clog { links: links(luck) },
-        3 => FaultKind::SwizzleClog { members: members(luck), over: ms(1000 + luck.below(20_000)) },
-        4 => FaultKind::SlowStreams { bytes_per_second: 100 + luck.below(10_000), links: links(luck) },
-        _ => FaultKind::ResetStreams { members: members(luck), rate: 0.3 * luck.unit() },
+fn link(rng: &mut SeededRng) -> FaultKind {
+    match rng.below(6) {
+        0 => FaultKind::Block { datagrams: true, streams: false, links: links(rng) },
+        1 => FaultKind::Block { datagrams: false, streams: true, links: links(rng) },
+        2 => FaultKind::Clog { links: links(rng) },
+        3 => FaultKind::SwizzleClog { members: members(rng), over: ms(1000 + rng.below(20_000)) },
+        4 => FaultKind::SlowStreams { bytes_per_second: 100 + rng.below(10_000), links: links(rng) },
+        _ => FaultKind::ResetStreams { members: members(rng), rate: 0.3 * rng.unit() },
     }
 }
 
-fn partition(luck: &mut SeededRng) -> FaultKind {
-    if luck.chance(0.3) {
-        return FaultKind::Flap { shape: shape(luck), every: ms(500 + luck.below(8000)) };
+fn partition(rng: &mut SeededRng) -> FaultKind {
+    if rng.chance(0.3) {
+        return FaultKind::Flap { shape: shape(rng), every: ms(500 + rng.below(8000)) };
     }
-    if luck.chance(0.3) {
-        return FaultKind::Mend { shape: shape(luck), stages: 2 + luck.below(4) as u32 };
+    if rng.chance(0.3) {
+        return FaultKind::Mend { shape: shape(rng), stages: 2 + rng.below(4) as u32 };
     }
-    FaultKind::Partition { shape: shape(luck) }
+    FaultKind::Partition { shape: shape(rng) }
 }
 
-fn process(luck: &mut SeededRng) -> FaultKind {
-    let (members, comes_back) = (members(luck), comes_back(luck));
-    if luck.chance(0.4) {
+fn process(rng: &mut SeededRng) -> FaultKind {
+    let (members, comes_back) = (members(rng), comes_back(rng));
+    if rng.chance(0.4) {
         return FaultKind::PowerLoss { members, comes_back };
     }
-    if luck.chance(0.3) {
-        let moment = CrashPoint::ALL[luck.index(CrashPoint::ALL.len())];
+    if rng.chance(0.3) {
+        let moment = CrashPoint::ALL[rng.index(CrashPoint::ALL.len())];
         return FaultKind::CrashAt { members, moment, comes_back };
     }
-    FaultKind::Crash { members, comes_back, rolling: luck.chance(0.3) }
+    FaultKind::Crash { members, comes_back, rolling: rng.chance(0.3) }
 }
 
-fn slowness(luck: &mut SeededRng) -> FaultKind {
-    match luck.below(6) {
-        0 => FaultKind::Freeze { members: members(luck) },
-        1 => FaultKind::BlockIo { members: members(luck) },
+fn slowness(rng: &mut SeededRng) -> FaultKind {
+    match rng.below(6) {
+        0 => FaultKind::Freeze { members: members(rng) },
+        1 => FaultKind::BlockIo { members: members(rng) },
         2 => {
-            let (on, off) = (ms(100 + luck.below(5000)), ms(1 + luck.below(5000)));
-            FaultKind::Pauses { members: members(luck), on, off }
+            let (on, off) = (ms(100 + rng.below(5000)), ms(1 + rng.below(5000)));
+            FaultKind::Pauses { members: members(rng), on, off }
         }
         3 => {
-            let (on, off) = (ms(100 + luck.below(5000)), ms(100 + luck.below(10_000)));
-            FaultKind::Naps { members: members(luck), on, off }
+            let (on, off) = (ms(100 + rng.below(5000)), ms(100 + rng.below(10_000)));
+            FaultKind::Naps { members: members(rng), on, off }
         }
         4 => {
-            let moment = CrashPoint::ALL[luck.index(CrashPoint::ALL.len())];
-            FaultKind::FreezeAt { members: members(luck), moment }
+            let moment = CrashPoint::ALL[rng.index(CrashPoint::ALL.len())];
+            FaultKind::FreezeAt { members: members(rng), moment }
         }
         _ => {
-            let (members, service) = (members(luck), ms(1 + luck.below(60)));
-            let queue_bytes = luck.chance(0.5).then(|| 2000 + luck.index(50_000));
+            let (members, service) = (members(rng), ms(1 + rng.below(60)));
+            let queue_bytes = rng.chance(0.5).then(|| 2000 + rng.index(50_000));
             FaultKind::SlowCpu { members, service, queue_bytes }
         }
     }
 }
 
-fn clock(luck: &mut SeededRng) -> FaultKind {
-    match luck.below(6) {
-        0 => FaultKind::ClockJump { members: members(luck), by: ms(1 + luck.below(120_000)) },
-        1 => FaultKind::ClockDrift { members: members(luck), ppm: luck.below(200_000) as i64 - 100_000 },
-        2 => FaultKind::CoarseTimers { members: members(luck), grain: ms(1 + luck.below(200)) },
-        3 => FaultKind::ClockBack { members: members(luck), by: ms(1 + luck.below(120_000)) },
-        4 => FaultKind::LateTimers { members: members(luck), by: ms(1 + luck.below(500)) },
-        _ => FaultKind::Suspend { members: members(luck) },
+fn clock(rng: &mut SeededRng) -> FaultKind {
+    match rng.below(6) {
+        0 => FaultKind::ClockJump { members: members(rng), by: ms(1 + rng.below(120_000)) },
+        1 => FaultKind::ClockDrift { members: members(rng), ppm: rng.below(200_000) as i64 - 100_000 },
+        2 => FaultKind::CoarseTimers { members: members(rng), grain: ms(1 + rng.below(200)) },
+        3 => FaultKind::ClockBack { members: members(rng), by: ms(1 + rng.below(120_000)) },
+        4 => FaultKind::LateTimers { members: members(rng), by: ms(1 + rng.below(500)) },
+        _ => FaultKind::Suspend { members: members(rng) },
     }
 }
 
-fn damage(luck: &mut SeededRng) -> FaultKind {
-    let rate = luck.unit() * 0.3;
-    if luck.chance(0.5) {
-        return FaultKind::Corrupt { rate, links: links(luck) };
+fn damage(rng: &mut SeededRng) -> FaultKind {
+    let rate = rng.unit() * 0.3;
+    if rng.chance(0.5) {
+        return FaultKind::Corrupt { rate, links: links(rng) };
     }
-    FaultKind::Truncate { rate, links: links(luck) }
+    FaultKind::Truncate { rate, links: links(rng) }
 }
 
-fn hostile(luck: &mut SeededRng, n: usize) -> FaultKind {
-    let members = Pick::Random(1 + luck.index((n / 10).max(1)));
-    let every = ms(100 + luck.below(3000));
+fn hostile(rng: &mut SeededRng, n: usize) -> FaultKind {
+    let members = Pick::Random(1 + rng.index((n / 10).max(1)));
+    let every = ms(100 + rng.below(3000));
     let mut lies = super::ForgedMessage::ALL.to_vec();
-    lies.retain(|_| luck.chance(0.6));
+    lies.retain(|_| rng.chance(0.6));
     if lies.is_empty() {
-        lies.push(super::ForgedMessage::ALL[luck.index(super::ForgedMessage::ALL.len())]);
+        lies.push(super::ForgedMessage::ALL[rng.index(super::ForgedMessage::ALL.len())]);
     }
     FaultKind::Hostile { members, every, lies }
 }

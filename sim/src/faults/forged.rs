@@ -20,7 +20,7 @@ pub enum ForgedMessage {
     Intent,
     /// An event that no member sent.
     Event,
-    /// An ack of a ping that went to another member.
+    /// An ack of a ping sent to another member.
     Ack,
     /// A full state with false entries.
     State,

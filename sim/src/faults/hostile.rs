@@ -19,7 +19,7 @@ use crate::net::{HostId, Parcel, Transport};
 use crate::rng::SeededRng;
 
 /// RNG substream for the content of forgeries.
-const LIES: u64 = 1 << 33;
+const FORGERIES: u64 = 1 << 33;
 /// Forged packets are numbered from here, so that genuine ones get the same random draws.
 const FORGED: u64 = 1 << 63;
 /// Number of invented members.
@@ -46,67 +46,66 @@ impl Victim {
     }
 
     /// A plausible incarnation: the current one, a higher one, or an edge value.
-    fn incarnation(&self, luck: &mut SeededRng) -> u32 {
+    fn incarnation(&self, rng: &mut SeededRng) -> u32 {
         let held = self.member.as_ref().map_or(0, Member::incarnation);
-        match luck.below(12) {
+        match rng.below(12) {
             0..6 => held,
-            6..10 => held.saturating_add(1 + luck.below(3) as u32),
-            10 => held.saturating_add(1 << luck.below(20)),
-            _ => (ENDS[luck.index(ENDS.len())] >> 32) as u32,
+            6..10 => held.saturating_add(1 + rng.below(3) as u32),
+            10 => held.saturating_add(1 << rng.below(20)),
+            _ => (ENDS[rng.index(ENDS.len())] >> 32) as u32,
         }
     }
 }
 
 /// A time near the forger's clock, far ahead of it, or an edge value.
-fn ltime(now: LamportTime, luck: &mut SeededRng) -> LamportTime {
-    LamportTime(match luck.below(12) {
-        0..8 => now.0.saturating_add(luck.below(4)),
-        8..10 => now.0.saturating_add(luck.below(10_000)),
-        10 => now.0.saturating_add(1 << luck.below(40)),
-        _ => ENDS[luck.index(ENDS.len())],
+fn ltime(now: LamportTime, rng: &mut SeededRng) -> LamportTime {
+    LamportTime(match rng.below(12) {
+        0..8 => now.0.saturating_add(rng.below(4)),
+        8..10 => now.0.saturating_add(rng.below(10_000)),
+        10 => now.0.saturating_add(1 << rng.below(40)),
+        _ => ENDS[rng.index(ENDS.len())],
     })
 }
 
 impl<R> Injector<'_, R> {
     /// Sends a hostile host's next forgery to one other host.
-    pub(super) fn lie(&mut self, liar: HostId, step: u32, lies: &[ForgedMessage]) {
-        if self.hosts[liar].node.is_none() || self.hosts[liar].is_hampered() || lies.is_empty() {
+    pub(super) fn send_forgery(&mut self, forger: HostId, step: u32, kinds: &[ForgedMessage]) {
+        if self.hosts[forger].node.is_none() || self.hosts[forger].is_hampered() || kinds.is_empty() {
             return;
         }
-        let mut luck = self.draw().part(LIES).part(u64::from(step) << 32 | liar as u64);
-        let lie = lies[luck.index(lies.len())];
-        let to = luck.index(self.hosts.len());
-        if to == liar {
+        let mut rng = self.draw().part(FORGERIES).part(u64::from(step) << 32 | forger as u64);
+        let forgery = kinds[rng.index(kinds.len())];
+        let to = rng.index(self.hosts.len());
+        if to == forger {
             return;
         }
         let stream = self.faults.stream(self.number);
-        match lie {
-            ForgedMessage::State | ForgedMessage::Counts => self.forge_state(liar, to, lie, &mut luck),
+        match forgery {
+            ForgedMessage::State | ForgedMessage::Counts => self.forge_state(forger, to, forgery, &mut rng),
             ForgedMessage::Garbage => {
-                let bytes = garbage(&mut luck);
-                self.forge(liar, to, bytes, FORGED | stream << 32 | u64::from(step));
+                let bytes = garbage(&mut rng);
+                self.forge(forger, to, bytes, FORGED | stream << 32 | u64::from(step));
             }
-            lie => {
-                let message = self.forged(lie, liar, &mut luck);
-                let bytes = self.sealed(liar, lie, &message, &mut luck);
-                self.forge(liar, to, bytes, FORGED | stream << 32 | u64::from(step));
+            forgery => {
+                let message = self.forged(forgery, forger, &mut rng);
+                let bytes = self.sealed(forger, forgery, &message, &mut rng);
+                self.forge(forger, to, bytes, FORGED | stream << 32 | u64::from(step));
             }
         }
     }
 
     /// Encodes a forged message, type byte first.
-    fn forged(&self, lie: ForgedMessage, liar: HostId, luck: &mut SeededRng) -> Vec<u8> {
-        let victim = self.victim(liar, lie, luck);
-        let (node, from) = (victim.name.as_str(), self.hosts[luck.index(self.hosts.len())].name());
-        let incarnation = victim.incarnation(luck);
+    fn forged(&self, forgery: ForgedMessage, forger: HostId, rng: &mut SeededRng) -> Vec<u8> {
+        let victim = self.victim(forger, forgery, rng);
+        let (node, from) = (victim.name.as_str(), self.hosts[rng.index(self.hosts.len())].name());
+        let incarnation = victim.incarnation(rng);
         let mut out = Vec::new();
-        match lie {
+        match forgery {
             ForgedMessage::Alive | ForgedMessage::Phantom => {
-                let elsewhere = luck.chance(0.2);
-                let addr = if elsewhere { phantom_address(luck) } else { victim.addr };
-                let meta =
-                    if luck.chance(0.3) { b"\xff\x81\xa3lie\xa3yes".as_slice() } else { victim.meta() };
-                let own = self.held(liar, self.hosts[liar].name());
+                let elsewhere = rng.chance(0.2);
+                let addr = if elsewhere { phantom_address(rng) } else { victim.addr };
+                let meta = if rng.chance(0.3) { b"\xff\x81\xa3lie\xa3yes".as_slice() } else { victim.meta() };
+                let own = self.held(forger, self.hosts[forger].name());
                 let versions = victim.member.as_ref().or(own.as_ref()).map(|known| known.identity().versions);
                 let incarnation = incarnation.max(1);
                 let (addr, port) = (addr.ip(), addr.port());
@@ -114,49 +113,55 @@ impl<R> Injector<'_, R> {
             }
             ForgedMessage::Suspect => Message::Suspect(Suspect { incarnation, node, from }).encode(&mut out),
             ForgedMessage::Dead | ForgedMessage::Foreign => {
-                let from = if from == node { self.hosts[liar].name() } else { from };
+                let from = if from == node { self.hosts[forger].name() } else { from };
                 Message::Dead(Dead { incarnation, node, from }).encode(&mut out);
             }
             ForgedMessage::Left => Message::Dead(Dead { incarnation, node, from: node }).encode(&mut out),
             ForgedMessage::Intent | ForgedMessage::Event => {
-                let body = self.serf_lie(lie, liar, node, luck);
+                let body = self.serf_forgery(forgery, forger, node, rng);
                 Message::User(&body).encode(&mut out);
             }
             ForgedMessage::Ack | ForgedMessage::State | ForgedMessage::Counts | ForgedMessage::Garbage => {
-                let seq = 1 + luck.below(200) as u32;
+                let seq = 1 + rng.below(200) as u32;
                 Message::Ack(Ack { seq, payload: &[] }).encode(&mut out);
             }
         }
         out
     }
 
-    fn serf_lie(&self, lie: ForgedMessage, liar: HostId, node: &str, luck: &mut SeededRng) -> Vec<u8> {
-        let clocks = self.hosts[liar].node().map(tidings_core::Node::stats);
+    fn serf_forgery(
+        &self,
+        forgery: ForgedMessage,
+        forger: HostId,
+        node: &str,
+        rng: &mut SeededRng,
+    ) -> Vec<u8> {
+        let clocks = self.hosts[forger].node().map(tidings_core::Node::stats);
         let (members, events) = clocks.map_or((0, 0), |stats| (stats.member_time, stats.event_time));
         let mut body = Vec::new();
-        if lie == ForgedMessage::Event {
-            let ltime = ltime(LamportTime(events), luck);
+        if forgery == ForgedMessage::Event {
+            let ltime = ltime(LamportTime(events), rng);
             UserEvent { ltime, name: "lie", payload: b"nobody said this", coalesce: false }.encode(&mut body);
             return body;
         }
-        let ltime = ltime(LamportTime(members), luck);
-        if luck.chance(0.3) {
+        let ltime = ltime(LamportTime(members), rng);
+        if rng.chance(0.3) {
             Join { ltime, node }.encode(&mut body);
         } else {
-            Leave { ltime, node, prune: luck.chance(0.1) }.encode(&mut body);
+            Leave { ltime, node, prune: rng.chance(0.1) }.encode(&mut body);
         }
         body
     }
 
-    fn victim(&self, liar: HostId, lie: ForgedMessage, luck: &mut SeededRng) -> Victim {
-        if lie == ForgedMessage::Phantom {
-            let name = format!("phantom{}", luck.below(PHANTOMS));
-            let addr = phantom_address(luck);
-            return Victim { member: self.held(liar, &name), name, addr };
+    fn victim(&self, forger: HostId, forgery: ForgedMessage, rng: &mut SeededRng) -> Victim {
+        if forgery == ForgedMessage::Phantom {
+            let name = format!("phantom{}", rng.below(PHANTOMS));
+            let addr = phantom_address(rng);
+            return Victim { member: self.held(forger, &name), name, addr };
         }
-        let about = &self.hosts[luck.index(self.hosts.len())];
+        let about = &self.hosts[rng.index(self.hosts.len())];
         let name = about.name().to_owned();
-        Victim { member: self.held(liar, &name), name, addr: about.addr() }
+        Victim { member: self.held(forger, &name), name, addr: about.addr() }
     }
 
     fn held(&self, at: HostId, name: &str) -> Option<Member> {
@@ -164,19 +169,19 @@ impl<R> Injector<'_, R> {
     }
 
     /// Seals a datagram as the forger's node would, or as a node of another cluster.
-    fn sealed(&self, liar: HostId, lie: ForgedMessage, message: &[u8], luck: &mut SeededRng) -> Bytes {
-        let mut config = Cow::Borrowed(self.hosts[liar].config());
-        if lie == ForgedMessage::Foreign {
+    fn sealed(&self, forger: HostId, forgery: ForgedMessage, message: &[u8], rng: &mut SeededRng) -> Bytes {
+        let mut config = Cow::Borrowed(self.hosts[forger].config());
+        if forgery == ForgedMessage::Foreign {
             let security = &mut config.to_mut().security;
-            if luck.chance(0.5) {
+            if rng.chance(0.5) {
                 security.label = "elsewhere".into();
             } else {
-                security.keys = vec![vec![luck.u64() as u8; 32].into()];
+                security.keys = vec![vec![rng.u64() as u8; 32].into()];
             }
         }
         let Ok(keyring) = Keyring::new(&config.security.keys) else { return Bytes::new() };
         let mut out = BytesMut::new();
-        Closer::new().close(message, luck.chance(0.5), &config, &keyring, || nonce(luck), &mut out);
+        Closer::new().close(message, rng.chance(0.5), &config, &keyring, || nonce(rng), &mut out);
         out.freeze()
     }
 
@@ -194,26 +199,27 @@ impl<R> Injector<'_, R> {
     }
 
     /// Dials a host, pushes a forged state, and ignores the reply.
-    fn forge_state(&mut self, liar: HostId, to: HostId, lie: ForgedMessage, luck: &mut SeededRng) {
-        if !self.net.passes(liar, to, Transport::Stream) || self.net.held_by(liar, to).is_some() {
+    fn forge_state(&mut self, forger: HostId, to: HostId, forgery: ForgedMessage, rng: &mut SeededRng) {
+        if !self.net.passes(forger, to, Transport::Stream) || self.net.held_by(forger, to).is_some() {
             return;
         }
         let mut at = self.now;
-        let parts = [Part::Open, Part::Data(self.forged_state(liar, lie, luck)), Part::End].map(|part| {
-            at += luck.between(Duration::from_micros(1), Duration::from_millis(2));
-            (at, part)
-        });
+        let parts =
+            [Part::Open, Part::Data(self.forged_state(forger, forgery, rng)), Part::End].map(|part| {
+                at += rng.between(Duration::from_micros(1), Duration::from_millis(2));
+                (at, part)
+            });
         let id = StreamId::accepted(FORGED_STREAM);
-        self.effects.push(Effect::Stream { from: liar, to, id, parts });
+        self.effects.push(Effect::Stream { from: forger, to, id, parts });
     }
 
-    fn forged_state(&self, liar: HostId, lie: ForgedMessage, luck: &mut SeededRng) -> Bytes {
-        let config = self.hosts[liar].config();
+    fn forged_state(&self, forger: HostId, forgery: ForgedMessage, rng: &mut SeededRng) -> Bytes {
+        let config = self.hosts[forger].config();
         let Ok(keyring) = Keyring::new(&config.security.keys) else { return Bytes::new() };
-        let view = self.hosts[liar].node().map(tidings_core::Node::view);
+        let view = self.hosts[forger].node().map(tidings_core::Node::view);
         let mut members: Vec<&Member> = view.iter().flat_map(|view| view.iter()).collect();
         if members.len() > STATE_MAX {
-            let first = luck.index(members.len());
+            let first = rng.index(members.len());
             members.rotate_left(first);
             members.truncate(STATE_MAX);
         }
@@ -221,50 +227,50 @@ impl<R> Injector<'_, R> {
         let nodes: Vec<PushNode<'_>> = members
             .iter()
             .map(|member| {
-                let older = luck.chance(0.5) && member.incarnation() > 1;
+                let older = rng.chance(0.5) && member.incarnation() > 1;
                 PushNode {
                     name: member.name(),
                     addr: member.addr().ip(),
                     port: member.addr().port(),
                     meta: &member.identity().meta,
                     incarnation: member.incarnation() - u32::from(older),
-                    state: states[luck.index(states.len())],
+                    state: states[rng.index(states.len())],
                     versions: Some(member.identity().versions),
                 }
             })
             .collect();
         let (mut message, mut out) = (Vec::new(), BytesMut::new());
-        let join = luck.chance(0.3);
-        if lie == ForgedMessage::Counts {
+        let join = rng.chance(0.3);
+        if forgery == ForgedMessage::Counts {
             let absurd =
-                |luck: &mut SeededRng| nodes.len() + [1, 1 << 20, 1 << 40, usize::MAX >> 1][luck.index(4)];
-            let header = PushPullHeader { nodes: absurd(luck), user_state_len: absurd(luck), join };
+                |rng: &mut SeededRng| nodes.len() + [1, 1 << 20, 1 << 40, usize::MAX >> 1][rng.index(4)];
+            let header = PushPullHeader { nodes: absurd(rng), user_state_len: absurd(rng), join };
             header.encode(&mut message);
             nodes.iter().for_each(|node| node.encode(&mut message));
         } else {
             frame::encode_push_pull(join, nodes.iter().copied(), &[], &mut message);
         }
-        frame::close(&message, Side::Dialled, config, &keyring, || nonce(luck), &mut out);
+        frame::close(&message, Side::Dialled, config, &keyring, || nonce(rng), &mut out);
         out.freeze()
     }
 }
 
-fn phantom_address(luck: &mut SeededRng) -> SocketAddr {
-    SocketAddr::from((Ipv4Addr::new(10, 99, 0, 1 + luck.below(200) as u8), 7946))
+fn phantom_address(rng: &mut SeededRng) -> SocketAddr {
+    SocketAddr::from((Ipv4Addr::new(10, 99, 0, 1 + rng.below(200) as u8), 7946))
 }
 
-fn nonce(luck: &mut SeededRng) -> [u8; 12] {
+fn nonce(rng: &mut SeededRng) -> [u8; 12] {
     let mut nonce = [0; 12];
-    nonce[..8].copy_from_slice(&luck.u64().to_le_bytes());
-    nonce[8..].copy_from_slice(&luck.u64().to_le_bytes()[..4]);
+    nonce[..8].copy_from_slice(&rng.u64().to_le_bytes());
+    nonce[8..].copy_from_slice(&rng.u64().to_le_bytes()[..4]);
     nonce
 }
 
 /// Random bytes, half of them behind the type byte of a message.
-fn garbage(luck: &mut SeededRng) -> Bytes {
-    let length = luck.index(GARBAGE_MAX);
-    let mut bytes: Vec<u8> = (0..length).map(|_| luck.u64() as u8).collect();
-    if let (Some(first), true) = (bytes.first_mut(), luck.chance(0.5)) {
+fn garbage(rng: &mut SeededRng) -> Bytes {
+    let length = rng.index(GARBAGE_MAX);
+    let mut bytes: Vec<u8> = (0..length).map(|_| rng.u64() as u8).collect();
+    if let (Some(first), true) = (bytes.first_mut(), rng.chance(0.5)) {
         *first %= 14;
     }
     bytes.into()

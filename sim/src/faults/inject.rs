@@ -140,7 +140,7 @@ impl<'a, R> Injector<'a, R> {
     }
 
     /// Applies faults that degrade machines without ending their processes.
-    fn hamper(&mut self, trouble: &FaultKind) {
+    fn hamper(&mut self, fault_kind: &FaultKind) {
         let now = self.now;
         let (FaultKind::Freeze { members }
         | FaultKind::BlockIo { members }
@@ -151,14 +151,14 @@ impl<'a, R> Injector<'a, R> {
         | FaultKind::CoarseTimers { members, .. }
         | FaultKind::LateTimers { members, .. }
         | FaultKind::Suspend { members }
-        | FaultKind::FullDisk { members }) = trouble
+        | FaultKind::FullDisk { members }) = fault_kind
         else {
             return;
         };
         let timers = self.draw().part(TIMERS);
         for host in self.pick(members) {
             let machine = &mut self.hosts[host];
-            let undo = match trouble {
+            let undo = match fault_kind {
                 FaultKind::Freeze { .. } => {
                     machine.frozen += 1;
                     Undo::Thaw(host)
@@ -220,8 +220,8 @@ impl<'a, R> Injector<'a, R> {
     }
 
     /// The links and the change of a fault that is about packets and links.
-    fn change(&self, trouble: &FaultKind) -> Option<(Links, Change)> {
-        let (links, change): (&LinkPick, Change) = match trouble {
+    fn change(&self, fault_kind: &FaultKind) -> Option<(Links, Change)> {
+        let (links, change): (&LinkPick, Change) = match fault_kind {
             FaultKind::Loss { rate, links } => (links, Change::Loss(*rate)),
             FaultKind::Burst { enter, leave, rate, links } => {
                 (links, Change::Burst { enter: *enter, leave: *leave, loss: *rate })
@@ -313,8 +313,8 @@ impl<'a, R> Injector<'a, R> {
             }
             Undo::Queue(host, bytes) => {
                 let cramped = &mut self.hosts[host].cramped;
-                if let Some(place) = cramped.iter().position(|known| *known == bytes) {
-                    cramped.swap_remove(place);
+                if let Some(index) = cramped.iter().position(|known| *known == bytes) {
+                    cramped.swap_remove(index);
                 }
             }
             Undo::Drift(host, _) => {

@@ -304,7 +304,7 @@ pub enum FaultKind {
     },
     /// Clocks run fast, or slow if negative, by parts in a million.
     ClockDrift { members: Pick, ppm: i64 },
-    /// Timers fire only at whole multiples of `grain`.
+    /// Timers fire only at multiples of `grain`.
     CoarseTimers {
         members: Pick,
         #[serde(with = "crate::span")]

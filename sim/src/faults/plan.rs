@@ -166,7 +166,7 @@ impl Faults {
 
     /// Arms a crash point for these hosts.
     pub(super) fn doom(&mut self, fault: usize, hosts: &[HostId], moment: CrashPoint) {
-        let doomed = hosts.iter().zip(0..).map(|(host, place)| Doomed { host: *host, moment, fault, place });
+        let doomed = hosts.iter().zip(0..).map(|(host, index)| Doomed { host: *host, moment, fault, index });
         self.doomed.extend(doomed);
     }
 
@@ -178,9 +178,9 @@ impl Faults {
     /// The fault and its step, if this output reaches a crash point of the host.
     pub(crate) fn strike(&mut self, host: HostId, name: &str, output: &Output) -> Option<(usize, u32)> {
         let due = |doomed: &Doomed| doomed.host == host && doomed.moment.has_come(name, output);
-        let place = self.doomed.iter().position(due)?;
-        let Doomed { fault, place, .. } = self.doomed.swap_remove(place);
-        Some((fault, place))
+        let index = self.doomed.iter().position(due)?;
+        let Doomed { fault, index, .. } = self.doomed.swap_remove(index);
+        Some((fault, index))
     }
 
     /// The latest matching effect of another active fault.

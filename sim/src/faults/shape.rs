@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_cut_what_they_say() {
+    fn shapes_cut_the_expected_links() {
         for (shape, pairs) in [
             (Shape::Halves, 2 * 6 * 6),
             (Shape::Thirds, 12 * 8),

@@ -37,5 +37,5 @@ pub(crate) fn sort(name: &str) -> Option<Sort> {
         Sort::With(MessageType::Compress),
         Sort::Digest,
     ];
-    SORT_NAMES.iter().position(|known| *known == name).map(|place| SORTS[place])
+    SORT_NAMES.iter().position(|known| *known == name).map(|index| SORTS[index])
 }

@@ -54,7 +54,7 @@ impl<R> Injector<'_, R> {
             FaultKind::SwizzleClog { over, .. } => self.swizzle(&hosts, over, step),
             FaultKind::Hostile { every, lies, .. } => {
                 for host in hosts {
-                    self.lie(host, step, &lies);
+                    self.send_forgery(host, step, &lies);
                 }
                 self.step_later(every, next);
             }
@@ -108,8 +108,8 @@ impl<R> Injector<'_, R> {
         let hosts = self.pick(members);
         let count = hosts.len() as u32;
         self.planned().hosts = hosts;
-        for place in 0..count {
-            self.step(count + place);
+        for index in 0..count {
+            self.step(count + index);
         }
     }
 
@@ -122,14 +122,14 @@ impl<R> Injector<'_, R> {
             self.freeze(host);
         } else {
             let undo = &mut self.planned().undo;
-            if let Some(place) = undo.iter().position(|undo| matches!(undo, Undo::Thaw(of) if *of == host)) {
-                let thaw = undo.swap_remove(place);
+            if let Some(index) = undo.iter().position(|undo| matches!(undo, Undo::Thaw(of) if *of == host)) {
+                let thaw = undo.swap_remove(index);
                 self.undo(thaw);
             }
         }
         let time = Latency::Exponential { min: Duration::ZERO, mean: if sleeps { on } else { off } };
-        let luck = self.draw().part(NAPS).nth(step.into());
-        self.step_later(time.delay(luck), step + count);
+        let rng = self.draw().part(NAPS).nth(step.into());
+        self.step_later(time.delay(rng), step + count);
     }
 
     /// Partitions the network, except for the members reconnected by this stage.

@@ -69,8 +69,9 @@ impl FaultKind {
 
     /// This fault among `n` hosts, with random picks replaced by hosts drawn from `picks`.
     pub(super) fn struck(&self, n: usize, net: &Net, picks: &mut SeededRng) -> FaultKind {
-        let mut trouble = self.clone();
-        if let Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } = &mut trouble
+        let mut fault_kind = self.clone();
+        if let Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } =
+            &mut fault_kind
         {
             match shape.links(n, net, picks) {
                 // One side is enough to describe two.
@@ -82,15 +83,15 @@ impl FaultKind {
                 }
                 _ => {}
             }
-            return trouble;
+            return fault_kind;
         }
-        for pick in trouble.picks() {
+        for pick in fault_kind.picks() {
             if let Pick::Random(_) | Pick::Share(_) | Pick::Zone(_) = pick {
                 let mut hosts = pick.of(n, net, picks);
                 hosts.sort_unstable();
                 *pick = Pick::These(hosts);
             }
         }
-        trouble
+        fault_kind
     }
 }

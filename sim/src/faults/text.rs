@@ -9,8 +9,8 @@ use super::FaultKind;
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match serde_json::to_value(self) {
-            Ok(Value::Object(trouble)) => {
-                for (name, settings) in trouble {
+            Ok(Value::Object(fault_kind)) => {
+                for (name, settings) in fault_kind {
                     write!(f, "{name}")?;
                     if let Value::Object(settings) = settings {
                         for (key, value) in &settings {
@@ -81,9 +81,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_are_told_in_a_script_s_words() {
+    fn faults_are_shown_with_script_names() {
         let one_way = LinkPick { from: Pick::These(vec![3]), to: Pick::All, both: false };
-        for (trouble, text) in [
+        for (fault_kind, text) in [
             (FaultKind::Loss { rate: 0.25, links: LinkPick::default() }, "loss rate 0.25"),
             (FaultKind::Loss { rate: 1.0, links: one_way }, "loss n3 → all rate 1.0"),
             (FaultKind::Freeze { members: Pick::These(vec![1, 4]) }, "freeze n1, n4"),
@@ -104,7 +104,7 @@ mod tests {
                 "flap every 5s shape apart n2 to n5",
             ),
         ] {
-            assert_eq!(trouble.to_string(), text);
+            assert_eq!(fault_kind.to_string(), text);
         }
     }
 }

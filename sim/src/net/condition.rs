@@ -200,10 +200,10 @@ impl LinkFault {
             return;
         }
         let sender = self.draw.part(parcel.from as u64);
-        let mut luck = sender.part(parcel.number);
+        let mut rng = sender.part(parcel.number);
         match parcel.carriage {
-            Transport::Datagram => self.apply_to_datagram(now, parcel, &mut luck, copies),
-            Transport::Stream => self.apply_to_stream(now, parcel, &mut luck, copies),
+            Transport::Datagram => self.apply_to_datagram(now, parcel, &mut rng, copies),
+            Transport::Stream => self.apply_to_stream(now, parcel, &mut rng, copies),
         }
     }
 
@@ -211,60 +211,60 @@ impl LinkFault {
         &mut self,
         now: Time,
         parcel: &Parcel<'_>,
-        luck: &mut SeededRng,
+        rng: &mut SeededRng,
         copies: &mut Arrivals,
     ) {
         let size = parcel.payload.len();
         match &self.change {
             Change::Block { datagrams, .. } if *datagrams => copies.clear(),
             Change::Block { .. } | Change::Hold | Change::StreamRate(_) | Change::Reset(_) => {}
-            Change::Loss(share) => copies.retain(|_| !luck.chance(*share)),
+            Change::Loss(share) => copies.retain(|_| !rng.chance(*share)),
             Change::Burst { enter, leave, loss } => {
                 let link = (parcel.from, parcel.to);
                 let inside =
-                    if self.bursts.contains(&link) { !luck.chance(*leave) } else { luck.chance(*enter) };
+                    if self.bursts.contains(&link) { !rng.chance(*leave) } else { rng.chance(*enter) };
                 if inside {
                     self.bursts.insert(link);
-                    copies.retain(|_| !luck.chance(*loss));
+                    copies.retain(|_| !rng.chance(*loss));
                 } else {
                     self.bursts.remove(&link);
                 }
             }
             Change::Duplicate(share, later) => {
-                if luck.chance(*share)
+                if rng.chance(*share)
                     && let Some(first) = copies.first().cloned()
                 {
                     copies
-                        .push(Arrival { delay: first.delay + luck.between(Duration::ZERO, *later), ..first });
+                        .push(Arrival { delay: first.delay + rng.between(Duration::ZERO, *later), ..first });
                 }
             }
             Change::Replay(share, soon, late) => {
-                if luck.chance(*share)
+                if rng.chance(*share)
                     && let Some(first) = copies.first().cloned()
                 {
-                    copies.push(Arrival { delay: first.delay + luck.between(*soon, *late), ..first });
+                    copies.push(Arrival { delay: first.delay + rng.between(*soon, *late), ..first });
                 }
             }
             Change::Reorder(share, later) => {
-                for copy in copies.iter_mut().filter(|_| luck.chance(*share)) {
+                for copy in copies.iter_mut().filter(|_| rng.chance(*share)) {
                     copy.delay += later.mul_f64(unit(parcel.number.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
                 }
             }
             Change::Corrupt(share) => {
                 for copy in copies.iter_mut() {
-                    if luck.chance(*share) {
-                        copy.damage = Damage::Flip(luck.below(8 * size.max(1) as u64));
+                    if rng.chance(*share) {
+                        copy.damage = Damage::Flip(rng.below(8 * size.max(1) as u64));
                     }
                 }
             }
             Change::Truncate(share) => {
                 for copy in copies.iter_mut() {
-                    if luck.chance(*share) {
-                        copy.damage = Damage::Cut(luck.index(size));
+                    if rng.chance(*share) {
+                        copy.damage = Damage::Cut(rng.index(size));
                     }
                 }
             }
-            Change::Delay(latency) => delay_all(copies, latency.delay(luck.u64())),
+            Change::Delay(latency) => delay_all(copies, latency.delay(rng.u64())),
             Change::Mtu(bytes) => copies.retain(|_| size + HEADER_BYTES <= *bytes),
             Change::Rate { bytes_per_second, queue_bytes } => {
                 let (rate, queue) = (*bytes_per_second, *queue_bytes);
@@ -285,19 +285,19 @@ impl LinkFault {
         &mut self,
         now: Time,
         parcel: &Parcel<'_>,
-        luck: &mut SeededRng,
+        rng: &mut SeededRng,
         copies: &mut Arrivals,
     ) {
         match &self.change {
             Change::Loss(share) => {
                 let mut wait = RETRANSMIT;
-                while luck.chance(*share) && wait < Duration::from_secs(30) {
+                while rng.chance(*share) && wait < Duration::from_secs(30) {
                     delay_all(copies, wait);
                     wait *= 2;
                 }
             }
-            Change::Reset(share) if luck.chance(*share) => copies.clear(),
-            Change::Delay(latency) => delay_all(copies, latency.delay(luck.u64())),
+            Change::Reset(share) if rng.chance(*share) => copies.clear(),
+            Change::Delay(latency) => delay_all(copies, latency.delay(rng.u64())),
             Change::Rate { bytes_per_second, .. } | Change::StreamRate(bytes_per_second) => {
                 let rate = *bytes_per_second;
                 self.queue_up(now, parcel, rate, u64::MAX, copies);
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn each_change_does_what_it_says_to_datagrams() {
+    fn each_change_has_its_effect_on_datagrams() {
         let table: [(Change, std::ops::RangeInclusive<u64>); 14] = [
             (Change::Block { datagrams: true, streams: false }, 0..=0),
             (Change::Block { datagrams: false, streams: true }, 10_000..=10_000),

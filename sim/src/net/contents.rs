@@ -116,8 +116,8 @@ mod tests {
         parts.push_with(|out| {
             Message::Suspect(Suspect { incarnation: 1, node: "n1", from: "n2" }).encode(out)
         });
-        let told = contents(&parts);
-        assert!(told.are_news() && !told.have_digest() && !told.have(MessageType::User));
+        let gossiped = contents(&parts);
+        assert!(gossiped.are_news() && !gossiped.have_digest() && !gossiped.have(MessageType::User));
         parts.clear();
         parts.push_with(|out| digest::encode_have("n1", [7].into_iter(), out));
         let named = contents(&parts);

@@ -42,7 +42,7 @@ impl fmt::Display for LostTo {
             Self::DropNth => "a fault that drops one datagram",
             Self::BlockedSender => "the sender's blocked I/O",
             Self::SocketBuffer => "the receiver's full socket buffer",
-            Self::NoAddress => "an address nobody has",
+            Self::NoAddress => "an unused address",
             Self::NoProcess => "a process that does not run",
         })
     }

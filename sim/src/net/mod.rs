@@ -170,8 +170,8 @@ impl Net {
 
     /// Ends a link fault, and returns it.
     pub fn lift(&mut self, id: ConditionId) -> Option<LinkFault> {
-        let place = self.conditions.iter().position(|(known, _)| *known == id)?;
-        Some(self.conditions.remove(place).1)
+        let index = self.conditions.iter().position(|(known, _)| *known == id)?;
+        Some(self.conditions.remove(index).1)
     }
 
     /// Ends all link faults.

@@ -35,7 +35,7 @@ pub struct Spread {
 }
 
 struct Rumours {
-    heard: Vec<Option<u32>>,
+    received_in: Vec<Option<u32>>,
     counter: Vec<u32>,
     hot: Vec<usize>,
     sent: u64,
@@ -45,8 +45,9 @@ struct Rumours {
 #[must_use]
 pub fn spread(rumour: Rumour, seed: u64) -> Spread {
     let mut draw = SeededRng::of(seed, Purpose::Work, 1);
-    let mut state = Rumours { heard: vec![None; SITES], counter: vec![0; SITES], hot: vec![0], sent: 0 };
-    state.heard[0] = Some(0);
+    let mut state =
+        Rumours { received_in: vec![None; SITES], counter: vec![0; SITES], hot: vec![0], sent: 0 };
+    state.received_in[0] = Some(0);
     let mut cycle = 0;
     while !state.hot.is_empty() {
         cycle += 1;
@@ -61,7 +62,7 @@ pub fn spread(rumour: Rumour, seed: u64) -> Spread {
             Rumour::Pull(k) => state.pull(cycle, k, &mut draw),
         }
     }
-    let times: Vec<f64> = state.heard.iter().flatten().map(|cycle| f64::from(*cycle)).collect();
+    let times: Vec<f64> = state.received_in.iter().flatten().map(|cycle| f64::from(*cycle)).collect();
     Spread {
         residue: 1.0 - times.len() as f64 / SITES as f64,
         traffic: state.sent as f64 / SITES as f64,
@@ -87,9 +88,9 @@ impl Rumours {
             let to = other(site, SITES, draw);
             self.sent += 1;
             // Pushes are simultaneous: a site that gets two in this cycle needed both.
-            let needed = self.heard[to].is_none_or(|heard| heard == cycle);
-            if self.heard[to].is_none() {
-                self.heard[to] = Some(cycle);
+            let needed = self.received_in[to].is_none_or(|received_in| received_in == cycle);
+            if self.received_in[to].is_none() {
+                self.received_in[to] = Some(cycle);
                 self.hot.push(to);
             }
             if !stops(&mut self.counter[site], needed, draw) {
@@ -100,23 +101,23 @@ impl Rumours {
 
     fn pull(&mut self, cycle: u32, k: u32, draw: &mut SeededRng) {
         let hot = std::mem::take(&mut self.hot);
-        let mut asked = vec![None; SITES];
+        let mut requested = vec![None; SITES];
         for site in &hot {
-            asked[*site] = Some((0_u32, false));
+            requested[*site] = Some((0_u32, false));
         }
         for site in 0..SITES {
             let from = other(site, SITES, draw);
-            let Some((times, needed)) = &mut asked[from] else { continue };
+            let Some((times, needed)) = &mut requested[from] else { continue };
             *times += 1;
             self.sent += 1;
-            if self.heard[site].is_none() {
-                self.heard[site] = Some(cycle);
+            if self.received_in[site].is_none() {
+                self.received_in[site] = Some(cycle);
                 self.hot.push(site);
                 *needed = true;
             }
         }
         for site in hot {
-            match asked[site] {
+            match requested[site] {
                 Some((_, true)) => self.counter[site] = 0,
                 Some((1.., false)) => self.counter[site] += 1,
                 _ => {}
@@ -143,13 +144,13 @@ pub fn gossip(n: usize, loss: f64, seed: u64) -> [Option<f64>; 4] {
     while !hot.is_empty() {
         round += 1;
         for site in std::mem::take(&mut hot) {
-            let mut told = [site; 3];
-            for place in 0..3.min(limit - sent[site]) as usize {
+            let mut sent_to = [site; 3];
+            for index in 0..3.min(limit - sent[site]) as usize {
                 let mut to = other(site, n, &mut draw);
-                while told[..place].contains(&to) {
+                while sent_to[..index].contains(&to) {
                     to = other(site, n, &mut draw);
                 }
-                told[place] = to;
+                sent_to[index] = to;
                 sent[site] += 1;
                 if !draw.chance(loss) && !std::mem::replace(&mut knows[to], true) {
                     known += 1;
@@ -248,10 +249,10 @@ fn gossip_table(seeds: &[u64], pool: &Pool) -> Table {
     let mut table = Table::new("Push gossip, fan-out 3, rounds to reach a share");
     for (n, loss, published) in settings {
         let runs = pool.map("push gossip", seeds, |seed| gossip(n, loss, *seed));
-        for (place, (share, published)) in
+        for (index, (share, published)) in
             ["50 %", "90 %", "99 %", "all"].into_iter().zip(published).enumerate()
         {
-            let reached: Vec<f64> = runs.iter().filter_map(|run| run[place]).collect();
+            let reached: Vec<f64> = runs.iter().filter_map(|run| run[index]).collect();
             let ours = if reached.is_empty() { Estimate::exact(f64::NAN) } else { stats::mean(&reached) };
             let name = format!("n = {n}, loss {loss}: {share}");
             table.rows.push(Row::new(name, published, ours, Band::plus_minus(published, 0.5)));

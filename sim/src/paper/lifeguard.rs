@@ -19,7 +19,7 @@ const QUIET: Duration = Duration::from_secs(15);
 /// earliest.
 const LENGTH: Duration = Duration::from_secs(120);
 /// Interval at which a threshold run polls for recovery.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Lifeguard's K: confirmations that bring the suspicion time-out to its lower bound.
 const CONFIRMATIONS: u32 = 3;
 /// Lifeguard's S, the highest score.
@@ -139,12 +139,12 @@ pub struct Outcome {
 /// Runs one anomaly, or a series of them, against a cluster.
 #[must_use]
 pub fn run(setup: &Setup, anomaly: &Anomaly) -> Outcome {
-    run_told(setup, Dissemination::AtRandom, anomaly)
+    run_with(setup, Dissemination::AtRandom, anomaly)
 }
 
 /// As [`run`], for either dissemination mode.
-pub(super) fn run_told(setup: &Setup, told: Dissemination, anomaly: &Anomaly) -> Outcome {
-    let mut cluster = setup.plan(anomaly.seed).configure(|_, config| told.configure(config)).start();
+pub(super) fn run_with(setup: &Setup, dissemination: Dissemination, anomaly: &Anomaly) -> Outcome {
+    let mut cluster = setup.plan(anomaly.seed).configure(|_, config| dissemination.configure(config)).start();
     let mut draw = SeededRng::of(anomaly.seed, Purpose::Work, 0);
     let mut anomalous = draw.choose(AGENTS, anomaly.members);
     anomalous.sort_unstable();
@@ -162,7 +162,7 @@ pub(super) fn run_told(setup: &Setup, told: Dissemination, anomaly: &Anomaly) ->
         }
     } else {
         while cluster.now().since(Time::ZERO) < LENGTH && !cluster.converged() {
-            cluster.run(LOOK);
+            cluster.run(POLL_INTERVAL);
         }
     }
     outcome(&cluster, &anomalous)
@@ -176,11 +176,11 @@ fn outcome(cluster: &Cluster, anomalous: &[HostId]) -> Outcome {
     let mut found: Vec<Vec<Option<f64>>> = vec![vec![None; AGENTS]; AGENTS];
     for (at, host) in cluster.hosts().iter().enumerate() {
         for (when, event) in host.events() {
-            let Event::Members(news) = event else { continue };
-            if news.kind != MemberEventKind::Failed {
+            let Event::Members(member_event) = event else { continue };
+            if member_event.kind != MemberEventKind::Failed {
                 continue;
             }
-            for of in news.members.iter().map(|member| index(member.name())) {
+            for of in member_event.members.iter().map(|member| index(member.name())) {
                 if is_anomalous(of) {
                     found[of][at].get_or_insert(when.since(start).as_secs_f64());
                 } else {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::lifeguard::{Anomaly, Outcome, Setup, run_told};
+use super::lifeguard::{Anomaly, Outcome, Setup, run_with};
 use super::lifeguard_published::TUNINGS;
 use super::pool::Pool;
 use super::record::Record;
@@ -26,19 +26,19 @@ pub struct Ran {
 type GridRun = (String, Setup, bool);
 
 /// The five configurations, then the tunings of full Lifeguard that are not among them.
-fn wanted(scale: Scale) -> Vec<GridRun> {
+fn grid_runs(scale: Scale) -> Vec<GridRun> {
     let full = matches!(scale, Scale::Full { .. });
-    let mut wanted: Vec<GridRun> =
+    let mut grid_runs: Vec<GridRun> =
         Setup::ALL.iter().map(|(name, setup)| ((*name).to_owned(), *setup, true)).collect();
     for tuning in &TUNINGS {
         let setup = Setup::tuned(tuning.alpha, tuning.beta);
-        let known = wanted.iter().any(|(_, known, _)| *known == setup);
+        let known = grid_runs.iter().any(|(_, known, _)| *known == setup);
         // The reduced grid has the published tunings' latencies only.
         if !known && (full || tuning.latency.is_some()) {
-            wanted.push((format!("alpha {}, beta {}", tuning.alpha, tuning.beta), setup, full));
+            grid_runs.push((format!("alpha {}, beta {}", tuning.alpha, tuning.beta), setup, full));
         }
     }
-    wanted
+    grid_runs
 }
 
 /// Runs of the threshold experiment.
@@ -86,35 +86,35 @@ fn grid(members: &[usize], lasts: &[u64], pauses: &[Option<u64>], times: u64, se
 /// Runs everything in shuffled order, so that the time spent predicts the time left.
 #[must_use]
 pub fn ran(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> Vec<Ran> {
-    ran_told(Dissemination::AtRandom, scale, seed, pool, record)
+    run_grid_with(Dissemination::AtRandom, scale, seed, pool, record)
 }
 
 /// As [`ran`], for either dissemination mode.
-pub(super) fn ran_told(
-    told: Dissemination,
+pub(super) fn run_grid_with(
+    dissemination: Dissemination,
     scale: Scale,
     seed: u64,
     pool: &Pool,
     record: Option<&Record>,
 ) -> Vec<Ran> {
     let (thresholds, intervals) = (thresholds(scale, seed), intervals(scale, seed));
-    let wanted = wanted(scale);
+    let grid_runs = grid_runs(scale);
     let mut jobs: Vec<(usize, &Anomaly)> = Vec::new();
-    for (place, (_, _, load)) in wanted.iter().enumerate() {
-        jobs.extend(thresholds.iter().map(|anomaly| (place, anomaly)));
-        jobs.extend(intervals.iter().filter(|_| *load).map(|anomaly| (place, anomaly)));
+    for (index, (_, _, load)) in grid_runs.iter().enumerate() {
+        jobs.extend(thresholds.iter().map(|anomaly| (index, anomaly)));
+        jobs.extend(intervals.iter().filter(|_| *load).map(|anomaly| (index, anomaly)));
     }
     let order = SeededRng::of(seed, Purpose::Work, 4).choose(jobs.len(), jobs.len());
     let outcomes = pool.map("Lifeguard", &order, |job| {
-        let (place, anomaly) = jobs[*job];
-        let setup = &wanted[place].1;
-        let Some(record) = record else { return run_told(setup, told, anomaly) };
-        let key = match told {
+        let (index, anomaly) = jobs[*job];
+        let setup = &grid_runs[index].1;
+        let Some(record) = record else { return run_with(setup, dissemination, anomaly) };
+        let key = match dissemination {
             Dissemination::AtRandom => format!("{setup:?} {anomaly:?}"),
             Dissemination::OnRings => format!("{setup:?} {anomaly:?} on rings"),
         };
         record.get(&key).cloned().unwrap_or_else(|| {
-            let outcome = run_told(setup, told, anomaly);
+            let outcome = run_with(setup, dissemination, anomaly);
             record.add(&key, &outcome);
             outcome
         })
@@ -122,7 +122,7 @@ pub(super) fn ran_told(
     let mut sorted: Vec<(usize, Outcome)> = order.into_iter().zip(outcomes).collect();
     sorted.sort_by_key(|(job, _)| *job);
     let mut outcomes = sorted.into_iter().map(|(_, outcome)| outcome);
-    let ran = wanted.into_iter().map(|(name, setup, load)| {
+    let ran = grid_runs.into_iter().map(|(name, setup, load)| {
         let latency = outcomes.by_ref().take(thresholds.len()).collect();
         let load = outcomes.by_ref().take(if load { intervals.len() } else { 0 }).collect();
         Ran { name, setup, latency, load }
@@ -139,9 +139,9 @@ mod tests {
         let full = Scale::Full { times: None };
         assert_eq!(thresholds(full, 1).len(), 540);
         assert_eq!(intervals(full, 1).len(), 4320);
-        let names: Vec<String> = wanted(full).into_iter().map(|(name, ..)| name).collect();
+        let names: Vec<String> = grid_runs(full).into_iter().map(|(name, ..)| name).collect();
         assert_eq!(names.len(), 5 + 8, "alpha 5, beta 6 is Lifeguard itself: {names:?}");
-        assert_eq!(wanted(Scale::Reduced).len(), 5 + 2);
+        assert_eq!(grid_runs(Scale::Reduced).len(), 5 + 2);
         let mut seeds: Vec<u64> = intervals(full, 1).iter().map(|anomaly| anomaly.seed).collect();
         seeds.dedup();
         assert_eq!(seeds.len(), 4320, "each run has a seed of its own");

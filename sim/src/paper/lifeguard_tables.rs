@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::lifeguard::{AGENTS, Anomaly, Outcome, Setup};
-use super::lifeguard_grid::{Ran, intervals, ran_told};
+use super::lifeguard_grid::{Ran, intervals, run_grid_with};
 use super::lifeguard_published::{
     AT_HEALTHY_PER_RUN, BYTES_PER_MESSAGE, CONFIGURATIONS, FALSE_PER_RUN, MESSAGES_PER_MEMBER, TUNINGS,
     Tuning,
@@ -29,13 +29,13 @@ pub fn tables(scale: Scale, seed: u64, pool: &Pool, record: Option<&Record>) -> 
 /// The same tables for either dissemination mode. Only the papers' mode gets verdicts.
 #[must_use]
 pub fn tables_told(
-    told: Dissemination,
+    dissemination: Dissemination,
     scale: Scale,
     seed: u64,
     pool: &Pool,
     record: Option<&Record>,
 ) -> Vec<Table> {
-    let ran = ran_told(told, scale, seed, pool, record);
+    let ran = run_grid_with(dissemination, scale, seed, pool, record);
     let five = &ran[..Setup::ALL.len()];
     let mut tables = latency_tables(five);
     tables.push(false_positives(five, &intervals(scale, seed)));
@@ -45,7 +45,7 @@ pub fn tables_told(
     if let Scale::Full { .. } = scale {
         tables.push(shape(&ran));
     }
-    if told != Dissemination::AtRandom {
+    if dissemination != Dissemination::AtRandom {
         for table in &mut tables {
             table.notes.clear();
             table.rows.iter_mut().for_each(|row| (row.band, row.stated) = (Band::Free, None));
@@ -174,7 +174,7 @@ const SHORT_PAUSE: Duration = Duration::from_millis(4);
 /// Why LHA-Suspicion leaves more false positives than published.
 const SHORT_PAUSES: &str = "nearly all are of pauses of 1 and 4 ms. At the 100 us that Serf takes for a packet, a \
                             released member of ours reads 10 and 40 of those that have waited, and that is too few: \
-                            after pauses of 16 ms hardly any are left. The paper tells neither its time for a packet \
+                            after pauses of 16 ms hardly any are left. The paper gives neither its time for a packet \
                             nor how well it kept 1 ms";
 
 /// Why the bytes of LHA-Probe alone are fewer in the reduced grid.
@@ -259,8 +259,8 @@ fn load(five: &[Ran]) -> Table {
 /// The times of a tuning as in Table VII: medians, 99 %, 99.9 %, each first and full.
 fn times_of(ran: &Ran) -> [(Estimate, bool); 6] {
     let samples = [sorted(&ran.latency, |run| &run.first), sorted(&ran.latency, |run| &run.full)];
-    std::array::from_fn(|place| {
-        let (share, samples) = (SHARES[place / 2].1, &samples[place % 2]);
+    std::array::from_fn(|index| {
+        let (share, samples) = (SHARES[index / 2].1, &samples[index % 2]);
         (stats::quantile(samples, share), is_known(samples.len(), share))
     })
 }
@@ -278,13 +278,13 @@ fn tunings(ran: &[Ran]) -> Table {
     for tuning in &TUNINGS {
         let Some(ran) = by_tuning(ran, tuning) else { continue };
         let name = format!("alpha {}, beta {}", tuning.alpha, tuning.beta);
-        for (place, (ours, known)) in times_of(ran).into_iter().enumerate() {
-            let published = tuning.latency.map(|all| all[place]);
+        for (index, (ours, known)) in times_of(ran).into_iter().enumerate() {
+            let published = tuning.latency.map(|all| all[index]);
             // Medians follow from the rules alone; the tails rest on few detections.
-            let width = [0.05, 0.10, 0.15][place / 2];
+            let width = [0.05, 0.10, 0.15][index / 2];
             let band = published.filter(|_| known).map_or(Band::Free, |value| Band::share(value, width));
-            let ours = ours.scaled(100.0 / base[place].0.value);
-            let name = format!("{name}: {}", what[place]);
+            let ours = ours.scaled(100.0 / base[index].0.value);
+            let name = format!("{name}: {}", what[index]);
             table.rows.push(stated(Row { name, published, ours, band, stated: None }));
         }
         // Those of alpha 5 and beta 6 are Lifeguard's own, which have been judged.

@@ -34,10 +34,10 @@ impl Pool {
             for _ in 0..self.threads.clamp(1, jobs.len().max(1)) {
                 scope.spawn(|| {
                     loop {
-                        let place = next.fetch_add(1, Ordering::Relaxed);
-                        let Some(job) = jobs.get(place) else { break };
+                        let index = next.fetch_add(1, Ordering::Relaxed);
+                        let Some(job) = jobs.get(index) else { break };
                         let result = run(job);
-                        results.lock().expect("a run that panics ends all").push((place, result));
+                        results.lock().expect("a run that panics ends all").push((index, result));
                         bar.inc(1);
                     }
                 });
@@ -45,7 +45,7 @@ impl Pool {
         });
         bar.finish_and_clear();
         let mut results = results.into_inner().expect("a run that panics ends all");
-        results.sort_by_key(|(place, _)| *place);
+        results.sort_by_key(|(index, _)| *index);
         results.into_iter().map(|(_, result)| result).collect()
     }
 }

@@ -31,20 +31,22 @@ impl Record {
     /// # Errors
     /// The file cannot be read or written, or has a line that is no run.
     pub fn open(path: &Path) -> Result<Self, String> {
-        let tell = |error: &dyn std::fmt::Display| format!("cannot keep runs in {}: {error}", path.display());
+        let describe =
+            |error: &dyn std::fmt::Display| format!("cannot store runs in {}: {error}", path.display());
         let text = match fs::read_to_string(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-            other => other.map_err(|error| tell(&error))?,
+            other => other.map_err(|error| describe(&error))?,
         };
-        let whole = text.rfind('\n').map_or(0, |end| end + 1);
+        let complete = text.rfind('\n').map_or(0, |end| end + 1);
         let mut done = HashMap::new();
-        for (number, line) in (1..).zip(text[..whole].lines()) {
+        for (number, line) in (1..).zip(text[..complete].lines()) {
             let line: Line = serde_json::from_str(line)
-                .map_err(|error| tell(&format!("line {number} is not a run: {error}")))?;
+                .map_err(|error| describe(&format!("line {number} is not a run: {error}")))?;
             done.insert(line.run, line.outcome);
         }
-        let file = OpenOptions::new().create(true).append(true).open(path).map_err(|error| tell(&error))?;
-        file.set_len(whole as u64).map_err(|error| tell(&error))?;
+        let file =
+            OpenOptions::new().create(true).append(true).open(path).map_err(|error| describe(&error))?;
+        file.set_len(complete as u64).map_err(|error| describe(&error))?;
         Ok(Record { done, file: Mutex::new(file) })
     }
 

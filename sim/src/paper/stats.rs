@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_of_the_mean_hold_it_as_often_as_they_say() {
+    fn intervals_of_the_mean_have_their_nominal_coverage() {
         let mut draw = crate::rng::SeededRng::of(1, crate::rng::Purpose::Work, 3);
         let held = (0..1000).filter(|_| {
             let samples: Vec<f64> = (0..100).map(|_| draw.unit()).collect();

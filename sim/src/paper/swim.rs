@@ -183,12 +183,12 @@ pub struct Crash {
 /// Crashes one member at a random time, and measures the dissemination.
 #[must_use]
 pub fn crash(members: usize, variant: Variant, seed: u64) -> Crash {
-    crash_told(members, variant, Dissemination::AtRandom, seed)
+    crash_with(members, variant, Dissemination::AtRandom, seed)
 }
 
 /// As [`crash`], for either dissemination mode.
-pub(super) fn crash_told(members: usize, variant: Variant, told: Dissemination, seed: u64) -> Crash {
-    let plan = plan(members, variant, seed).configure(|_, config| told.configure(config));
+pub(super) fn crash_with(members: usize, variant: Variant, dissemination: Dissemination, seed: u64) -> Crash {
+    let plan = plan(members, variant, seed).configure(|_, config| dissemination.configure(config));
     let mut cluster = plan.traced().start();
     let mut draw = SeededRng::of(seed, Purpose::Work, 0);
     let victim = draw.index(members);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_is_found_alike_and_told_at_once_by_multicast_only() {
+    fn only_multicast_spreads_a_crash_at_once() {
         let [basic, inf, suspected] = Variant::ALL.map(|variant| crash(16, variant, 3));
         assert_eq!(basic.heard.len(), 14, "all but the crashed and the one that found out");
         assert!(basic.heard.iter().all(|periods| *periods <= 1.0 / f64::from(STEPS)), "{basic:?}");

@@ -28,10 +28,10 @@ const LESS_LOSS: f64 = 0.065;
 
 /// Means that lie elsewhere, from, to, and why.
 const STATED: [(f64, f64, &str); 3] =
-    [(0.9, 1.5, WORN_AWAY), (1.1, 1.6, WORN_AWAY), (16.5, 17.0, ALL_REFUTE)];
+    [(0.9, 1.5, ATTRITION), (1.1, 1.6, ATTRITION), (16.5, 17.0, ALL_REFUTE)];
 
 /// Why less is left than was published without suspicion.
-const WORN_AWAY: &str = "the paper's own formula leaves less: with q = 0.9 a member is wrongly declared failed in \
+const ATTRITION: &str = "the paper's own formula leaves less: with q = 0.9 a member is wrongly declared failed in \
                          (1 - q^2)(1 - q^4) = 6.5 % of the periods, so that 4 % of those there at 79 s are left 48 \
                          periods later. The published ends are typical of a loss of 6.5 % (last rows), not of 10 %; \
                          it helps little if newcomers know only one process, or if that one cannot be removed";
@@ -102,10 +102,10 @@ pub fn table(seeds: &[u64], pool: &Pool) -> Table {
         pool.map(variant.name(), seeds, |seed| group_in_the_end(variant, loss, *seed) as f64)
     };
     let all = Variant::ALL.map(|variant| sizes(variant, LOSS));
-    for (place, published) in PUBLISHED.into_iter().enumerate() {
-        let name = format!("{}: mean, and 95 % of the runs", Variant::ALL[place].name());
-        let row = Row::new(name, published, spread(&all[place]), Band::Holds(published));
-        let (low, high, because) = STATED[place];
+    for (index, published) in PUBLISHED.into_iter().enumerate() {
+        let name = format!("{}: mean, and 95 % of the runs", Variant::ALL[index].name());
+        let row = Row::new(name, published, spread(&all[index]), Band::Holds(published));
+        let (low, high, because) = STATED[index];
         table.rows.push(row.stated(low, high, because));
     }
     for (low, high, name) in [(0, 1, "Inf - Basic"), (1, 2, "Inf+Susp - Inf")] {

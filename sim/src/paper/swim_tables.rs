@@ -2,7 +2,7 @@
 
 use super::pool::Pool;
 use super::stats::{self, Estimate};
-use super::swim::{Variant, crash, crash_told, load};
+use super::swim::{Variant, crash, crash_with, load};
 use super::table::{Band, Row, Table};
 use super::{Dissemination, Scale, swim_loss};
 
@@ -80,12 +80,18 @@ fn detection_table(seeds: &[u64], pool: &Pool) -> Table {
 }
 
 /// Why updates reach small groups sooner than published.
-const SOONER: &str = "the one that finds out tells its next target in the same moment and does not wait for its \
+const SOONER: &str = "the detecting member notifies its next target in the same moment and does not wait for its \
                       next period; Bailey's own curve has half of the group at ln(N - 1) / 2 = 0.80 periods";
 
 /// Periods until each member learned of a crash, over all runs, in ascending order.
-fn receipts(what: &str, told: Dissemination, members: usize, seeds: &[u64], pool: &Pool) -> Vec<f64> {
-    let runs = pool.map(what, seeds, |seed| crash_told(members, Variant::Inf, told, *seed).heard);
+fn receipts(
+    what: &str,
+    dissemination: Dissemination,
+    members: usize,
+    seeds: &[u64],
+    pool: &Pool,
+) -> Vec<f64> {
+    let runs = pool.map(what, seeds, |seed| crash_with(members, Variant::Inf, dissemination, *seed).heard);
     let mut times: Vec<f64> = runs.into_iter().flatten().collect();
     stats::sort(&mut times);
     times
@@ -107,7 +113,7 @@ fn dissemination_table(seeds: &[u64], pool: &Pool) -> Table {
         let inside = times.iter().filter(|time| **time < 5.6).count();
         let name = format!("N = {members}: share below 5.6");
         table.rows.push(Row::new(name, 1.0, stats::share(inside, times.len()), Band::Within(0.999, 1.0)));
-        let name = format!("N = {members}: median, told on rings");
+        let name = format!("N = {members}: median, on rings");
         let ours = stats::quantile(
             &receipts("dissemination on rings", Dissemination::OnRings, members, seeds, pool),
             0.5,

@@ -248,12 +248,12 @@ impl Table {
     /// Why figures lie outside their bands, each reason once.
     fn reasons(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outside = || self.with(Verdict::Outside).filter_map(|row| Some((row, row.stated?)));
-        let mut told: Vec<&str> = Vec::new();
+        let mut described: Vec<&str> = Vec::new();
         for (_, Stated { because, .. }) in outside() {
-            if told.contains(&because) {
+            if described.contains(&because) {
                 continue;
             }
-            told.push(because);
+            described.push(because);
             let same = outside().filter(|(_, stated)| stated.because == because);
             let rows: Vec<String> = same
                 .map(|(row, stated)| {
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_outside_is_said_with_its_reason() {
+    fn outliers_are_shown_with_their_reason() {
         let mut table = Table::new("x");
         let row = Row::new("a", 10.0, Estimate::exact(25.0), Band::factor(10.0, 2.0));
         table.rows.push(row.clone().stated(20.0, 30.0, "the moon was full"));

@@ -12,7 +12,7 @@
 //! cluster.eventually(secs(3), |c| c.all_see("web", &[2]));
 //! cluster.assert(|c| c.health(4, 2, "web") == Some(Health::Passing));
 //!
-//! // Nobody refreshes it any more.
+//! // It is no longer refreshed.
 //! cluster.eventually(secs(15), |c| c.all_hold_health(2, "web", Some(Health::Critical)));
 //!
 //! // What was confirmed is on the agent's disk.
@@ -20,17 +20,17 @@
 //! cluster.eventually(secs(20), |c| c.all_see("web", &[2]));
 //! ```
 
-mod ask;
+mod actions;
 pub(crate) mod checks;
+mod inspect;
 mod registration;
 pub mod scenario;
 mod settings;
-mod story;
 mod task;
 mod warm;
 
-pub use self::ask::Instance;
 pub use self::checks::CheckLuck;
+pub use self::inspect::Instance;
 pub use self::registration::Registration;
 pub use self::settings::RegistrySettings;
 pub(crate) use self::task::draw as draw_task;

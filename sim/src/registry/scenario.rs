@@ -15,7 +15,7 @@ use crate::cluster::Cluster;
 use crate::net::HostId;
 use crate::speed::resident_bytes;
 
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The TTL of what does not expire in a scenario.
 const LONG: Duration = Duration::from_secs(24 * 60 * 60);
 /// The TTL of checks that are meant to expire.
@@ -105,7 +105,7 @@ impl Scenario {
             Story::Expiry { .. } => run.expiry(),
             Story::Storm { hosts } => run.storm(hosts),
         }
-        run.look_at_memory();
+        run.sample_memory();
         let virtual_time = run.cluster.now().since(begun);
         let (datagrams, streams) = run.cluster.hosts().iter().filter_map(|host| host.node()).fold(
             (0, 0),
@@ -149,14 +149,14 @@ impl Run {
         Run { cluster, per_host, seed, memory: resident_bytes(), known }
     }
 
-    fn look_at_memory(&mut self) {
+    fn sample_memory(&mut self) {
         self.memory = self.memory.max(resident_bytes());
     }
 
     /// Registers an instance of a host again.
-    fn change(&mut self, host: HostId, nth: usize, turn: usize) {
+    fn change(&mut self, host: HostId, nth: usize, repetition: usize) {
         let service = name(nth % self.per_host);
-        self.cluster.register(host, Registration::of(&service).port(20_000 + turn as i64).ttl(LONG));
+        self.cluster.register(host, Registration::of(&service).port(20_000 + repetition as i64).ttl(LONG));
     }
 
     /// Selects evenly spaced hosts.
@@ -167,8 +167,8 @@ impl Run {
     }
 
     /// The current records of all owners.
-    fn said(&self) -> Trie<Record> {
-        let mut said = Trie::new();
+    fn published(&self) -> Trie<Record> {
+        let mut published = Trie::new();
         for host in self.cluster.living() {
             let machine = self.cluster.host(host);
             let Some(view) = machine.node().map(tidings_core::Node::registry) else { continue };
@@ -176,19 +176,19 @@ impl Run {
                 let name = Arc::from(machine.name());
                 view.get(&Key { owner: Arc::clone(&name), node: name, kind, id: id.into() }).cloned()
             };
-            said.extend(own(Kind::Node, ""));
+            published.extend(own(Kind::Node, ""));
             for service in (0..self.per_host).map(name) {
-                said.extend(own(Kind::Service, &service));
-                said.extend(own(Kind::Check, &check_id("ttl", &service)));
+                published.extend(own(Kind::Service, &service));
+                published.extend(own(Kind::Check, &check_id("ttl", &service)));
             }
         }
-        said
+        published
     }
 
     /// Runs until all hosts have the owners' current records; notes how long each share of them took.
     fn until_known(&mut self) {
         let start = self.cluster.now();
-        let said = self.said();
+        let published = self.published();
         let n = self.cluster.living().len();
         let mut reached = [None; 4];
         // The hosts that do not know all yet, each with a record that it lacked: while it does, no other
@@ -196,12 +196,12 @@ impl Run {
         let mut lacking: Vec<(HostId, Option<Record>)> =
             self.cluster.living().into_iter().map(|host| (host, None)).collect();
         while !lacking.is_empty() && self.cluster.now().since(start) < WITHIN {
-            self.cluster.run(LOOK);
+            self.cluster.run(POLL_INTERVAL);
             lacking.retain_mut(|(host, lacks)| {
                 let Some(node) = self.cluster.host(*host).node() else { return true };
                 let view = node.registry();
-                if lacks.as_ref().is_none_or(|said| is_known(said, view.get(said.key()))) {
-                    *lacks = last_unknown(&said, view.records());
+                if lacks.as_ref().is_none_or(|published| is_known(published, view.get(published.key()))) {
+                    *lacks = last_unknown(&published, view.records());
                 }
                 lacks.is_some()
             });
@@ -221,8 +221,8 @@ impl Run {
 
     fn spread(&mut self, changes: usize) {
         self.cluster.run(Duration::from_secs(1));
-        for (turn, host) in self.some(changes).into_iter().enumerate() {
-            self.change(host, turn, turn);
+        for (repetition, host) in self.some(changes).into_iter().enumerate() {
+            self.change(host, repetition, repetition);
             self.until_known();
             self.cluster.run(Duration::from_secs(1));
         }
@@ -233,13 +233,13 @@ impl Run {
         let n = self.cluster.hosts().len();
         let side: Vec<HostId> = (0..hosts).collect();
         self.cluster.partition(&side);
-        for turn in 0..changes {
+        for repetition in 0..changes {
             for (first, size) in [(0, hosts), (hosts, n - hosts)] {
-                self.change(first + turn % size, turn / size, turn);
+                self.change(first + repetition % size, repetition / size, repetition);
             }
         }
         self.cluster.run(lasts);
-        self.look_at_memory();
+        self.sample_memory();
         self.cluster.heal();
         self.until_known();
     }
@@ -259,8 +259,8 @@ impl Run {
             let members = Pick::Random(hosts);
             let comes_back = RestartMode::WithState;
             self.cluster.trouble(down, FaultKind::PowerLoss { members, comes_back });
-            self.cluster.run(down + LOOK);
-            self.look_at_memory();
+            self.cluster.run(down + POLL_INTERVAL);
+            self.sample_memory();
             let host = self.some(3)[round];
             self.change(host, round, round);
             self.until_known();
@@ -274,15 +274,15 @@ fn name(nth: usize) -> String {
 }
 
 /// Whether `held` is this version of the record, or a later one.
-fn is_known(said: &Record, held: Option<&Record>) -> bool {
-    held.is_some_and(|held| held.stamp() >= said.stamp())
+fn is_known(published: &Record, held: Option<&Record>) -> bool {
+    held.is_some_and(|held| held.stamp() >= published.stamp())
 }
 
 /// The last record, in sync order, that `held` lacks: once that is known, most others are.
-fn last_unknown(said: &Trie<Record>, held: &Trie<Record>) -> Option<Record> {
+fn last_unknown(published: &Trie<Record>, held: &Trie<Record>) -> Option<Record> {
     let mut last = None;
-    said.diff(held, |said, held| {
-        last = said.filter(|said| !is_known(said, held)).or(last);
+    published.diff(held, |published, held| {
+        last = published.filter(|published| !is_known(published, held)).or(last);
     });
     last.cloned()
 }
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn when_hundreds_of_ttls_end_at_once_all_hear_of_each() {
+    fn hundreds_of_simultaneous_expiries_reach_all_members() {
         assert!(all_know(&measure(Story::Expiry { instances: 200 })) < Duration::from_secs(5));
     }
 

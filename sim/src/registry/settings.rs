@@ -41,7 +41,7 @@ impl RegistrySettings {
         config.registry.durable = self.durable;
     }
 
-    pub(crate) const fn luck(&self) -> CheckLuck {
+    pub(crate) const fn check_luck(&self) -> CheckLuck {
         CheckLuck { failures: self.check_failures, losses: self.check_losses }
     }
 }

@@ -161,23 +161,23 @@ impl RegistryTask {
     /// The commands, each with its host, for one repetition of the task.
     pub(crate) fn commands<R>(
         &self,
-        turn: u32,
+        repetition: u32,
         selector: &Selector<'_, R>,
         draw: &mut SeededRng,
     ) -> Vec<(HostId, RegistryCommand)> {
         let hosts = selector.running(self.members(), draw).into_iter();
-        hosts.filter_map(|host| Some((host, self.command(turn, selector, host, draw)?))).collect()
+        hosts.filter_map(|host| Some((host, self.command(repetition, selector, host, draw)?))).collect()
     }
 
     /// The command for one host, if any.
     fn command<R>(
         &self,
-        turn: u32,
+        repetition: u32,
         selector: &Selector<'_, R>,
         host: HostId,
         draw: &mut SeededRng,
     ) -> Option<RegistryCommand> {
-        let (port, config) = (i64::from(turn), selector.hosts[host].config());
+        let (port, config) = (i64::from(repetition), selector.hosts[host].config());
         Some(match self {
             Self::Register { service, ttl, probed, deregister_after, bytes, .. } => {
                 let mut it = Registration::of(service).port(port).filled(*bytes);
@@ -192,18 +192,18 @@ impl RegistryTask {
             Self::Refresh { service, status, .. } => report(service, (*status).into()),
             Self::Maintain { service, on, .. } => RegistryCommand::Maintain {
                 service: service.as_deref().map(Into::into),
-                reason: on.then(|| format!("turn {turn}")),
+                reason: on.then(|| format!("turn {repetition}")),
             },
             Self::Catalog { about, service, erase, .. } => {
                 let about = selector.picked(about, draw).into_iter().find(|about| *about != host)?;
-                catalog_write(selector.hosts[about].name(), service, *erase, turn)
+                catalog_write(selector.hosts[about].name(), service, *erase, repetition)
             }
             Self::External { node, erase: true, .. } => {
                 RegistryCommand::Erase(Erase { node: node.as_str().into(), what: Erased::Node })
             }
             Self::External { node, .. } => RegistryCommand::Write(external(node, port, config)),
             Self::Describe { .. } => {
-                let meta = [("turn".into(), turn.to_string().as_str().into())].into();
+                let meta = [("turn".into(), repetition.to_string().as_str().into())].into();
                 RegistryCommand::DescribeNode(NodeInfo { meta, ..NodeInfo::default() })
             }
         })
@@ -211,12 +211,12 @@ impl RegistryTask {
 }
 
 /// What is written to a catalog about an agent.
-fn catalog_write(node: &str, service: &str, erase: bool, turn: u32) -> RegistryCommand {
+fn catalog_write(node: &str, service: &str, erase: bool, repetition: u32) -> RegistryCommand {
     let (node, id) = (node.into(), service.into());
     if erase {
         return RegistryCommand::Erase(Erase { node, what: Erased::Service(id) });
     }
-    let service = Service { name: service.into(), port: i64::from(turn), ..Service::default() };
+    let service = Service { name: service.into(), port: i64::from(repetition), ..Service::default() };
     RegistryCommand::Write(Write { node, info: None, service: Some((id, service)), checks: Vec::new() })
 }
 
@@ -234,38 +234,38 @@ fn external(node: &str, port: i64, config: &Config) -> Write {
 }
 
 /// A piece of work drawn from a seed.
-pub(crate) fn draw(luck: &mut SeededRng) -> RegistryTask {
+pub(crate) fn draw(rng: &mut SeededRng) -> RegistryTask {
     let secs = Duration::from_secs;
-    let members = draw_members(luck);
-    let service = SERVICES[luck.index(SERVICES.len())].to_owned();
-    match luck.below(12) {
+    let members = draw_members(rng);
+    let service = SERVICES[rng.index(SERVICES.len())].to_owned();
+    match rng.below(12) {
         0..=3 => {
-            let (ttl, probed) = match luck.below(3) {
-                0 => (Some(secs(2 + luck.below(30))), None),
-                1 => (None, Some(secs(1 + luck.below(15)))),
+            let (ttl, probed) = match rng.below(3) {
+                0 => (Some(secs(2 + rng.below(30))), None),
+                1 => (None, Some(secs(1 + rng.below(15)))),
                 _ => (None, None),
             };
-            let deregister_after = luck.chance(0.3).then(|| secs(5 + luck.below(40)));
-            let bytes = if luck.chance(0.2) { 500 + luck.index(6000) } else { luck.index(100) };
+            let deregister_after = rng.chance(0.3).then(|| secs(5 + rng.below(40)));
+            let bytes = if rng.chance(0.2) { 500 + rng.index(6000) } else { rng.index(100) };
             RegistryTask::Register { members, service, ttl, probed, deregister_after, bytes }
         }
         4 | 5 => {
             let statuses = [Fares::Passing, Fares::Passing, Fares::Warning, Fares::Critical];
-            RegistryTask::Refresh { members, service, status: statuses[luck.index(statuses.len())] }
+            RegistryTask::Refresh { members, service, status: statuses[rng.index(statuses.len())] }
         }
         6 => RegistryTask::Deregister { members, service },
         7 => RegistryTask::Maintain {
             members,
-            service: luck.chance(0.7).then_some(service),
-            on: luck.chance(0.6),
+            service: rng.chance(0.7).then_some(service),
+            on: rng.chance(0.6),
         },
         8 | 9 => RegistryTask::External {
-            members: Pick::Random(1 + luck.index(3)),
-            node: EXTERNAL[luck.index(EXTERNAL.len())].to_owned(),
-            erase: luck.chance(0.3),
+            members: Pick::Random(1 + rng.index(3)),
+            node: EXTERNAL[rng.index(EXTERNAL.len())].to_owned(),
+            erase: rng.chance(0.3),
         },
         10 => {
-            let (about, erase) = (draw_members(luck), luck.chance(0.3));
+            let (about, erase) = (draw_members(rng), rng.chance(0.3));
             RegistryTask::Catalog { members: Pick::Random(1), about, service, erase }
         }
         _ => RegistryTask::Describe { members },

@@ -96,10 +96,10 @@ impl Judge {
         match decision {
             Decision::ProbeStarted { target, .. } => {
                 *entry(&mut self.probing, host) = now;
-                self.look_between(world, names, host, target);
+                self.check_link(world, names, host, target);
             }
             Decision::ProbeLate { target, .. } | Decision::ProbeEnded { target, .. } => {
-                self.look_between(world, names, host, target);
+                self.check_link(world, names, host, target);
             }
             Decision::State { member, after: State::Suspect | State::Dead, incarnation, .. } => {
                 let Some(subject) = names.host(member) else { return };
@@ -116,7 +116,7 @@ impl Judge {
         }
     }
 
-    fn look_between<R: Rider>(&mut self, world: &World<R>, names: &Names, host: HostId, target: &str) {
+    fn check_link<R: Rider>(&mut self, world: &World<R>, names: &Names, host: HostId, target: &str) {
         if world.net().is_calm() {
             return;
         }
@@ -141,7 +141,7 @@ impl Judge {
         let later = |times: &[Option<Time>], host: HostId| {
             times.get(host).copied().flatten().is_some_and(|time| time >= since)
         };
-        let (machine, teller) = (&world.hosts()[subject], &world.hosts()[by]);
+        let (machine, reporter) = (&world.hosts()[subject], &world.hosts()[by]);
         // Under another name now, it does not run under this one.
         let runs = machine.node().is_some() && machine.name() == about;
         let alarm = if !runs || later(&self.began, subject) {
@@ -150,7 +150,7 @@ impl Judge {
             Alarm::Anomalous
         } else if apart(world, by, subject) || later(&self.cut, subject) {
             Alarm::CutOff
-        } else if teller.was_hampered_since(since) || teller.had_wrong_clock_since(since) {
+        } else if reporter.was_hampered_since(since) || reporter.had_wrong_clock_since(since) {
             Alarm::False
         } else {
             Alarm::FalseByHealthy
@@ -169,9 +169,9 @@ pub(super) fn apart<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
 }
 
 /// A host's entry; grows the list if needed.
-pub(super) fn entry<T: Default + Clone>(list: &mut Vec<T>, place: usize) -> &mut T {
-    if list.len() <= place {
-        list.resize(place + 1, T::default());
+pub(super) fn entry<T: Default + Clone>(list: &mut Vec<T>, index: usize) -> &mut T {
+    if list.len() <= index {
+        list.resize(index + 1, T::default());
     }
-    &mut list[place]
+    &mut list[index]
 }

@@ -108,7 +108,7 @@ impl Recording {
         self.over_time(
             "queues",
             "Queue depth",
-            "Messages that wait to be gossiped: news of members, intents, events and queries.",
+            "Messages that wait to be gossiped: member updates, intents, events and queries.",
             "messages",
             vec![
                 self.line("longest queue", "s2 thin", |sample| f64::from(sample.queue_max)),
@@ -172,10 +172,10 @@ impl Recording {
             }
         }
         let about = format!(
-            "Share that knows of the members that could hear it, from when the first one knew, beside the estimate \
-             that Serf publishes for {} members, fan-out {} and rounds of {}; the time runs in powers of ten. Whoever \
-             a partition kept from it does not count. A curve ends below 100 % where something newer overtook the \
-             news, as a refutation does a suspicion.",
+            "Share of the reachable members that have an update, from its origin, beside the estimate \
+             that Serf publishes for {} members, fan-out {} and rounds of {}; the time runs in powers of ten. Members that \
+             a partition cut off do not count. A curve ends below 100 % where something newer overtook the \
+             update, as a refutation does a suspicion.",
             self.members,
             self.fanout,
             seconds(self.gossip_interval.as_secs_f64())
@@ -231,7 +231,7 @@ impl Recording {
                 continue;
             }
             let median =
-                |place: usize| time(median_reached(items.iter().map(|item| item.times[place]).collect()));
+                |index: usize| time(median_reached(items.iter().map(|item| item.times[index]).collect()));
             let all = items.iter().filter(|item| item.times[3].is_some()).count();
             let mut row = vec![news.as_str().to_owned()];
             row.extend((0..SHARES.len()).map(median));
@@ -294,7 +294,7 @@ impl Recording {
         let mut about =
             format!("{} crashed, {} were detected", number_of(self.crashes.len() as u64), first.len());
         if back > 0 {
-            let _ = write!(about, ", {back} came back before anybody noticed");
+            let _ = write!(about, ", {back} came back undetected");
         }
         about.push('.');
         for (values, what) in [(first, "first detection"), (full, "until all held it failed")] {
@@ -317,11 +317,11 @@ impl Recording {
                 counts[((self.at(event.at) / bin) as usize).min(bins - 1)] += 1;
             }
             let mut bars = Vec::new();
-            for (place, count) in counts.iter().enumerate().filter(|(_, count)| **count > 0) {
-                let (low, from) = (floor[place], place as f64 * bin);
-                floor[place] += f64::from(*count);
+            for (index, count) in counts.iter().enumerate().filter(|(_, count)| **count > 0) {
+                let (low, from) = (floor[index], index as f64 * bin);
+                floor[index] += f64::from(*count);
                 let text = format!("{} to {}: {count} {}", seconds(from), seconds(from + bin), kind.as_str());
-                bars.push((from, from + bin, low, floor[place], text));
+                bars.push((from, from + bin, low, floor[index], text));
             }
             let total = self.failure_count(kind);
             if total > 0 {
@@ -345,7 +345,7 @@ impl Recording {
         let negative = self.failure_count(Alarm::FalseByHealthy);
         let false_ones = self.failure_count(Alarm::False) + negative;
         format!(
-            "What applications were told, by how the member really was. <b>FP {}</b> (about a member that was well), \
+            "Delivered failure events, by the real condition of the member. <b>FP {}</b> (about a member that was well), \
              <b>FP− {}</b> of them by a member that was well itself. {} suspicions were refuted.",
             number_of(false_ones),
             number_of(negative),
@@ -356,8 +356,8 @@ impl Recording {
     /// Failure events of a kind.
     #[must_use]
     pub fn failure_count(&self, kind: Alarm) -> u64 {
-        let place = Alarm::ALL.iter().position(|known| *known == kind);
-        place.map_or(0, |place| self.failure_counts[place])
+        let index = Alarm::ALL.iter().position(|known| *known == kind);
+        index.map_or(0, |index| self.failure_counts[index])
     }
 }
 
@@ -397,8 +397,8 @@ fn histogram(values: &[f64], bin: f64, left: f64, right: f64, what: &str) -> (Ve
         *counts.entry((value / bin) as u64).or_insert(0_u32) += 1;
     }
     let most = counts.values().copied().max().unwrap_or(0);
-    let bars = counts.into_iter().map(|(place, count)| {
-        let from = place as f64 * bin;
+    let bars = counts.into_iter().map(|(index, count)| {
+        let from = index as f64 * bin;
         let text = format!("{what} after {} to {}: {count}", seconds(from), seconds(from + bin));
         (from + left * bin, from + right * bin, 0.0, f64::from(count), text)
     });

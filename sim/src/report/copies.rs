@@ -90,22 +90,22 @@ impl Following {
             return;
         }
         let (config, sender) = (world.hosts()[host].config(), world.name_at(from));
-        let mut said = RingContent::default();
+        let mut content = RingContent::default();
         self.decoder.open(config, payload, |bytes| {
             if let Ok(message) = Message::decode(bytes) {
-                said.listen(&sender, bytes, &message);
+                content.listen(&sender, bytes, &message);
             }
         });
         // Registry changes may be resent, and are not tracked.
-        said.told.retain(|told| !told.is_change);
-        if said.told.is_empty() {
+        content.aged.retain(|aged_update| !aged_update.is_change);
+        if content.aged.is_empty() {
             return;
         }
         let now = world.now();
         while self.order.front().is_some_and(|(first, _)| now.since(*first) >= FOLLOWED) {
             self.end_first();
         }
-        for AgedUpdate { id, hops, .. } in said.told {
+        for AgedUpdate { id, hops, .. } in content.aged {
             let update = self.updates.entry(id).or_insert_with(|| {
                 self.order.push_back((now, id));
                 Update::default()

@@ -113,11 +113,11 @@ impl Detection {
         host: HostId,
         event: &Event,
     ) {
-        let Event::Members(news) = event else { return };
-        if news.kind != MemberEventKind::Failed {
+        let Event::Members(member_event) = event else { return };
+        if member_event.kind != MemberEventKind::Failed {
             return;
         }
-        for member in &news.members {
+        for member in &member_event.members {
             let about = (member.name(), member.incarnation());
             let (alarm, since) = self.judge.judge(world, names, host, about);
             let kind = Alarm::ALL.iter().position(|kind| *kind == alarm).unwrap_or(0);

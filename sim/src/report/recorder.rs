@@ -156,11 +156,11 @@ impl Watching {
             Observation::Started => {
                 self.names.learn(world.hosts()[host].name(), host);
                 self.detection.on_start(world, host);
-                self.strip.on_life(world, &self.names, host, true);
+                self.strip.on_start_or_stop(world, &self.names, host, true);
             }
             Observation::Stopped => {
                 self.detection.on_stop(world, host);
-                self.strip.on_life(world, &self.names, host, false);
+                self.strip.on_start_or_stop(world, &self.names, host, false);
             }
             Observation::Fault { begins, what, .. } => self.on_fault(world, *begins, what.to_string()),
             Observation::Output(Output::Trace(trace)) => {

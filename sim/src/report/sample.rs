@@ -134,7 +134,7 @@ impl Samples {
             sample.byte_rate_max = sample.byte_rate_max.max(*bytes as f64 / seconds);
             (*datagrams, *bytes) = (0, 0);
         }
-        look_around(world, &mut sample);
+        add_gauges(world, &mut sample);
         self.done.push(sample);
         self.sent = Sample::default();
         self.began = at;
@@ -148,7 +148,7 @@ impl Samples {
 }
 
 /// Adds the members' current gauges.
-fn look_around<R: Rider>(world: &World<R>, sample: &mut Sample) {
+fn add_gauges<R: Rider>(world: &World<R>, sample: &mut Sample) {
     let (mut queued, mut health) = (0, 0);
     for node in world.hosts().iter().filter_map(|host| host.node()) {
         let stats = node.stats();

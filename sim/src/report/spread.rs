@@ -92,7 +92,7 @@ pub(super) struct Spread {
     pub(super) left_out: u64,
     by_key: BTreeMap<(News, u64), usize>,
     /// Items before this one have given back their memory.
-    fresh: usize,
+    first_open: usize,
 }
 
 impl Spread {
@@ -134,12 +134,12 @@ impl Spread {
     fn heard<R: Rider>(&mut self, world: &World<R>, host: HostId, what: (News, &str, u64)) {
         let now = world.now();
         let (news, _, key) = what;
-        let place = match self.by_key.get(&(news, key)) {
-            Some(place) => *place,
+        let index = match self.by_key.get(&(news, key)) {
+            Some(index) => *index,
             None if self.items.len() >= ITEMS_MAX => return self.left_out += 1,
             None => self.begin(world, host, what),
         };
-        let item = &mut self.items[place];
+        let item = &mut self.items[index];
         let delay = now.since(item.first);
         let Some(word) = item.waiting.get_mut(host / 64).filter(|_| delay <= LATE) else { return };
         if *word & (1 << (host % 64)) == 0 {
@@ -165,20 +165,20 @@ impl Spread {
         (news, name, key): (News, &str, u64),
     ) -> usize {
         let now = world.now();
-        while self.items.get(self.fresh).is_some_and(|old| now.since(old.first) > LATE) {
-            self.items[self.fresh].waiting = Vec::new();
-            self.fresh += 1;
+        while self.items.get(self.first_open).is_some_and(|old| now.since(old.first) > LATE) {
+            self.items[self.first_open].waiting = Vec::new();
+            self.first_open += 1;
         }
         let mut waiting = vec![0; world.hosts().len().div_ceil(64)];
         let mut population = 0;
         for host in 0..world.hosts().len() {
-            if host == first || can_hear(world, first, host) && is_news(world, host, news, name) {
+            if host == first || can_receive(world, first, host) && changes_view(world, host, news, name) {
                 waiting[host / 64] |= 1 << (host % 64);
                 population += 1;
             }
         }
-        let fresh = || Curve { items: 0, population: 0, heard: vec![0; POINTS] };
-        let curve = self.curves.entry(news).or_insert_with(fresh);
+        let first_open = || Curve { items: 0, population: 0, heard: vec![0; POINTS] };
+        let curve = self.curves.entry(news).or_insert_with(first_open);
         curve.items += 1;
         curve.population += u64::from(population);
         self.by_key.insert((news, key), self.items.len());
@@ -188,7 +188,7 @@ impl Spread {
     }
 }
 
-fn can_hear<R: Rider>(world: &World<R>, from: HostId, to: HostId) -> bool {
+fn can_receive<R: Rider>(world: &World<R>, from: HostId, to: HostId) -> bool {
     let host = &world.hosts()[to];
     host.node().is_some() && !host.is_hampered() && !apart(world, from, to)
 }
@@ -201,7 +201,7 @@ fn is_known<R: Rider>(world: &World<R>, host: HostId, name: &str) -> bool {
 }
 
 /// Whether the update would change a host's view.
-fn is_news<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str) -> bool {
+fn changes_view<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str) -> bool {
     let machine = &world.hosts()[host];
     if news == News::Event {
         return true;

@@ -149,11 +149,11 @@ impl Strip {
         if self.rows[row].host == holder {
             return;
         }
-        let place = holder / self.stride;
-        if self.opinions.len() <= place {
-            self.opinions.resize(place + 1, Vec::new());
+        let index = holder / self.stride;
+        if self.opinions.len() <= index {
+            self.opinions.resize(index + 1, Vec::new());
         }
-        let own = &mut self.opinions[place];
+        let own = &mut self.opinions[index];
         if own.len() <= row {
             own.resize(row + 1, ALIVE);
         }
@@ -177,7 +177,13 @@ impl Strip {
     }
 
     /// A process starts with a view, or ends and holds nothing any more.
-    pub(super) fn on_life<R: Rider>(&mut self, world: &World<R>, names: &Names, host: HostId, begins: bool) {
+    pub(super) fn on_start_or_stop<R: Rider>(
+        &mut self,
+        world: &World<R>,
+        names: &Names,
+        host: HostId,
+        begins: bool,
+    ) {
         if world.hosts().len() <= ROWS_ALL || world.hosts()[host].life() > 0 || !begins {
             self.row(names, world.hosts()[host].name());
         }

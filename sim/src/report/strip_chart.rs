@@ -57,13 +57,13 @@ pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
     let mut svg = Svg::default();
     draw_faults(&bars, bottom, &mut svg);
     for (value, text) in Axis::time("", recording.length()).ticks {
-        let x = place(recording, value);
+        let x = index(recording, value);
         svg.path("grid", format_args!("M{x:.1} {:.1}V{:.1}", top - 3.0, bottom + 4.0), "");
         svg.text("tick mid", (x, bottom + 18.0), &text);
     }
     draw_rows(recording, &rows, (top, height), &mut svg);
     if let Some(at) = violation {
-        let line = format!("M{:.1} {:.1}V{bottom:.1}", place(recording, at), top - 6.0);
+        let line = format!("M{:.1} {:.1}V{bottom:.1}", index(recording, at), top - 6.0);
         svg.path("violation", line, &format!("violation at {}", clock(at)));
     }
     html.push_str(&svg.0);
@@ -87,7 +87,7 @@ fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
     if recording.rows.is_empty() {
         let _ = write!(
             text,
-            " <b>All {} members</b> were held alive by everybody, all the time: one row stands for them.",
+            " <b>All {} members</b> were alive in all views, all the time: one row stands for them.",
             recording.members
         );
     } else if shown < recording.members {
@@ -96,14 +96,14 @@ fn about(recording: &Recording, shown: usize, hidden: usize) -> String {
             " <b>{shown} of {} members are shown</b>: {}.",
             recording.members,
             if shown < recording.rows.len() || recording.rows_left_out {
-                "those with the most to tell"
+                "the most eventful"
             } else {
-                "the others were held alive by everybody, all the time"
+                "the others were alive in all views, all the time"
             }
         );
     }
     if recording.holders_sampled {
-        text.push_str(" What they are held for was asked of 256 members at most, evenly spread.");
+        text.push_str(" Views were sampled from 256 members at most, evenly spread.");
     }
     if hidden > 0 {
         let _ = write!(text, " {hidden} more faults are in the list below.");
@@ -128,7 +128,7 @@ fn chosen(recording: &Recording) -> Vec<Row> {
     rows
 }
 
-fn place(recording: &Recording, at: f64) -> f64 {
+fn index(recording: &Recording, at: f64) -> f64 {
     LEFT + (at / recording.length()).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT)
 }
 
@@ -138,7 +138,7 @@ fn lanes(recording: &Recording) -> (Vec<Bar>, usize) {
     let (mut bars, mut hidden) = (Vec::new(), 0);
     for span in &recording.faults {
         let (from, to) = (recording.at(span.from), span.to.map_or(recording.length(), |to| recording.at(to)));
-        let (left, right) = (place(recording, from), place(recording, to).max(place(recording, from) + 2.0));
+        let (left, right) = (index(recording, from), index(recording, to).max(index(recording, from) + 2.0));
         let mut label: String = span.what.chars().take(LABEL_LETTERS).collect();
         if label.len() < span.what.len() {
             label.push('…');
@@ -215,8 +215,8 @@ fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg
 fn runs(recording: &Recording, row: &Row) -> Vec<(f64, f64, (Held, Truth))> {
     let mut runs: Vec<(f64, f64, (Held, Truth))> = Vec::new();
     for (cell, sample) in row.cells.iter().zip(&recording.samples) {
-        let to = place(recording, recording.at(sample.at));
-        let from = place(recording, recording.at(sample.at) - sample.span.as_secs_f64());
+        let to = index(recording, recording.at(sample.at));
+        let from = index(recording, recording.at(sample.at) - sample.span.as_secs_f64());
         match runs.last_mut() {
             Some(last) if last.2 == *cell => last.1 = to,
             _ => runs.push((from, to, *cell)),

@@ -15,7 +15,7 @@ const TOP: f64 = 12.0;
 const BOTTOM: f64 = 42.0;
 
 /// Bars that are listed individually for screen readers.
-const BARS_TOLD: usize = 12;
+const BARS_DESCRIBED: usize = 12;
 
 /// A number as people write it: `0.25`, `3.1`, `420`, `1.2 k`, `3.4 M`.
 pub(super) fn number(value: f64) -> String {
@@ -102,7 +102,7 @@ impl Axis {
     }
 
     /// Where a value lies, from 0 to 1.
-    fn place(&self, value: f64) -> f64 {
+    fn position(&self, value: f64) -> f64 {
         let part = match self.least {
             Some(least) => libm::log(value.max(least) / least) / libm::log(self.max / least),
             None => value / self.max,
@@ -163,11 +163,11 @@ pub(super) struct Chart {
 
 impl Chart {
     fn x(&self, value: f64) -> f64 {
-        LEFT + self.x.place(value) * (WIDTH - LEFT - RIGHT)
+        LEFT + self.x.position(value) * (WIDTH - LEFT - RIGHT)
     }
 
     fn y(&self, value: f64) -> f64 {
-        HEIGHT - BOTTOM - self.y.place(value) * (HEIGHT - TOP - BOTTOM)
+        HEIGHT - BOTTOM - self.y.position(value) * (HEIGHT - TOP - BOTTOM)
     }
 
     /// The chart with its title and legend.
@@ -208,14 +208,14 @@ impl Chart {
 
     /// The text for screen readers.
     fn description(&self) -> String {
-        let tell = |series: &Series| match &series.shape {
+        let describe = |series: &Series| match &series.shape {
             Shape::Line(points) => {
                 let most = points.iter().map(|point| point.1).fold(0.0, f64::max);
                 let last = points.last().map_or(0.0, |point| point.1);
                 format!("{}: at most {}, in the end {}", series.name, number(most), number(last))
             }
             Shape::Bars(bars) => {
-                let texts: Vec<_> = bars.iter().take(BARS_TOLD).map(|bar| bar.4.as_str()).collect();
+                let texts: Vec<_> = bars.iter().take(BARS_DESCRIBED).map(|bar| bar.4.as_str()).collect();
                 format!(
                     "{}: {}",
                     series.name,
@@ -223,8 +223,8 @@ impl Chart {
                 )
             }
         };
-        let told: Vec<_> = self.series.iter().map(tell).collect();
-        format!("{} against {}. {}.", self.y.label, self.x.label, told.join("; "))
+        let described: Vec<_> = self.series.iter().map(describe).collect();
+        format!("{} against {}. {}.", self.y.label, self.x.label, described.join("; "))
     }
 
     fn frame(&self, svg: &mut Svg) {

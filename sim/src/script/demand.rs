@@ -42,18 +42,18 @@ pub(super) fn awaited(path: impl Display, time: Duration) -> Checked {
 
 /// The members that a script can pick.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Whom {
+pub(super) struct Pickable {
     members: usize,
     /// Members of the smallest cluster that a seed may draw.
     fewest: usize,
     pub(super) zones: u32,
 }
 
-impl Whom {
-    pub(super) fn of(script: &Script) -> Whom {
+impl Pickable {
+    pub(super) fn of(script: &Script) -> Pickable {
         let fewest = script.random.as_ref().and_then(|random| random.members_min);
         let zones = script.net.zones.unwrap_or(1);
-        Whom { members: script.members, fewest: fewest.unwrap_or(script.members), zones }
+        Pickable { members: script.members, fewest: fewest.unwrap_or(script.members), zones }
     }
 
     /// All members that are picked somewhere in a part of the script.
@@ -82,7 +82,7 @@ impl Whom {
     }
 
     pub(super) fn one(self, path: &str, pick: &Pick) -> Checked {
-        let Whom { members, fewest, zones } = self;
+        let Pickable { members, fewest, zones } = self;
         match pick {
             Pick::All | Pick::Share(_) => Ok(()),
             Pick::These(hosts) => {

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use super::demand::{Checked, Whom, awaited, demand, often, share};
+use super::demand::{Checked, Pickable, awaited, demand, often, share};
 use crate::clock::DRIFT_MAX;
 use crate::faults::{FaultKind, SORT_NAMES, Shape, sort};
 use crate::streams::kind;
 
 /// Validates a fault's parameters, except its targets.
-pub(super) fn trouble(path: &str, trouble: &FaultKind, whom: Whom) -> Checked {
+pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable) -> Checked {
     let longer = |key: &str, time: Duration| {
         demand(!time.is_zero(), format!("{path}.{key}"), "allowed is more than 0s")
     };
     let often = |key: &str, every: Duration| often(format!("{path}.{key}"), every);
     let positive = |key: &str, holds: bool| demand(holds, format!("{path}.{key}"), "allowed is 1 and more");
-    match trouble {
+    match fault_kind {
         FaultKind::Loss { rate, .. }
         | FaultKind::Duplicate { rate, .. }
         | FaultKind::Reorder { rate, .. }
@@ -42,10 +42,12 @@ pub(super) fn trouble(path: &str, trouble: &FaultKind, whom: Whom) -> Checked {
         FaultKind::Block { datagrams, streams, .. } => {
             demand(*datagrams || *streams, path, "allowed is to block datagrams, streams or both")
         }
-        FaultKind::Partition { shape } => parted(path, shape, whom),
-        FaultKind::Flap { shape, every } => parted(path, shape, whom).and_then(|()| often("every", *every)),
+        FaultKind::Partition { shape } => parted(path, shape, pickable),
+        FaultKind::Flap { shape, every } => {
+            parted(path, shape, pickable).and_then(|()| often("every", *every))
+        }
         FaultKind::Mend { shape, stages } => {
-            parted(path, shape, whom)?;
+            parted(path, shape, pickable)?;
             let some = (2..=STAGES_MAX).contains(stages);
             demand(some, format!("{path}.stages"), format!("allowed are 2 to {STAGES_MAX}"))
         }
@@ -72,13 +74,13 @@ pub(super) fn trouble(path: &str, trouble: &FaultKind, whom: Whom) -> Checked {
 /// Stages in which a network can heal: with more, most of them would change nothing.
 const STAGES_MAX: u32 = 1000;
 
-fn parted(path: &str, shape: &Shape, whom: Whom) -> Checked {
+fn parted(path: &str, shape: &Shape, pickable: Pickable) -> Checked {
     match shape {
         Shape::Zones => {
-            demand(whom.zones > 1, format!("{path}.shape"), "allowed where `net.zones` is 2 or more")
+            demand(pickable.zones > 1, format!("{path}.shape"), "allowed where `net.zones` is 2 or more")
         }
         Shape::Apart(members) | Shape::OneWay(members) => {
-            let rest = !whom.are_all(members);
+            let rest = !pickable.are_all(members);
             demand(rest, format!("{path}.shape.{}", kind(shape)), "allowed are some members, not all")
         }
         _ => Ok(()),

@@ -204,7 +204,7 @@ const fn yes() -> bool {
 impl Script {
     /// Pins the RNG stream of every fault and job, so that edits do not change it.
     pub(crate) fn number_streams(&mut self) {
-        self.streams().into_iter().for_each(streams::tell);
+        self.streams().into_iter().for_each(streams::make_explicit);
     }
 
     /// The streams of faults, of work and of variants. The members of a variant are drawn by its index.
@@ -215,7 +215,7 @@ impl Script {
         [
             faults.map(|fault| (streams::usual(&fault.what, fault.at), &mut fault.stream)).collect(),
             works.map(|work| (streams::usual(&work.what, work.at), &mut work.stream)).collect(),
-            variants.map(|(place, variant)| (place as u64, &mut variant.stream)).collect(),
+            variants.map(|(index, variant)| (index as u64, &mut variant.stream)).collect(),
         ]
     }
 

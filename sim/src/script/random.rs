@@ -22,23 +22,23 @@ const RINGS_STREAM: u64 = u64::MAX - 5;
 /// The chance that a group of faults takes part in a seed: seeds are sparse, middling or dense.
 const DENSITIES: [f64; 3] = [0.25, 0.5, 0.9];
 /// Weight of faults that corrupt or forge packets. It is low because they suspend some invariants.
-const LIES_SHARE: f64 = 0.4;
+const FORGERY_WEIGHT: f64 = 0.4;
 
 impl Random {
     /// The groups that take part in a seed.
-    fn groups(&self, mut luck: SeededRng) -> Vec<Group> {
+    fn groups(&self, mut rng: SeededRng) -> Vec<Group> {
         let all = self.groups.as_deref().unwrap_or(&Group::ALL);
-        let density = DENSITIES[luck.index(DENSITIES.len())];
+        let density = DENSITIES[rng.index(DENSITIES.len())];
         let mut some: Vec<Group> = Vec::new();
         for group in all {
-            let share = if group.lies() { density * LIES_SHARE } else { density };
+            let share = if group.lies() { density * FORGERY_WEIGHT } else { density };
             // One number each, so that a group less leaves the others as they are.
-            if luck.part(*group as u64).chance(share) {
+            if rng.part(*group as u64).chance(share) {
                 some.push(*group);
             }
         }
         if some.is_empty() {
-            some.extend(all.get(luck.index(all.len())));
+            some.extend(all.get(rng.index(all.len())));
         }
         some
     }
@@ -56,43 +56,43 @@ impl Script {
         }
         add_faults(&mut script, &random, &draw);
         for number in 0..random.work as u64 {
-            let mut luck = draw.part(STREAMS_FROM + number);
-            let at = luck.between(Duration::ZERO, script.time * 3 / 4);
-            let every = luck.between(Duration::from_millis(500), Duration::from_secs(20));
-            let times = 1 + luck.below(5) as u32;
-            let what = task(&mut luck);
+            let mut rng = draw.part(STREAMS_FROM + number);
+            let at = rng.between(Duration::ZERO, script.time * 3 / 4);
+            let every = rng.between(Duration::from_millis(500), Duration::from_secs(20));
+            let times = 1 + rng.below(5) as u32;
+            let what = task(&mut rng);
             let every = (times > 1).then_some(every);
             script.work.push(Work { at, every, times, stream: Some(STREAMS_FROM + number), what });
         }
         for number in 0..random.registry as u64 {
             let stream = SERVICES_FROM + number;
-            let mut luck = draw.part(stream);
-            let at = luck.between(Duration::ZERO, script.time * 3 / 4);
-            let every = luck.between(Duration::from_millis(200), Duration::from_secs(10));
-            let times = 1 + luck.below(12) as u32;
-            let what = Task::Registry(crate::registry::draw_task(&mut luck));
+            let mut rng = draw.part(stream);
+            let at = rng.between(Duration::ZERO, script.time * 3 / 4);
+            let every = rng.between(Duration::from_millis(200), Duration::from_secs(10));
+            let times = 1 + rng.below(12) as u32;
+            let what = Task::Registry(crate::registry::draw_task(&mut rng));
             let every = (times > 1).then_some(every);
             script.work.push(Work { at, every, times, stream: Some(stream), what });
         }
-        let mut luck = draw.part(SETTINGS_STREAM);
-        if luck.chance(random.settings) {
-            add_settings(&mut script, &mut luck);
+        let mut rng = draw.part(SETTINGS_STREAM);
+        if rng.chance(random.settings) {
+            add_settings(&mut script, &mut rng);
         }
-        let mut luck = draw.part(RINGS_STREAM);
-        if luck.chance(random.settings) {
-            let members = Pick::Share([0.1, 0.5, 0.9][luck.index(3)]);
+        let mut rng = draw.part(RINGS_STREAM);
+        if rng.chance(random.settings) {
+            let members = Pick::Share([0.1, 0.5, 0.9][rng.index(3)]);
             let config = Settings { rings: Some(false), ..Settings::default() };
             script.variant.push(Variant { members, config, stream: Some(STREAMS_FROM + 3) });
         }
-        let mut luck = draw.part(ZONE_STREAM);
-        if script.net.zones.is_none() && luck.chance(random.zones) {
-            add_zones(&mut script, &mut luck);
+        let mut rng = draw.part(ZONE_STREAM);
+        if script.net.zones.is_none() && rng.chance(random.zones) {
+            add_zones(&mut script, &mut rng);
         }
-        let mut luck = draw.part(CORE_STREAM);
-        if script.core.is_none() && luck.chance(random.core) {
-            let members = Pick::Share([0.4, 0.6, 0.8][luck.index(3)]);
+        let mut rng = draw.part(CORE_STREAM);
+        if script.core.is_none() && rng.chance(random.core) {
+            let members = Pick::Share([0.4, 0.6, 0.8][rng.index(3)]);
             let fates = [Fate::Dead, Fate::CutOff, Fate::Deaf, Fate::Mute, Fate::Mixed, Fate::Mixed];
-            script.core = Some(Core { members, others: fates[luck.index(fates.len())] });
+            script.core = Some(Core { members, others: fates[rng.index(fates.len())] });
         }
         if script.net.zones.is_none_or(|zones| zones < 2) {
             without_zones(&mut script);
@@ -130,95 +130,95 @@ fn add_faults(script: &mut Script, random: &Random, draw: &SeededRng) {
         most => 1 + draw.part(GROUP_STREAM).part(0).below(most),
     };
     for number in 0..count {
-        let mut luck = draw.part(number);
-        let group = groups[luck.index(groups.len())];
-        let at = luck.between(Duration::ZERO, script.time * 3 / 4);
-        let lasts = luck.between(Duration::from_millis(200), (script.time - at).min(Duration::from_secs(60)));
-        let what = group.trouble(&mut luck, script.members);
+        let mut rng = draw.part(number);
+        let group = groups[rng.index(groups.len())];
+        let at = rng.between(Duration::ZERO, script.time * 3 / 4);
+        let lasts = rng.between(Duration::from_millis(200), (script.time - at).min(Duration::from_secs(60)));
+        let what = group.draw_fault(&mut rng, script.members);
         script.fault.push(Fault { at, lasts: Some(lasts), stream: Some(STREAMS_FROM + number), what });
     }
 }
 
 /// Adds one or two sets of members with different but compatible settings.
-fn add_settings(script: &mut Script, luck: &mut SeededRng) {
-    if luck.chance(0.3) {
+fn add_settings(script: &mut Script, rng: &mut SeededRng) {
+    if rng.chance(0.3) {
         // A rotation half done: all know both keys, and seal with different ones.
         script.config.keys = Some(vec![1, 2]);
         let config = Settings { keys: Some(vec![2, 1]), ..Settings::default() };
         script.variant.push(Variant { members: Pick::Share(0.5), config, stream: Some(STREAMS_FROM) });
     }
-    for number in 1..=1 + luck.below(2) {
-        let members = draw_members(luck);
-        let config = settings(luck);
+    for number in 1..=1 + rng.below(2) {
+        let members = draw_members(rng);
+        let config = settings(rng);
         script.variant.push(Variant { members, config, stream: Some(STREAMS_FROM + number) });
     }
-    if script.converged && script.known.is_none() && luck.chance(0.3) {
-        script.known = Some((2 + luck.below(7)) as f64 / 10.0);
+    if script.converged && script.known.is_none() && rng.chance(0.3) {
+        script.known = Some((2 + rng.below(7)) as f64 / 10.0);
     }
 }
 
 /// Random settings that are compatible with the other members'.
-fn settings(luck: &mut SeededRng) -> Settings {
+fn settings(rng: &mut SeededRng) -> Settings {
     let ms = Duration::from_millis;
     let mut settings = Settings::default();
-    for _ in 0..1 + luck.below(4) {
-        match luck.below(12) {
+    for _ in 0..1 + rng.below(4) {
+        match rng.below(12) {
             0 => {
-                let interval = ms(500 + 250 * luck.below(7));
+                let interval = ms(500 + 250 * rng.below(7));
                 settings.probe_interval = Some(interval);
                 settings.probe_timeout = Some(interval / 2);
             }
-            1 => settings.indirect_checks = Some(luck.index(5)),
+            1 => settings.indirect_checks = Some(rng.index(5)),
             2 => settings.stream_fallback = Some(false),
-            3 => settings.suspicion_mult = Some(3.0 + luck.below(4) as f64),
-            4 => settings.suspicion_max_mult = Some(1.0 + luck.below(6) as f64),
-            5 => settings.awareness_max = Some(1 + luck.below(8) as u32),
+            3 => settings.suspicion_mult = Some(3.0 + rng.below(4) as f64),
+            4 => settings.suspicion_max_mult = Some(1.0 + rng.below(6) as f64),
+            5 => settings.awareness_max = Some(1 + rng.below(8) as u32),
             6 => {
-                settings.gossip_interval = Some(ms(100 + 100 * luck.below(4)));
-                settings.gossip_nodes = Some(2 + luck.index(4));
+                settings.gossip_interval = Some(ms(100 + 100 * rng.below(4)));
+                settings.gossip_nodes = Some(2 + rng.index(4));
             }
-            7 => settings.push_pull_interval = Some(ms(10_000 + 10_000 * luck.below(5))),
-            8 => settings.protocol = Some(4 + luck.below(2) as u8),
-            9 => settings.push_pull_concurrent_max = Some(1 + luck.index(8)),
-            10 => settings.packet_size = Some(576 + 100 * luck.index(9)),
+            7 => settings.push_pull_interval = Some(ms(10_000 + 10_000 * rng.below(5))),
+            8 => settings.protocol = Some(4 + rng.below(2) as u8),
+            9 => settings.push_pull_concurrent_max = Some(1 + rng.index(8)),
+            10 => settings.packet_size = Some(576 + 100 * rng.index(9)),
             _ => {
-                settings.compression = Some(luck.chance(0.5));
-                settings.eager = Some(luck.chance(0.5));
+                settings.compression = Some(rng.chance(0.5));
+                settings.eager = Some(rng.chance(0.5));
             }
         }
     }
     settings
 }
 
-fn add_zones(script: &mut Script, luck: &mut SeededRng) {
+fn add_zones(script: &mut Script, rng: &mut SeededRng) {
     let ms = Duration::from_millis;
-    script.net.zones = Some(2 + luck.below(3) as u32);
-    script.net.between_zones = Some(match luck.below(4) {
-        0 => Latency::Constant(ms(5 + luck.below(80))),
-        1 => Latency::Uniform { min: ms(2), max: ms(4 + luck.below(120)) },
-        2 => Latency::LogNormal { median: ms(2 + luck.below(40)), sigma: 0.5 },
-        _ => Latency::HeavyTail { min: ms(1 + luck.below(20)), shape: 2.0 },
+    script.net.zones = Some(2 + rng.below(3) as u32);
+    script.net.between_zones = Some(match rng.below(4) {
+        0 => Latency::Constant(ms(5 + rng.below(80))),
+        1 => Latency::Uniform { min: ms(2), max: ms(4 + rng.below(120)) },
+        2 => Latency::LogNormal { median: ms(2 + rng.below(40)), sigma: 0.5 },
+        _ => Latency::HeavyTail { min: ms(1 + rng.below(20)), shape: 2.0 },
     });
-    if luck.chance(0.5) {
+    if rng.chance(0.5) {
         // One zone is far from all others, but no farther than the shortest probe reaches and returns.
-        let latency = Latency::Constant(ms(20 + luck.below(90)));
+        let latency = Latency::Constant(ms(20 + rng.below(90)));
         let routes = (1..script.net.zones.unwrap_or(1))
             .map(|zone| Route { zones: [0, zone], latency: latency.clone() });
         script.net.routes = routes.collect();
     }
 }
 
-fn task(luck: &mut SeededRng) -> Task {
-    let some = draw_members(luck);
-    match luck.below(7) {
-        0 => Task::Event { members: some, name: "event".into(), bytes: luck.index(400) },
-        1 => Task::Query { members: some, name: "query".into(), relay: luck.below(3) as u8, to: None },
+fn task(rng: &mut SeededRng) -> Task {
+    let some = draw_members(rng);
+    match rng.below(7) {
+        0 => Task::Event { members: some, name: "event".into(), bytes: rng.index(400) },
+        1 => Task::Query { members: some, name: "query".into(), relay: rng.below(3) as u8, to: None },
         2 => Task::Tags { members: some, key: "turn".into() },
         3 => Task::Leave { members: Pick::Random(1) },
         4 => Task::Start { members: some, via: Pick::Random(2) },
-        5 => Task::ForceLeave { members: some, prune: luck.chance(0.2) },
+        5 => Task::ForceLeave { members: some, prune: rng.chance(0.2) },
         // Or all members at once: each sends its full state to the same one.
-        _ => Task::Join { members: if luck.chance(0.5) { Pick::All } else { some }, via: Pick::Random(1) },
+        _ => Task::Join { members: if rng.chance(0.5) { Pick::All } else { some }, via: Pick::Random(1) },
     }
 }
 
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn some_seeds_are_sparse_and_some_are_dense_and_every_group_has_its_turn() {
+    fn seeds_vary_in_density_and_cover_every_group() {
         let script = script("faults = 12").unwrap();
         let mut counts: Vec<usize> = Vec::new();
         let mut groups = std::collections::BTreeSet::new();
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn in_some_seeds_a_part_of_the_members_is_told_as_serf_does() {
+    fn in_some_seeds_some_members_gossip_as_serf_does() {
         let script = script("settings = 0.5").unwrap();
         let mixed = |seed: &u64| {
             script.expand(*seed).variant.iter().any(|variant| variant.config.rings == Some(false))

@@ -16,7 +16,7 @@ impl Script {
     pub fn parse(text: &str) -> Result<Script, String> {
         let text = &*text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
         let mut script: Script = toml::from_str(text).map_err(|error| unread(text, &error))?;
-        script.validate().map_err(|refused| refused.told(text))?;
+        script.validate().map_err(|refused| refused.describe(text))?;
         script.number_streams();
         Ok(script)
     }
@@ -74,7 +74,7 @@ const SLIPS: [(&str, &str); 4] = [
     ("wanted exactly 1 element, more than 1 element", "only one of these names is allowed here"),
     (
         "missing field `do`",
-        "missing `do`, which says what happens: `do.NAME = { ... }`, by the names in sim/docs/scripts.md",
+        "missing `do`, which names the action: `do.NAME = { ... }`, by the names in sim/docs/scripts.md",
     ),
     ("expected struct variant", "expected settings in braces: `NAME = { KEY = VALUE }`"),
 ];
@@ -90,26 +90,27 @@ fn unread(text: &str, error: &toml::de::Error) -> String {
         return format!("{error}this line has {cause}\n");
     }
     if let Some(refused) = out_of_range(text, error) {
-        return refused.told(text);
+        return refused.describe(text);
     }
-    let told = SLIPS.iter().find_map(|(known, words)| {
+    let described = SLIPS.iter().find_map(|(known, words)| {
         let (before, after) = error.message().split_once(known)?;
         Some(error.to_string().replace(error.message(), &format!("{before}{words}{}", end_of(after))))
     });
-    let words = |told: String, (sort, ..): &(&str, _, _)| {
-        told.replace(&format!("expected {sort}\n"), "expected a whole number\n")
+    let words = |described: String, (sort, ..): &(&str, _, _)| {
+        described.replace(&format!("expected {sort}\n"), "expected a whole number\n")
     };
-    told.unwrap_or_else(|| NUMBERS.iter().fold(error.to_string(), words))
+    described.unwrap_or_else(|| NUMBERS.iter().fold(error.to_string(), words))
 }
 
 /// The message for a number outside its key's type, such as a negative one.
 fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
-    let (place, sort) = (error.span()?, error.message().rsplit_once("expected ")?.1);
+    let (location, sort) = (error.span()?, error.message().rsplit_once("expected ")?.1);
     let (_, least, most) = *NUMBERS.iter().find(|(name, ..)| *name == sort)?;
-    let number: i128 = text.get(place.clone())?.parse().ok()?;
-    let path = path_to(&DeValue::Table(DeTable::parse(text).ok()?.into_inner()), &place)?;
+    let number: i128 = text.get(location.clone())?.parse().ok()?;
+    let path = path_to(&DeValue::Table(DeTable::parse(text).ok()?.into_inner()), &location)?;
     // The key may allow less than its type: validating the nearest representable number shows that.
-    let nearest = format!("{}{}{}", &text[..place.start], number.clamp(least, most), &text[place.end..]);
+    let nearest =
+        format!("{}{}{}", &text[..location.start], number.clamp(least, most), &text[location.end..]);
     let script: Option<Script> = toml::from_str(&nearest).ok();
     let refused = script.and_then(|script| script.validate().err()).filter(|refused| refused.path == path);
     let range = if most > i128::from(u32::MAX) { "is 0 and more".into() } else { format!("are 0 to {most}") };
@@ -117,12 +118,12 @@ fn out_of_range(text: &str, error: &toml::de::Error) -> Option<Refused> {
 }
 
 /// The key path of the value at a span of the text.
-fn path_to(value: &DeValue<'_>, place: &Range<usize>) -> Option<String> {
+fn path_to(value: &DeValue<'_>, location: &Range<usize>) -> Option<String> {
     let within = |key: &str, value: &Spanned<DeValue<'_>>| {
-        if value.span() == *place {
+        if value.span() == *location {
             return Some(key.to_owned());
         }
-        path_to(value.get_ref(), place).map(|rest| format!("{key}.{rest}"))
+        path_to(value.get_ref(), location).map(|rest| format!("{key}.{rest}"))
     };
     match value {
         DeValue::Table(table) => table.iter().find_map(|(key, value)| within(key.get_ref(), value)),
@@ -138,8 +139,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_out_of_range_are_told_with_what_their_key_allows() {
-        for (line, told) in [
+    fn range_errors_show_what_the_key_allows() {
+        for (line, described) in [
             ("members = -1", "line 2: members = -1: allowed are 1 to 1000000"),
             ("members = 9\nconfig.protocol = 300", "line 3: config.protocol = 300: allowed are 2 to 5"),
             ("members = 9\nrandom.work = -4", "line 3: random.work = -4: allowed is 0 and more"),
@@ -152,15 +153,15 @@ mod tests {
                 "line 5: fault.do.drop-nth.nth = -2: allowed is 1 and more",
             ),
         ] {
-            assert_eq!(Script::parse(&format!("time = '5s'\n{line}")).unwrap_err(), told);
+            assert_eq!(Script::parse(&format!("time = '5s'\n{line}")).unwrap_err(), described);
         }
         let word = Script::parse("time = '5s'\nmembers = 'five'").unwrap_err();
         assert!(word.contains("line 2") && word.ends_with("expected a whole number\n"), "{word}");
     }
 
     #[test]
-    fn common_slips_are_told_in_words_that_help() {
-        for (lines, told) in [
+    fn common_mistakes_get_helpful_messages() {
+        for (lines, described) in [
             ("[fault]\nat = '1s'\ndo.clog = {}", "with two brackets"),
             ("[[fault]]\nat = '1s'\ndo.clog = {}\ndo.suspend = { members = 'all' }", "only one of these"),
             ("[[work]]\nat = '1s'", "missing `do`"),
@@ -169,7 +170,7 @@ mod tests {
             ("[net]\nlatency.uniform = '10ms'", "expected settings in braces"),
         ] {
             let error = Script::parse(&format!("time = '5s'\nmembers = 9\n{lines}")).unwrap_err();
-            assert!(error.contains("line ") && error.contains(told), "{lines}: {error}");
+            assert!(error.contains("line ") && error.contains(described), "{lines}: {error}");
         }
     }
 }

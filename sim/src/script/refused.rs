@@ -18,29 +18,29 @@ impl Refused {
     }
 
     /// Formats the error with its position in the script's text.
-    pub(crate) fn told(&self, text: &str) -> String {
+    pub(crate) fn describe(&self, text: &str) -> String {
         let names: Vec<&str> =
             self.path.split('.').filter(|step| !step.starts_with(|c: char| c.is_ascii_digit())).collect();
         let (key, why) = (names.join("."), &self.why);
         let Ok(root) = DeTable::parse(text) else { return format!("{key}: {why}") };
         let root = DeValue::Table(root.into_inner());
-        let (mut found, mut place) = (&root, None);
+        let (mut found, mut location) = (&root, None);
         for step in self.path.split('.') {
             let next = step.parse::<usize>().map_or_else(|_| found.get(step), |number| found.get(number));
             match next {
-                Some(next) => (found, place) = (next.get_ref(), Some(next.span())),
+                Some(next) => (found, location) = (next.get_ref(), Some(next.span())),
                 // An absent key is reported at its parent.
-                None => return format!("{}{key}: {why}", line(text, place.map(|span| span.start))),
+                None => return format!("{}{key}: {why}", line(text, location.map(|span| span.start))),
             }
         }
-        let value = place.clone().and_then(|span| text.get(span)).and_then(|value| value.lines().next());
-        let line = line(text, place.map(|span| span.start));
+        let value = location.clone().and_then(|span| text.get(span)).and_then(|value| value.lines().next());
+        let line = line(text, location.map(|span| span.start));
         format!("{line}{key} = {}: {why}", value.unwrap_or_default())
     }
 }
 
-fn line(text: &str, place: Option<usize>) -> String {
-    let before = place.and_then(|place| text.get(..place));
+fn line(text: &str, location: Option<usize>) -> String {
+    let before = location.and_then(|location| text.get(..location));
     before.map_or_else(String::new, |before| format!("line {}: ", before.matches('\n').count() + 1))
 }
 
@@ -58,9 +58,9 @@ mod tests {
             ("a = 1", "b.c.d: no"),
             ("a =", "b.c.d: no"),
         ] {
-            assert_eq!(Refused::new("b.c.d", "no").told(text), told, "{text}");
+            assert_eq!(Refused::new("b.c.d", "no").describe(text), told, "{text}");
         }
         let second = Refused::new("fault.1.do.x", "no");
-        assert_eq!(second.told("[[fault]]\ndo.x = 1\n[[fault]]\ndo.x = 2"), "line 4: fault.do.x = 2: no");
+        assert_eq!(second.describe("[[fault]]\ndo.x = 1\n[[fault]]\ndo.x = 2"), "line 4: fault.do.x = 2: no");
     }
 }

@@ -76,7 +76,7 @@ impl Script {
         }
         let mut cluster = if self.converged { plan.start() } else { plan.alone().start() };
         if let Some(registry) = &self.registry {
-            cluster.set_check_luck(registry.luck());
+            cluster.set_check_luck(registry.check_luck());
         }
         cluster.watch_from_now(Checks::new());
         if !self.converged && self.seeds == 1 {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tidings_core::{Config, ConfigError};
 
-use super::demand::{Checked, Whom, awaited, demand, often, share};
-use super::fault::trouble;
+use super::demand::{Checked, Pickable, awaited, demand, often, share};
+use super::fault::fault_kind;
 use super::refused::Refused;
 use super::{NetSettings, Random, Script, Settings};
 use crate::faults::{Fault, Group};
@@ -54,9 +54,9 @@ impl Script {
             share("registry.check_losses", registry.check_losses)?;
         }
         net(&self.net)?;
-        let whom = Whom::of(self);
-        whom.all_in("core", &self.core)?;
-        whom.all_in("registry", &self.registry)?;
+        let pickable = Pickable::of(self);
+        pickable.all_in("core", &self.core)?;
+        pickable.all_in("registry", &self.registry)?;
         let in_time = |path: String, at| {
             demand(
                 at <= self.time,
@@ -67,8 +67,8 @@ impl Script {
         for (number, Fault { at, lasts, what, .. }) in self.fault.iter().enumerate() {
             in_time(format!("fault.{number}.at"), *at)?;
             demand(*lasts != Some(Duration::ZERO), format!("fault.{number}.for"), "allowed is more than 0s")?;
-            trouble(&format!("fault.{number}.do.{}", kind(what)), what, whom)?;
-            whom.all_in(&format!("fault.{number}.do"), what)?;
+            fault_kind(&format!("fault.{number}.do.{}", kind(what)), what, pickable)?;
+            pickable.all_in(&format!("fault.{number}.do"), what)?;
         }
         for (number, one) in self.work.iter().enumerate() {
             in_time(format!("work.{number}.at"), one.at)?;
@@ -77,19 +77,19 @@ impl Script {
                 let path = format!("work.{number}.do.registry.{}", kind(task));
                 demand(self.registry.is_some(), path, WITH_REGISTRY)?;
             }
-            whom.all_in(&format!("work.{number}.do"), &one.what)?;
+            pickable.all_in(&format!("work.{number}.do"), &one.what)?;
         }
         let mut config = Config::lan("n0", address(0));
         settings("config", &self.config, &mut config)?;
         for (number, variant) in self.variant.iter().enumerate() {
-            whom.one(&format!("variant.{number}.members"), &variant.members)?;
+            pickable.one(&format!("variant.{number}.members"), &variant.members)?;
             settings(&format!("variant.{number}.config"), &variant.config, &mut config.clone())?;
         }
         Ok(())
     }
 }
 
-const WITH_REGISTRY: &str = "allowed where `[registry]` says who keeps one";
+const WITH_REGISTRY: &str = "allowed only with a `[registry]` section";
 
 /// Validates the `[random]` part.
 fn drawn(random: &Random, members: usize) -> Checked {
@@ -205,8 +205,8 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_told_by_line_key_and_what_is_allowed() {
-        for (script, told) in [
+    fn errors_name_line_key_and_allowed_values() {
+        for (script, described) in [
             (
                 "config.suspicion_mult = -4.0",
                 "config.suspicion_mult = -4.0: must be above 0 and at most 1,000,000",
@@ -224,7 +224,7 @@ mod tests {
             ("config.push_pull_concurrent_max = 0", "concurrent_max = 0: allowed is 1 and more"),
             ("quiet = '9000h'", "quiet = '9000h': allowed is up to 8760h"),
             ("random.faults = 99999999", "random.faults = 99999999: allowed are 0 to 1000"),
-            ("random.registry = 3", "registry = 3: allowed where `[registry]` says who keeps one"),
+            ("random.registry = 3", "registry = 3: allowed only with a `[registry]` section"),
             ("seeds = 3", "seeds = 3: allowed is more than 1 only with `converged = false`"),
             ("known = 1.5", "known = 1.5: allowed are 0.0 to 1.0"),
             (
@@ -239,7 +239,7 @@ mod tests {
             ("net.latency.heavy-tail = { min = '9ms', shape = -2 }", "shape = -2: allowed is 0.01 and more"),
         ] {
             let error = refused(script);
-            assert!(error.starts_with("line 3: ") && error.ends_with(told), "{script}: {error}");
+            assert!(error.starts_with("line 3: ") && error.ends_with(described), "{script}: {error}");
         }
         let variant = refused("[[variant]]\nmembers = 'random 1'\nconfig.gossip_nodes = 0");
         assert_eq!(variant, "line 5: variant.config.gossip_nodes = 0: is 0, must be 1 to 64");
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn faults_that_mean_nothing_are_refused() {
-        for (what, told) in [
+        for (what, described) in [
             ("burst = { enter = 0.1, leave = 7 }", "leave = 7: allowed are 0.0 to 1.0"),
             (
                 "replay = { rate = 0.1, after = '9s', until = '3s' }",
@@ -299,7 +299,7 @@ mod tests {
             ("hostile = { members = 'all', every = '1s', lies = [] }", "lies = []: allowed are one or more"),
         ] {
             let error = refused(&format!("[[fault]]\nat = '1s'\ndo.{what}"));
-            assert!(error.starts_with("line 5: fault.do.") && error.contains(told), "{what}: {error}");
+            assert!(error.starts_with("line 5: fault.do.") && error.contains(described), "{what}: {error}");
         }
         let late = refused("[[fault]]\nat = '6s'\ndo.clog = {}");
         assert_eq!(late, "line 4: fault.at = '6s': allowed is up to `time`, 5s");
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn work_that_means_nothing_is_refused() {
-        for (work, told) in [
+        for (work, described) in [
             ("at = '6s'\ndo.leave = {}", "line 4: work.at = '6s': allowed is up to `time`, 5s"),
             ("at = '1s'\ntimes = 0\ndo.leave = {}", "line 5: work.times = 0: allowed is 1 and more"),
             (
@@ -331,15 +331,15 @@ mod tests {
             ),
         ] {
             let error = refused(&format!("[[work]]\n{work}\n[registry]"));
-            assert!(error.contains(told), "{work}: {error}");
+            assert!(error.contains(described), "{work}: {error}");
         }
         let nowhere = refused("[[work]]\nat = '1s'\ndo.registry.describe = {}");
-        let told = "line 5: work.do.registry.describe = {}: allowed where `[registry]` says who keeps one";
-        assert_eq!(nowhere, told);
+        let described = "line 5: work.do.registry.describe = {}: allowed only with a `[registry]` section";
+        assert_eq!(nowhere, described);
     }
 
     #[test]
-    fn whoever_is_named_is_there_with_every_seed() {
+    fn named_members_exist_with_every_seed() {
         let script = |members: &str| {
             let more = "random.members_min = 3\n[[fault]]\nat = '1s'\ndo.freeze = { members = ";
             Script::parse(&format!("members = 50\ntime = '5s'\n{more}{members} }}"))

@@ -20,7 +20,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
                     helped = true;
                 }
             }
-            helped |= self.fewer_lies(number);
+            helped |= self.fewer_forgeries(number);
             helped |= self.plainer_partition(number);
             for pick in 0..self.best.fault[number].what.picks().len() {
                 helped |= self.smaller_pick(|script| script.fault[number].what.picks().remove(pick));
@@ -30,21 +30,21 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
     }
 
     /// Tries each kind of forgery separately.
-    fn fewer_lies(&mut self, number: usize) -> bool {
-        let told = |script: &Script| match &script.fault[number].what {
+    fn fewer_forgeries(&mut self, number: usize) -> bool {
+        let forged = |script: &Script| match &script.fault[number].what {
             FaultKind::Hostile { lies, .. } => lies.len(),
             _ => 0,
         };
         let mut helped = false;
-        let mut place = 0;
-        while place < told(&self.best) && told(&self.best) > 1 {
+        let mut index = 0;
+        while index < forged(&self.best) && forged(&self.best) > 1 {
             let left_out = self.attempt(|script| {
                 if let FaultKind::Hostile { lies, .. } = &mut script.fault[number].what {
-                    lies.remove(place);
+                    lies.remove(index);
                 }
             });
             helped |= left_out;
-            place += usize::from(!left_out);
+            index += usize::from(!left_out);
         }
         helped
     }
@@ -141,15 +141,15 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
             });
         }
         let listed = |pick: &Pick| if let Pick::These(hosts) = pick { hosts.len() } else { 0 };
-        let mut place = 0;
-        while place < listed(find(&mut self.best)) && listed(find(&mut self.best)) > 1 {
+        let mut index = 0;
+        while index < listed(find(&mut self.best)) && listed(find(&mut self.best)) > 1 {
             let left_out = self.attempt(|script| {
                 if let Pick::These(hosts) = find(script) {
-                    hosts.remove(place);
+                    hosts.remove(index);
                 }
             });
             helped |= left_out;
-            place += usize::from(!left_out);
+            index += usize::from(!left_out);
         }
         helped
     }

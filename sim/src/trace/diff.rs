@@ -108,7 +108,7 @@ pub(crate) fn diff(
 fn around(
     source: &Source,
     filter: &Filter,
-    place: usize,
+    index: usize,
     context: usize,
 ) -> Result<(Vec<Line>, Vec<Line>), String> {
     let found = Rc::new(RefCell::new((0, VecDeque::new(), Vec::new())));
@@ -116,7 +116,7 @@ fn around(
     source.each(filter, move |line| {
         let (seen, before, after) = &mut *sink.borrow_mut();
         *seen += 1;
-        if *seen <= place {
+        if *seen <= index {
             before.push_back(line);
             if before.len() > context {
                 before.pop_front();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::Time;
 
-use super::words::DECISIONS;
+use super::describe::DECISIONS;
 use super::{Line, VIOLATION};
 use crate::decode::Decoded;
 
@@ -91,7 +91,7 @@ impl Choice {
         self.kinds.is_empty() && self.messages.is_empty()
     }
 
-    fn wants_packets(&self) -> bool {
+    fn needs_packets(&self) -> bool {
         !self.messages.is_empty() || self.kinds.iter().any(|kind| kind == "stream" || is_datagram(kind))
     }
 
@@ -182,8 +182,8 @@ impl Filter {
     }
 
     /// Whether datagrams and streams may have to be shown.
-    pub(super) fn wants_packets(&self) -> bool {
-        self.all || !self.choices.is_empty() && self.choices.iter().all(Choice::wants_packets)
+    pub(super) fn needs_packets(&self) -> bool {
+        self.all || !self.choices.is_empty() && self.choices.iter().all(Choice::needs_packets)
     }
 
     /// Whether nothing that happens from now on is to be shown.
@@ -201,10 +201,10 @@ impl Filter {
         let of_member = self.members.is_empty()
             || line.member.is_empty() && line.about.is_empty()
             || self.members.iter().any(|name| line.member == *name || line.about.contains(name));
-        in_time && of_member && self.is_asked_for(line)
+        in_time && of_member && self.is_requested(line)
     }
 
-    fn is_asked_for(&self, line: &Line) -> bool {
+    fn is_requested(&self, line: &Line) -> bool {
         if self.choices.is_empty() {
             return self.all || !is_datagram(&line.what) && line.what != "stream";
         }

@@ -1,8 +1,8 @@
 //! Traces: everything that happens in a run, a line each, for people, programs and comparisons.
 
+mod describe;
 mod diff;
 mod filter;
-mod words;
 
 use std::cell::RefCell;
 use std::fmt;
@@ -12,9 +12,9 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Event, Input, Member, Output, StreamAction, StreamEvent, Time};
 
+pub(crate) use describe::probe_result;
 pub(crate) use diff::{Divergence, Source, diff};
 pub(crate) use filter::Filter;
-pub(crate) use words::probe_result;
 
 use crate::decode::{Decoded, Decoder};
 use crate::net::HostId;
@@ -82,7 +82,7 @@ pub(crate) fn trace(
     each: impl FnMut(Line) -> ControlFlow<()> + 'static,
 ) {
     let each = Rc::new(RefCell::new(each));
-    let (sink, mut tracer) = (each.clone(), Tracer { packets: filter.wants_packets(), ..Tracer::default() });
+    let (sink, mut tracer) = (each.clone(), Tracer { packets: filter.needs_packets(), ..Tracer::default() });
     let filter = filter.clone();
     let keen = filter.clone();
     let outcome = run_once(
@@ -133,38 +133,38 @@ impl Tracer {
             text: String::new(),
         };
         match observed {
-            Observation::Started => line.say("started", "its process runs".into()),
-            Observation::Stopped => line.say("ended", "its process is about to end".into()),
+            Observation::Started => line.emit("started", "its process runs".into()),
+            Observation::Stopped => line.emit("ended", "its process is about to end".into()),
             Observation::Fault { begins, what, lasts } => {
                 line.member.clear();
                 line.about = what.members().into_iter().map(|host| named(world, host)).collect();
                 let verb = if *begins { "begins" } else { "ends" };
                 let lasts = lasts.map(|lasts| format!(" for {}", crate::span::format(lasts)));
-                line.say("fault", format!("{verb}: {what}{}", lasts.unwrap_or_default()));
+                line.emit("fault", format!("{verb}: {what}{}", lasts.unwrap_or_default()));
             }
             Observation::Output(Output::Trace(trace)) => {
-                let (what, about, text) = words::decision(&trace.decision);
+                let (what, about, text) = describe::decision(&trace.decision);
                 line.about.extend(about);
-                line.say(what, format!("{text}{}", words::cause(world, &trace.cause)));
+                line.emit(what, format!("{text}{}", describe::cause(world, &trace.cause)));
             }
             Observation::Output(Output::Event(event)) => line.event(event)?,
             _ if !self.packets => return None,
             Observation::Output(Output::Datagram { to, payload }) => {
                 let to = world.name_at(*to);
                 self.datagram(world, host, payload, &mut line);
-                line.say("sent", format!("to {to}: {}", line.text));
+                line.emit("sent", format!("to {to}: {}", line.text));
                 line.about.push(to);
             }
             Observation::Input(Input::Datagram { from, payload }) => {
                 let from = world.name_at(*from);
                 self.datagram(world, host, payload, &mut line);
-                line.say("received", format!("from {from}: {}", line.text));
+                line.emit("received", format!("from {from}: {}", line.text));
                 line.about.push(from);
             }
             Observation::Lost { to, payload, why } => {
-                let to = to.map_or("nobody".to_owned(), |to| named(world, to));
+                let to = to.map_or("an unknown host".to_owned(), |to| named(world, to));
                 self.datagram(world, host, payload, &mut line);
-                line.say("lost", format!("to {to}, to {why}: {}", line.text));
+                line.emit("lost", format!("to {to}, to {why}: {}", line.text));
                 line.about.push(to);
             }
             Observation::Output(Output::Stream { id, action }) => {
@@ -173,7 +173,7 @@ impl Tracer {
                     StreamAction::Send(bytes) => format!("{id:?} sends {} bytes", bytes.len()),
                     _ => format!("{id:?} closes"),
                 };
-                line.say("stream", text);
+                line.emit("stream", text);
             }
             Observation::Input(Input::Stream { id, event }) => {
                 let text = match event {
@@ -184,7 +184,7 @@ impl Tracer {
                     StreamEvent::Failed(why) => format!("failed: {why}"),
                     other => format!("{other:?}"),
                 };
-                line.say("stream", format!("{id:?} {text}"));
+                line.emit("stream", format!("{id:?} {text}"));
             }
             _ => return None,
         }
@@ -195,27 +195,28 @@ impl Tracer {
         let messages = self.decoder.decode(world.host(host).config(), payload);
         line.messages = messages.iter().map(|message| message.kind().to_owned()).collect();
         line.about = messages.iter().filter_map(Decoded::about).map(str::to_owned).collect();
-        let told: Vec<String> = messages.iter().map(Decoded::to_string).collect();
-        line.text = format!("{} ({} bytes)", told.join("; "), payload.len());
+        let described: Vec<String> = messages.iter().map(Decoded::to_string).collect();
+        line.text = format!("{} ({} bytes)", described.join("; "), payload.len());
     }
 }
 
 impl Line {
-    fn say(&mut self, what: &str, text: String) {
+    fn emit(&mut self, what: &str, text: String) {
         what.clone_into(&mut self.what);
         self.text = text;
     }
 
     fn event(&mut self, event: &Event) -> Option<()> {
         match event {
-            Event::Members(news) => {
-                self.about = news.members.iter().map(|member| Member::name(member).to_owned()).collect();
-                self.say(&news.kind.to_string(), self.about.join(", "));
+            Event::Members(member_event) => {
+                self.about =
+                    member_event.members.iter().map(|member| Member::name(member).to_owned()).collect();
+                self.emit(&member_event.kind.to_string(), self.about.join(", "));
             }
             Event::User(event) => {
-                self.say("user-event", format!("{} of time {}", event.name, event.ltime));
+                self.emit("user-event", format!("{} of time {}", event.name, event.ltime));
             }
-            Event::Query(query) => self.say("query", query.name.to_string()),
+            Event::Query(query) => self.emit("query", query.name.to_string()),
             _ => return None,
         }
         Some(())

@@ -78,8 +78,8 @@ impl<R: Rider> World<R> {
         for number in 0..self.faults.len() {
             self.inject_fault(number, |injector| injector.undo_within(&members));
         }
-        for trouble in core.partings(&inside, outside, self.seed) {
-            self.begin(trouble);
+        for fault_kind in core.partings(&inside, outside, self.seed) {
+            self.begin(fault_kind);
         }
         inside
     }
@@ -208,12 +208,12 @@ impl<R: Rider> World<R> {
 
     /// Does a piece of work once.
     pub(super) fn work(&mut self, number: usize) {
-        let Some(turn) = self.jobs.next(number, self.seed) else { return };
+        let Some(repetition) = self.jobs.next(number, self.seed) else { return };
         let selector = self.selector();
-        for action in turn.what.actions(turn.turn, &selector, turn.draw) {
+        for action in repetition.what.actions(repetition.repetition, &selector, repetition.draw) {
             self.perform_action(action);
         }
-        if let Some(every) = turn.again {
+        if let Some(every) = repetition.again {
             self.work_at(self.now() + every, number);
         }
     }

@@ -5,8 +5,8 @@
 //! that those three cannot.
 
 mod actions;
-mod ask;
 mod fork;
+mod inspect;
 mod outsider;
 mod process;
 
@@ -17,8 +17,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidings_core::{Command, Config, Node, Time, Token, View, ViewPool};
 
-pub use self::ask::Disagreement;
-pub(crate) use self::ask::told_tags;
+pub use self::inspect::Disagreement;
+pub(crate) use self::inspect::describe_tags;
 use crate::digest::Digest;
 use crate::faults::Faults;
 use crate::host::{Host, HostInput, Machine};
@@ -259,7 +259,7 @@ impl<R: Rider> World<R> {
             self.deliver(host, HostInput::Stalled(true));
         }
         let kept = self.hosts[host].disk.kept_by_rider().to_vec();
-        self.tell_rider(host, RiderInput::Started { kept: &kept });
+        self.notify_rider(host, RiderInput::Started { kept: &kept });
         self.drain(host);
         self.arm(host);
     }

@@ -98,7 +98,7 @@ impl<R: Rider> World<R> {
             return;
         }
         self.wakes_at_once += 1;
-        assert!(self.wakes_at_once < most, "{} asks for time-outs without end at {now}", machine.config.name);
+        assert!(self.wakes_at_once < most, "{} sets time-outs without end at {now}", machine.config.name);
         let local = machine.clock.local(now);
         if machine.rider.poll_timeout().is_some_and(|due| due <= local) {
             machine.rider.handle_input(local, node, RiderInput::Timeout);
@@ -119,7 +119,7 @@ impl<R: Rider> World<R> {
     fn feed(&mut self, host: HostId, input: &HostInput) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         if let HostInput::Stream { name, event } = input
-            && !machine.hears(*name, event)
+            && !machine.accepts(*name, event)
         {
             return;
         }
@@ -130,16 +130,16 @@ impl<R: Rider> World<R> {
         match (input, input.as_input()) {
             (_, Some(input)) => self.input(host, local, input),
             (HostInput::Message { from, payload }, _) => {
-                self.tell_rider(host, RiderInput::Message { from: *from, payload });
+                self.notify_rider(host, RiderInput::Message { from: *from, payload });
             }
             (HostInput::Stream { name: StreamName::Rider(id), event }, _) => {
-                self.tell_rider(host, RiderInput::Stream { id: *id, event: event.as_event() });
+                self.notify_rider(host, RiderInput::Stream { id: *id, event: event.as_event() });
             }
-            (HostInput::Kept { id, token, result }, _) => {
+            (HostInput::RiderPersisted { id, token, result }, _) => {
                 if result.is_ok() {
                     machine.disk.synced_rider(*id);
                 }
-                self.tell_rider(host, RiderInput::Persisted { token: *token, result });
+                self.notify_rider(host, RiderInput::Persisted { token: *token, result });
             }
             _ => return self.stop(host, true),
         }
@@ -162,7 +162,7 @@ impl<R: Rider> World<R> {
             self.notify(host, &Observation::Input(&input));
         }
         let Some(node) = self.hosts[host].node.as_mut() else { return };
-        node.handle_input_with(local, input, &mut self.pool).expect("the simulator keeps the law");
+        node.handle_input_with(local, input, &mut self.pool).expect("the simulator gives valid inputs");
         self.drain(host);
     }
 
@@ -173,7 +173,7 @@ impl<R: Rider> World<R> {
         let (node, rider) = (node.poll_timeout(), machine.rider.poll_timeout());
         let due = node.into_iter().chain(rider).min().and_then(|due| machine.clock.world(due));
         let due = due.map_or(Time::MAX, |due| due.max(now).max(machine.busy_until));
-        if self.slots[host].want(due) {
+        if self.slots[host].set_deadline(due) {
             self.wake_at(due, host);
         }
     }
@@ -215,7 +215,7 @@ impl<R: Rider> World<R> {
             Output::Reply { token, result } => {
                 if token.0 & RIDER_TOKEN != 0 {
                     let token = Token(token.0 & !RIDER_TOKEN);
-                    self.tell_rider(host, RiderInput::Reply { token, result: &result });
+                    self.notify_rider(host, RiderInput::Reply { token, result: &result });
                 } else {
                     let now = self.now();
                     self.hosts[host].replies.insert(token, (now, result));
@@ -249,14 +249,14 @@ impl<R: Rider> World<R> {
                 // The run begins at no time of day in particular.
                 self.deliver_later(Duration::ZERO, host, HostInput::Clock(FIRST_DAY + time));
             }
-            Output::Request { id, news } => self.tell_rider(host, RiderInput::Request { id, news: &news }),
+            Output::Request { id, news } => self.notify_rider(host, RiderInput::Request { id, news: &news }),
             // Decisions are for watchers, who have seen them.
             _ => {}
         }
     }
 
     fn on_event(&mut self, host: HostId, event: Event) {
-        self.tell_rider(host, RiderInput::Event(&event));
+        self.notify_rider(host, RiderInput::Event(&event));
         if matches!(event, Event::NameLost { .. }) {
             // As the agent does: it must stop, without leaving.
             self.deliver_later(Duration::ZERO, host, HostInput::Stop);
@@ -271,7 +271,7 @@ impl<R: Rider> World<R> {
         }
     }
 
-    pub(super) fn tell_rider(&mut self, host: HostId, input: RiderInput<'_>) {
+    pub(super) fn notify_rider(&mut self, host: HostId, input: RiderInput<'_>) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         let Some(node) = &machine.node else { return };
         machine.rider.handle_input(machine.clock.local(now), node, input);
@@ -296,7 +296,7 @@ impl<R: Rider> World<R> {
                 RiderOutput::Persist { token, bytes, replace } => {
                     let id = PersistId(self.token().0);
                     let result = self.hosts[host].disk.write_rider(id, &bytes, replace);
-                    self.deliver_later(LOCAL_WORK, host, HostInput::Kept { id, token, result });
+                    self.deliver_later(LOCAL_WORK, host, HostInput::RiderPersisted { id, token, result });
                 }
             }
         }

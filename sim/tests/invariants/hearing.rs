@@ -71,12 +71,12 @@ fn what_is_heard_of_others_counts() {
         encoded(|out| Alive { incarnation, node, addr, port, meta: b"", versions }.encode(out))
     };
     for (payload, wrong) in [
-        (suspect("n2", 1), Some("heard suspect at incarnation 1, and holds Alive at 1")),
+        (suspect("n2", 1), Some("received suspect at incarnation 1, and holds Alive at 1")),
         (suspect("n2", 0), None),
-        (dead("n2", 1), Some("heard dead at incarnation 1, and holds Alive at 1")),
+        (dead("n2", 1), Some("received dead at incarnation 1, and holds Alive at 1")),
         (dead("n9", 1), None),
         (alive("n2", 2, 1), None),
-        (alive("n9", 9, 1), Some("heard alive at incarnation 1, and holds nothing")),
+        (alive("n9", 9, 1), Some("received alive at incarnation 1, and holds nothing")),
     ] {
         let mut history = History::new();
         // That nobody has issued the incarnations of n9 is another matter.
@@ -98,7 +98,7 @@ fn what_is_heard_of_others_counts() {
             None
         );
         history.cluster.inject(address(1), 0, &payload);
-        assert!(look(&mut history).is_none_or(|found| !found.contains("heard")));
+        assert!(look(&mut history).is_none_or(|found| !found.contains("received")));
     }
 }
 
@@ -159,7 +159,7 @@ fn a_helper_says_once_for_each_request_that_it_failed() {
         for _ in 0..asks {
             assert_eq!(history.output(&nack), None);
         }
-        let what = format!("{} nacks of probe 4, asked for {asks} times", asks + 1);
+        let what = format!("{} nacks of probe 4, requested {asks} times", asks + 1);
         assert_finds(history.output(&nack), &["M14 nack timing", &what]);
     }
     // A packet that is replayed after so long asks unseen.

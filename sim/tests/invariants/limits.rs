@@ -88,7 +88,7 @@ fn tags_change_with_the_incarnation_and_the_application_is_told() {
     let set = vec![("rack".into(), "b".into())];
     history.cluster.command(2, Command::UpdateTags { delete: Vec::new(), set, replace: false });
     history.cluster.run(Duration::from_secs(2));
-    assert_finds(look(&mut history), &["M16 events match state", "n0, n2", "were not told"]);
+    assert_finds(look(&mut history), &["M16 events match state", "n0, n2", "were not delivered"]);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn probes_are_as_patient_as_health_says() {
         history.cluster.run(millis(passed));
         history.decide(Cause::Timer, Decision::ProbeLate { target: name("n1"), seq: 1 })
     };
-    assert_finds(late(499), &["M12 LHM bounds", "helpers are asked after 499ms", "500ms to 4s"]);
+    assert_finds(late(499), &["M12 LHM bounds", "indirect probes start after 499ms", "500ms to 4s"]);
     assert_eq!((late(500), late(4000)), (None, None));
     assert_finds(late(4002), &["M12 LHM bounds"]);
     let ends = |passed: u64, result| {
@@ -141,7 +141,7 @@ fn whoever_pings_a_suspect_tells_it_on_whose_behalf_ever() {
     let mut history = History::of(doubting());
     assert_eq!(history.suspicion("n1", 0, 10), None);
     assert_eq!(sent(&mut history, 1, ping()), None, "somebody else is no suspect");
-    assert_finds(sent(&mut history, 2, ping()), &["M13 buddy", "n0, n2", "does not say so"]);
+    assert_finds(sent(&mut history, 2, ping()), &["M13 buddy", "n0, n2", "lacks the suspicion"]);
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn queries_are_somebody_s_and_their_answers_in_time() {
         history.event_at(2, Event::Query(Box::new(query)))
     };
     let mut history = History::new();
-    assert_finds(heard(&mut history, "who"), &["S3 no phantom", "query who was never asked"]);
+    assert_finds(heard(&mut history, "who"), &["S3 no phantom", "query who was never issued"]);
     let params = QueryParams { name: "who".into(), ..QueryParams::default() };
     assert_eq!(history.command(3, Command::Query(Box::new(params))), None);
     assert_eq!(heard(&mut history, "who"), None);

@@ -218,6 +218,6 @@ fn a_large_cluster_that_nothing_befalls_is_one_row() {
     let (report, _) = report("members = 120\ntime = '5s'", 3);
     let html = report.html();
     let page = page::Page::parse(&html).expect("well-formed");
-    assert!(page.text.contains("All 120 members were held alive by everybody"));
+    assert!(page.text.contains("All 120 members were alive in all views"));
     assert!(html.contains(">all 120</text>") && html.contains("class=\"cell alive\""));
 }

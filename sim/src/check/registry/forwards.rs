@@ -9,7 +9,7 @@ use tidings_core::registry::record::{Body, Key, Kind, Record, Stamp};
 use tidings_core::registry::service::Service;
 
 use super::issued::Issued;
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::net::HostId;
 use crate::watch::Violation;
 
@@ -19,7 +19,13 @@ pub(super) struct Forwards(BTreeMap<(HostId, Token), (Key, Service)>);
 
 impl Forwards {
     /// Records a request that `owner` decides.
-    pub(super) fn asked(&mut self, at: HostId, token: Token, owner: Arc<str>, command: &RegistryCommand) {
+    pub(super) fn on_request(
+        &mut self,
+        at: HostId,
+        token: Token,
+        owner: Arc<str>,
+        command: &RegistryCommand,
+    ) {
         let RegistryCommand::Write(write) = command else { return };
         let Some((id, service)) = &write.service else { return };
         let key = Key { owner, node: write.node.clone(), kind: Kind::Service, id: id.clone() };
@@ -29,22 +35,22 @@ impl Forwards {
     /// Handles a reply. Returns what the owner wrote, if it confirms a forwarded write.
     pub(super) fn answered(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         issued: &Issued,
         token: Token,
-        well: bool,
+        succeeded: bool,
     ) -> Result<Option<(Key, Stamp)>, Violation> {
-        let Some((key, service)) = self.0.remove(&(place.host, token)).filter(|_| well) else {
+        let Some((key, service)) = self.0.remove(&(cx.host, token)).filter(|_| succeeded) else {
             return Ok(None);
         };
-        let says_so = |stamp: Stamp| Record::of(0, key.clone(), stamp, Body::Service(service.clone()));
-        let said = issued.said.get(&key).into_iter().flatten();
-        let written = said.filter(|(stamp, digest)| **digest == Some(says_so(**stamp).digest()));
+        let expected = |stamp: Stamp| Record::of(0, key.clone(), stamp, Body::Service(service.clone()));
+        let versions = issued.versions.get(&key).into_iter().flatten();
+        let written = versions.filter(|(stamp, digest)| **digest == Some(expected(**stamp).digest()));
         match written.map(|(stamp, _)| *stamp).max() {
             Some(stamp) => Ok(Some((key, stamp))),
             None => {
                 let what = format!("{} is confirmed for {}, which never wrote it", key.id, key.owner);
-                let found = place.violation("R7 reads see own writes", &key.owner, what);
+                let found = cx.violation("R7 reads see own writes", &key.owner, what);
                 found.map_or(Ok(None), Err)
             }
         }

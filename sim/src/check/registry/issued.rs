@@ -10,14 +10,14 @@ use crate::hash::FastMap;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Issued {
     /// The digest of each version of a key; `None` for a tombstone.
-    pub(super) said: FastMap<Key, BTreeMap<Stamp, Option<u64>>>,
+    pub(super) versions: FastMap<Key, BTreeMap<Stamp, Option<u64>>>,
     /// The highest floor of each owner.
     floors: FastMap<Arc<str>, u64>,
 }
 
 impl Issued {
     pub(super) fn add(&mut self, key: &Key, stamp: Stamp, digest: Option<u64>) {
-        self.said.entry(key.clone()).or_default().insert(stamp, digest);
+        self.versions.entry(key.clone()).or_default().insert(stamp, digest);
     }
 
     /// Records the floor of an owner.
@@ -38,17 +38,17 @@ impl Issued {
     }
 
     pub(super) fn has(&self, record: &Record) -> bool {
-        let of = self.said.get(record.key());
+        let of = self.versions.get(record.key());
         of.and_then(|of| of.get(&record.stamp())) == Some(&Some(record.digest()))
     }
 
     /// Whether it was deleted at this stamp or later.
-    pub(super) fn gone_since(&self, key: &Key, stamp: Stamp) -> bool {
-        self.said.get(key).is_some_and(|of| of.range(stamp..).any(|(_, digest)| digest.is_none()))
+    pub(super) fn deleted_since(&self, key: &Key, stamp: Stamp) -> bool {
+        self.versions.get(key).is_some_and(|of| of.range(stamp..).any(|(_, digest)| digest.is_none()))
     }
 
     pub(super) fn last(&self, key: &Key) -> Option<Stamp> {
-        self.said.get(key)?.keys().next_back().copied()
+        self.versions.get(key)?.keys().next_back().copied()
     }
 }
 

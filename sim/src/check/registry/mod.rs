@@ -5,7 +5,7 @@
 
 mod forwards;
 mod issued;
-mod promises;
+mod obligations;
 mod readers;
 mod records;
 #[cfg(test)]
@@ -22,12 +22,12 @@ use tidings_core::{Command, Decision, Input, Node, Output, Status, Time, Token};
 
 use self::forwards::Forwards;
 use self::issued::{Issued, of};
-use self::promises::Obligations;
+use self::obligations::Obligations;
 use self::readers::Readers;
 use self::records::RecordHistory;
 use self::ttl::Ttls;
 use self::writes::Writes;
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::host::Host;
 use crate::rider::Rider;
 use crate::watch::{Observation, Violation};
@@ -38,7 +38,7 @@ use crate::world::World;
 pub(super) struct Registries {
     issued: Issued,
     hosts: Vec<HostState>,
-    promises: Obligations,
+    obligations: Obligations,
     forwards: Forwards,
 }
 
@@ -54,7 +54,7 @@ struct HostState {
     /// Members forgotten since the last check.
     forgotten: BTreeSet<Arc<str>>,
     /// The registry command in the last input.
-    asked: Option<(Token, RegistryCommand)>,
+    last_command: Option<(Token, RegistryCommand)>,
     /// The host's time at the last input.
     last: Time,
 }
@@ -64,16 +64,16 @@ impl Registries {
     pub(super) fn see<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         observed: &Observation<'_>,
-        lies: bool,
+        tainted: bool,
         healing: impl Fn() -> bool,
     ) -> Option<Violation> {
         if let Observation::Fault { .. } = observed {
-            self.promises.void();
+            self.obligations.void();
             return None;
         }
-        let host = &world.hosts()[place.host];
+        let host = &world.hosts()[cx.host];
         if !host.config().registry.enabled {
             return None;
         }
@@ -81,16 +81,16 @@ impl Registries {
             self.hosts.resize_with(world.hosts().len(), HostState::default);
         }
         match observed {
-            Observation::Started => self.started(place, host, host.node()?),
+            Observation::Started => self.started(cx, host, host.node()?),
             Observation::Stopped => {
-                self.promises.ended(place.host);
+                self.obligations.ended(cx.host);
                 None
             }
-            Observation::Input(input) => self.input(world, place, host.node()?, input, lies),
-            Observation::Output(Output::Trace(trace)) => self.decided(world, place, &trace.decision, healing),
+            Observation::Input(input) => self.input(world, cx, host.node()?, input, tainted),
+            Observation::Output(Output::Trace(trace)) => self.decided(world, cx, &trace.decision, healing),
             Observation::Output(Output::Reply { token, result }) => {
-                self.hosts[place.host].replied(*token, result.as_ref().err());
-                self.answered(world, place, *token, result.is_ok())
+                self.hosts[cx.host].replied(*token, result.as_ref().err());
+                self.answered(world, cx, *token, result.is_ok())
             }
             _ => None,
         }
@@ -100,11 +100,11 @@ impl Registries {
     fn answered<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         token: Token,
-        well: bool,
+        succeeded: bool,
     ) -> Option<Violation> {
-        let (key, stamp) = match self.forwards.answered(place, &self.issued, token, well) {
+        let (key, stamp) = match self.forwards.answered(cx, &self.issued, token, succeeded) {
             Ok(written) => written?,
             Err(violation) => return Some(violation),
         };
@@ -117,52 +117,52 @@ impl Registries {
         None
     }
 
-    fn started<R>(&mut self, place: CheckContext<'_>, host: &Host<R>, node: &Node) -> Option<Violation> {
-        let Registries { hosts, issued, promises, .. } = self;
-        promises.started(place.host, place.world_time);
-        let before = std::mem::take(&mut hosts[place.host]);
-        let seen = &mut hosts[place.host];
+    fn started<R>(&mut self, cx: CheckContext<'_>, host: &Host<R>, node: &Node) -> Option<Violation> {
+        let Registries { hosts, issued, obligations, .. } = self;
+        obligations.started(cx.host, cx.world_time);
+        let before = std::mem::take(&mut hosts[cx.host]);
+        let seen = &mut hosts[cx.host];
         let view = node.registry();
-        let own = view.records().iter().filter(|record| *record.key().owner == *place.name);
+        let own = view.records().iter().filter(|record| *record.key().owner == *cx.name);
         for record in own {
             // Either an earlier run wrote it, or it is this run's initial record.
             let this_run = record.stamp().generation >= node.config().registry.generation;
             if before.known && !this_run && !issued.has(record) {
                 let what = format!("it goes on with {}, which it never wrote", of(record));
-                return place.violation("R1 owner writes", "", what);
+                return cx.violation("R1 owner writes", "", what);
             }
             issued.add(record.key(), record.stamp(), Some(record.digest()));
             issued.raise(record);
         }
-        *seen = HostState { known: true, last: place.local, ..HostState::default() };
+        *seen = HostState { known: true, last: cx.local, ..HostState::default() };
         seen.held.begin(&view);
         seen.readers.follow(node, &view);
-        seen.ttls.begin(node, place.local);
+        seen.ttls.begin(node, cx.local);
         seen.view = view;
         seen.writes = before.writes;
-        seen.writes.restarted(place, host, issued, &seen.view)
+        seen.writes.restarted(cx, host, issued, &seen.view)
     }
 
     fn input<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         node: &Node,
         input: &Input<'_>,
-        lies: bool,
+        tainted: bool,
     ) -> Option<Violation> {
-        let found = self.promises.look(world, &self.issued);
-        let seen = &mut self.hosts[place.host];
-        let found = found.or_else(|| seen.look(&self.issued, place, node, lies));
+        let found = self.obligations.verify(world, &self.issued);
+        let seen = &mut self.hosts[cx.host];
+        let found = found.or_else(|| seen.verify(&self.issued, cx, node, tainted));
         if found.is_some() {
             return found;
         }
-        seen.last = place.local;
-        seen.asked = match input {
+        seen.last = cx.local;
+        seen.last_command = match input {
             Input::Command { token, command: Command::Registry(command) } => {
                 if let Some(owner) = node.decided_by(command) {
-                    if !place.has_timers_due(world.host(place.host)) {
-                        self.forwards.asked(place.host, *token, owner, command);
+                    if !cx.has_timers_due(world.host(cx.host)) {
+                        self.forwards.on_request(cx.host, *token, owner, command);
                     }
                     None
                 } else {
@@ -177,25 +177,25 @@ impl Registries {
     fn decided<R: Rider>(
         &mut self,
         world: &World<R>,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         decision: &Decision,
         healing: impl Fn() -> bool,
     ) -> Option<Violation> {
         match decision {
-            Decision::RecordWritten { key, stamp, .. } if *key.owner != *place.name => {
+            Decision::RecordWritten { key, stamp, .. } if *key.owner != *cx.name => {
                 let what = format!("it writes {:?} {} of {} as {stamp}", key.kind, key.id, key.owner);
-                return place.violation("R1 owner writes", &key.owner, what);
+                return cx.violation("R1 owner writes", &key.owner, what);
             }
             Decision::RecordWritten { key, stamp, digest } => {
                 self.issued.add(key, *stamp, *digest);
-                let now = world.host(place.host).node().and_then(|node| node.registry().get(key).cloned());
+                let now = world.host(cx.host).node().and_then(|node| node.registry().get(key).cloned());
                 now.iter().for_each(|record| self.issued.raise(record));
                 if !healing() {
-                    self.promises.make(world, place, key, *stamp);
+                    self.obligations.make(world, cx, key, *stamp);
                 }
             }
             Decision::Forgotten { member } | Decision::Status { member, after: Status::None, .. } => {
-                self.hosts[place.host].forgotten.insert(member.clone());
+                self.hosts[cx.host].forgotten.insert(member.clone());
             }
             _ => {}
         }
@@ -205,12 +205,12 @@ impl Registries {
 
 impl HostState {
     /// Checks what the last input changed.
-    fn look(
+    fn verify(
         &mut self,
         issued: &Issued,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         node: &Node,
-        lies: bool,
+        tainted: bool,
     ) -> Option<Violation> {
         let forgotten = std::mem::take(&mut self.forgotten);
         let view = node.registry();
@@ -221,32 +221,32 @@ impl HostState {
             self.view = view;
         }
         let scene =
-            records::RecordScene { place, node, issued, view: &self.view, forgotten: &forgotten, lies };
+            records::RecordScene { cx, node, issued, view: &self.view, forgotten: &forgotten, tainted };
         for (old, new) in &changes {
             let found = self.held.changed(&scene, old.as_ref(), new.as_ref());
-            let found = found.or_else(|| self.ttls.changed(place, self.last, old.as_ref(), new.as_ref()?));
+            let found = found.or_else(|| self.ttls.changed(cx, self.last, old.as_ref(), new.as_ref()?));
             if found.is_some() {
                 return found;
             }
         }
-        let found = self.held.forgotten(&scene).or_else(|| self.readers.changed(place, node, &self.view));
+        let found = self.held.forgotten(&scene).or_else(|| self.readers.changed(cx, node, &self.view));
         if found.is_some() {
             return found;
         }
-        if let Some((token, command)) = self.asked.take() {
-            let found = readers::own_write(place, &self.view, &command);
+        if let Some((token, command)) = self.last_command.take() {
+            let found = readers::own_write(cx, &self.view, &command);
             if found.is_some() {
                 return found;
             }
-            self.writes.carried_out(place, issued, token, &command);
-            self.ttls.asked(self.last, &command, node);
+            self.writes.carried_out(cx, issued, token, &command);
+            self.ttls.on_request(self.last, &command, node);
         }
-        self.ttls.overdue(place, self.last, node)
+        self.ttls.overdue(cx, self.last, node)
     }
 
     fn replied(&mut self, token: Token, error: Option<&tidings_core::CommandError>) {
         if error.is_some_and(is_refusal) {
-            self.asked = self.asked.take().filter(|(asked, _)| *asked != token);
+            self.last_command = self.last_command.take().filter(|(last_command, _)| *last_command != token);
         }
         self.writes.replied(token, error.is_none());
     }

@@ -8,7 +8,7 @@ use tidings_core::registry::{NODE_MAINTENANCE, RegistryView, SERVICE_MAINTENANCE
 use tidings_core::{Node, Status};
 
 use super::issued::of;
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::watch::Violation;
 
 const READS: &str = "R7 reads see own writes";
@@ -32,23 +32,23 @@ impl Readers {
     /// Checks the changes of the catalog.
     pub(super) fn changed(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         node: &Node,
         view: &RegistryView,
     ) -> Option<Violation> {
         let changes = self.0.update(node.members(), view.records());
-        changes.nodes.iter().find_map(|name| self.shown(place, node, view, name))
+        changes.nodes.iter().find_map(|name| self.shown(cx, node, view, name))
     }
 
     pub(super) fn shown(
         &self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         node: &Node,
         view: &RegistryView,
         name: &str,
     ) -> Option<Violation> {
         let status = |of: &str| node.members().get(of).map_or(Status::None, tidings_core::Member::status);
-        let wrong = |invariant: &str, what: String| place.violation(invariant, name, what);
+        let wrong = |invariant: &str, what: String| cx.violation(invariant, name, what);
         let Some(shown) = self.0.node(name) else {
             // A member that has not left must be shown.
             let hidden = matches!(status(name), Status::None | Status::Left);
@@ -56,7 +56,7 @@ impl Readers {
         };
         let owner = shown.owner();
         if matches!(status(owner), Status::None | Status::Left) {
-            return wrong("R6 member death", format!("{name} is shown, and {owner} is gone"));
+            return wrong("R6 member death", format!("{name} is shown, and {owner} has left or is unknown"));
         }
         if status(name) == Status::Failed && shown.health() != Health::Critical {
             return wrong("R6 member death", format!("{name} is failed, and shown {}", shown.health()));
@@ -76,17 +76,17 @@ impl Readers {
 
 /// R7: a write is readable at once.
 pub(super) fn own_write(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     view: &RegistryView,
     command: &RegistryCommand,
 ) -> Option<Violation> {
     let key = |node: &str, kind: Kind, id: &str| Key {
-        owner: place.name.as_str().into(),
+        owner: cx.name.as_str().into(),
         node: node.into(),
         kind,
         id: id.into(),
     };
-    let own = |kind, id: &str| view.get(&key(place.name, kind, id));
+    let own = |kind, id: &str| view.get(&key(cx.name, kind, id));
     let fulfilled = match command {
         RegistryCommand::Register { id, service, checks, .. } => {
             own(Kind::Service, id).and_then(Record::service) == Some(service)
@@ -117,6 +117,5 @@ pub(super) fn own_write(
         },
         _ => true,
     };
-    (!fulfilled)
-        .then(|| place.violation(READS, "", format!("not to be read after it was asked: {command:?}")))?
+    (!fulfilled).then(|| cx.violation(READS, "", format!("not readable after the write: {command:?}")))?
 }

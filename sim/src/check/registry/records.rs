@@ -8,7 +8,7 @@ use tidings_core::registry::record::{Key, Kind, Record, Stamp};
 use tidings_core::{Node, Status};
 
 use super::issued::{Issued, of};
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::hash::FastMap;
 use crate::watch::Violation;
 
@@ -17,19 +17,19 @@ pub(super) struct RecordHistory {
     /// How many of each owner.
     owners: FastMap<Arc<str>, usize>,
     /// The last stamps of deleted records, by owner.
-    gone: FastMap<Arc<str>, FastMap<Key, Stamp>>,
+    deleted: FastMap<Arc<str>, FastMap<Key, Stamp>>,
 }
 
 /// The context in which a record's change is checked.
 pub(super) struct RecordScene<'a> {
-    pub(super) place: CheckContext<'a>,
+    pub(super) cx: CheckContext<'a>,
     pub(super) node: &'a Node,
     pub(super) issued: &'a Issued,
     /// What the host holds now.
     pub(super) view: &'a RegistryView,
     /// Members that it has forgotten just now.
     pub(super) forgotten: &'a BTreeSet<Arc<str>>,
-    pub(super) lies: bool,
+    pub(super) tainted: bool,
 }
 
 impl RecordScene<'_> {
@@ -60,33 +60,33 @@ impl RecordHistory {
     ) -> Option<Violation> {
         let owner = &old.or(new)?.key().owner;
         if scene.forgotten.contains(owner) {
-            self.gone.remove(owner);
+            self.deleted.remove(owner);
         }
         match (old, new) {
             (old, Some(new)) => {
                 if old.is_none() {
                     *self.owners.entry(owner.clone()).or_default() += 1;
                 }
-                self.came(scene, old, new)
+                self.on_stored(scene, old, new)
             }
             (Some(old), None) => {
                 if let Some(count) = self.owners.get_mut(owner) {
                     *count -= 1;
                 }
-                self.went(scene, old)
+                self.on_removed(scene, old)
             }
             (None, None) => None,
         }
     }
 
-    fn came(&self, scene: &RecordScene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {
-        let (place, owner) = (scene.place, &new.key().owner);
-        let wrong = |invariant: &str, what: String| place.violation(invariant, owner, what);
-        if !scene.lies && !scene.issued.has(new) {
+    fn on_stored(&self, scene: &RecordScene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {
+        let (cx, owner) = (scene.cx, &new.key().owner);
+        let wrong = |invariant: &str, what: String| cx.violation(invariant, owner, what);
+        if !scene.tainted && !scene.issued.has(new) {
             return wrong("R1 owner writes", format!("it holds {}, which its owner never wrote", of(new)));
         }
         if let Some(old) =
-            old.filter(|old| (old.stamp() >= new.stamp()) && !(scene.lies && old.stamp() == new.stamp()))
+            old.filter(|old| (old.stamp() >= new.stamp()) && !(scene.tainted && old.stamp() == new.stamp()))
         {
             let what = format!("it held {}, and now holds {}", of(old), of(new));
             return wrong("R2 version order", what);
@@ -96,16 +96,16 @@ impl RecordHistory {
             let what = format!("it holds {}, and knows that all below {floor} is void", of(new));
             return wrong("R2 version order", what);
         }
-        let buried = self.gone.get(owner).and_then(|gone| gone.get(new.key()));
+        let buried = self.deleted.get(owner).and_then(|deleted| deleted.get(new.key()));
         if let Some(buried) = buried.filter(|buried| **buried >= new.stamp()) {
-            let what = format!("it holds {}, which was taken back after {buried}", of(new));
+            let what = format!("it holds {}, which was deleted after {buried}", of(new));
             return wrong("R5 no resurrection", what);
         }
         (scene.status(owner) == Status::None && !scene.forgotten.contains(owner))
-            .then(|| wrong("R6 member death", format!("it holds {} of nobody it knows", of(new))))?
+            .then(|| wrong("R6 member death", format!("it holds {} of an unknown owner", of(new))))?
     }
 
-    fn went(&mut self, scene: &RecordScene<'_>, old: &Record) -> Option<Violation> {
+    fn on_removed(&mut self, scene: &RecordScene<'_>, old: &Record) -> Option<Violation> {
         let owner = &old.key().owner;
         let status = scene.status(owner);
         if scene.forgotten.contains(owner) || status == Status::None {
@@ -114,17 +114,17 @@ impl RecordHistory {
         if old.stamp().generation < scene.floor(owner) || scene.issued.is_void(old) {
             return None;
         }
-        if scene.issued.gone_since(old.key(), old.stamp()) {
-            self.gone.entry(owner.clone()).or_default().insert(old.key().clone(), old.stamp());
+        if scene.issued.deleted_since(old.key(), old.stamp()) {
+            self.deleted.entry(owner.clone()).or_default().insert(old.key().clone(), old.stamp());
             return None;
         }
-        if scene.lies {
+        if scene.tainted {
             return None;
         }
-        let what = format!("it dropped {}, which nobody took back; the owner is {status:?}", of(old));
+        let what = format!("it dropped {}, which was not deleted; the owner is {status:?}", of(old));
         let dead = matches!(status, Status::Failed | Status::Left);
         let invariant = if dead { "R6 member death" } else { "R1 owner writes" };
-        scene.place.violation(invariant, owner, what)
+        scene.cx.violation(invariant, owner, what)
     }
 
     /// Checks that all records of forgotten members were dropped.
@@ -133,6 +133,6 @@ impl RecordHistory {
         let unknown = |owner: &&Arc<str>| scene.status(owner) == Status::None;
         let owner = scene.forgotten.iter().find(|owner| left(owner) && unknown(owner))?;
         let what = format!("{owner} is forgotten, and {} of its records are held", self.owners[owner]);
-        scene.place.violation("R6 member death", owner, what)
+        scene.cx.violation("R6 member death", owner, what)
     }
 }

@@ -44,7 +44,7 @@ fn record(seed: u64, key: Key, (generation, version): (u64, u64), port: i64) -> 
     Record::of(seed, key, Stamp { generation, version }, body)
 }
 
-fn place(name: &'static str, host: usize) -> CheckContext<'static> {
+fn cx(name: &'static str, host: usize) -> CheckContext<'static> {
     let name = Box::leak(Box::new(name.to_owned()));
     CheckContext { world_time: Time::ZERO, local: Time::ZERO, name, host }
 }
@@ -90,14 +90,14 @@ impl History {
         let view = RegistryView::of(seed(&self.cluster), self.view.iter().cloned());
         let node = self.cluster.host(0).node().unwrap();
         let (issued, forgotten) = (&self.issued, &self.forgotten);
-        let scene = RecordScene { place: place("n0", 0), node, issued, view: &view, forgotten, lies: false };
+        let scene = RecordScene { cx: cx("n0", 0), node, issued, view: &view, forgotten, tainted: false };
         let found = self.held.changed(&scene, old, new).or_else(|| self.held.forgotten(&scene));
         found.map(|found| found.invariant)
     }
 }
 
 #[test]
-fn what_is_held_was_written_and_what_went_was_taken_back() {
+fn records_change_only_as_their_owner_wrote() {
     let mut it = History::new();
     let (first, second) = (it.service("n1", (1, 1)), it.service("n1", (1, 3)));
     assert_eq!(it.change(None, Some(&first)).as_deref(), Some("R1 owner writes"));
@@ -114,7 +114,7 @@ fn what_is_held_was_written_and_what_went_was_taken_back() {
 }
 
 #[test]
-fn nothing_is_held_below_what_its_owner_says_is_void() {
+fn no_record_is_below_its_owners_floor() {
     let mut it = History::new();
     let (old, new) = (it.service("n1", (4, 9)), it.service("n1", (5, 2)));
     let head = it.head("n1", (5, 1), 5);
@@ -138,15 +138,15 @@ fn nothing_is_held_below_what_its_owner_says_is_void() {
 #[test]
 fn records_come_and_go_with_those_who_speak() {
     let mut it = History::new();
-    let stranger = it.service("n9", (1, 1));
-    it.issue(&stranger);
-    assert_eq!(it.change(None, Some(&stranger)).as_deref(), Some("R6 member death"));
+    let orphan = it.service("n9", (1, 1));
+    it.issue(&orphan);
+    assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some("R6 member death"));
     // It has been forgotten, and its record stays.
     let mut it = History::new();
-    it.issue(&stranger);
+    it.issue(&orphan);
     it.forgotten.insert("n9".into());
-    assert_eq!(it.change(None, Some(&stranger)).as_deref(), Some("R6 member death"));
-    assert_eq!(it.change(Some(&stranger), None), None, "it goes along");
+    assert_eq!(it.change(None, Some(&orphan)).as_deref(), Some("R6 member death"));
+    assert_eq!(it.change(Some(&orphan), None), None, "it goes along");
 }
 
 #[test]
@@ -158,14 +158,14 @@ fn readers_are_shown_what_is_held_and_a_failed_node_critical() {
     let mut readers = Readers::default();
     let known = node.registry();
     readers.follow(node, &known);
-    assert_eq!(readers.changed(place("n0", 0), node, &known), None);
+    assert_eq!(readers.changed(cx("n0", 0), node, &known), None);
 
     // The view has fewer records than the catalog.
     let mut readers = Readers::default();
     let fewer = known.records().iter().filter(|record| record.service().is_none()).cloned();
     let fewer = RegistryView::of(seed(&cluster), fewer);
     readers.follow(node, &known);
-    let found = readers.shown(place("n0", 0), node, &fewer, "n1").unwrap();
+    let found = readers.shown(cx("n0", 0), node, &fewer, "n1").unwrap();
     assert_eq!(found.invariant, "R7 reads see own writes");
 
     // A catalog from before n1 failed.
@@ -174,9 +174,9 @@ fn readers_are_shown_what_is_held_and_a_failed_node_critical() {
     readers.follow(cluster.host(0).node().unwrap(), &known);
     cluster.eventually(secs(60), |c| c.status(0, 1) == Some(Status::Failed));
     let node = cluster.host(0).node().unwrap();
-    let found = readers.shown(place("n0", 0), node, &known, "n1").unwrap();
+    let found = readers.shown(cx("n0", 0), node, &known, "n1").unwrap();
     assert_eq!(found.invariant, "R6 member death");
-    assert_eq!(readers.changed(place("n0", 0), node, &known), None, "now they have");
+    assert_eq!(readers.changed(cx("n0", 0), node, &known), None, "now they have");
 }
 
 #[test]
@@ -191,18 +191,18 @@ fn a_ttl_ends_neither_early_nor_late() {
     let expired = Record::of(seed(&cluster), key, Stamp::default(), Body::Check(expired.into()));
 
     let mut ttls = Ttls::default();
-    ttls.asked(at(5), &registration.command(), node);
-    let found = ttls.changed(place("n0", 0), at(14), None, &expired).unwrap();
+    ttls.on_request(at(5), &registration.command(), node);
+    let found = ttls.changed(cx("n0", 0), at(14), None, &expired).unwrap();
     assert_eq!(found.invariant, "R3 TTL not early");
-    assert_eq!(ttls.changed(place("n0", 0), at(15), None, &expired), None);
+    assert_eq!(ttls.changed(cx("n0", 0), at(15), None, &expired), None);
     // It is passing, whatever the time.
-    assert_eq!(ttls.overdue(place("n0", 0), at(14), node), None);
-    let found = ttls.overdue(place("n0", 0), at(15), node).unwrap();
+    assert_eq!(ttls.overdue(cx("n0", 0), at(14), node), None);
+    let found = ttls.overdue(cx("n0", 0), at(15), node).unwrap();
     assert_eq!(found.invariant, "R4 TTL not late");
 }
 
 #[test]
-fn in_peace_all_hear_of_a_change_and_of_an_expiry_within_the_bound() {
+fn changes_and_expiries_must_spread_within_the_bound() {
     for (ttl, invariant) in [(None, "L8 spread"), (Some(secs(5)), "R4 TTL not late")] {
         let mut cluster = cluster();
         let registration = ttl.map_or(Registration::of("web"), |ttl| Registration::of("web").ttl(ttl));
@@ -210,23 +210,24 @@ fn in_peace_all_hear_of_a_change_and_of_an_expiry_within_the_bound() {
         cluster.run(secs(10));
         let issued = Issued::default();
         let (kind, id) = if ttl.is_some() { (Kind::Check, "ttl:web") } else { (Kind::Service, "web") };
-        let promise = |stamp| {
-            let mut promises = Obligations::default();
-            (0..3).for_each(|host| promises.started(host, Time::ZERO));
-            let place = CheckContext { world_time: cluster.now(), ..place("n0", 0) };
-            promises.make(&cluster, place, &key("n0", kind, id), stamp);
-            promises
+        let obligation = |stamp| {
+            let mut obligations = Obligations::default();
+            (0..3).for_each(|host| obligations.started(host, Time::ZERO));
+            let cx = CheckContext { world_time: cluster.now(), ..cx("n0", 0) };
+            obligations.make(&cluster, cx, &key("n0", kind, id), stamp);
+            obligations
         };
         let written = cluster.host(0).node().unwrap().registry().get(&key("n0", kind, id)).unwrap().stamp();
         // A write that no member gossips.
         let later = Stamp { version: written.version + 1, ..written };
-        let (mut kept, mut broken, mut void) = (promise(written), promise(later), promise(later));
-        assert_eq!(broken.look(&cluster, &issued), None, "it is too early");
+        let (mut fulfilled, mut broken, mut void) =
+            (obligation(written), obligation(later), obligation(later));
+        assert_eq!(broken.verify(&cluster, &issued), None, "it is too early");
         cluster.run(secs(120));
-        assert_eq!(kept.look(&cluster, &issued), None);
-        assert_eq!(broken.look(&cluster, &issued).unwrap().invariant, invariant);
+        assert_eq!(fulfilled.verify(&cluster, &issued), None);
+        assert_eq!(broken.verify(&cluster, &issued).unwrap().invariant, invariant);
         void.void();
-        assert_eq!(void.look(&cluster, &issued), None);
+        assert_eq!(void.verify(&cluster, &issued), None);
     }
 }
 
@@ -242,11 +243,11 @@ fn what_was_confirmed_is_there_after_a_restart() {
     issued.add(&key, written.stamp(), Some(written.digest()));
     let nothing = RegistryView::default();
     let restart = |writes: &mut Writes, view: &RegistryView, issued: &Issued| {
-        writes.restarted(place("n0", 0), cluster.host(0), issued, view).map(|found| found.invariant)
+        writes.restarted(cx("n0", 0), cluster.host(0), issued, view).map(|found| found.invariant)
     };
 
     let mut writes = Writes::default();
-    writes.carried_out(place("n0", 0), &issued, token, &registration.command());
+    writes.carried_out(cx("n0", 0), &issued, token, &registration.command());
     let mut unanswered = writes.clone();
     assert_eq!(restart(&mut unanswered, &nothing, &issued), None, "it was never confirmed");
     writes.replied(token, true);
@@ -264,9 +265,9 @@ fn what_another_agent_confirms_it_has_written() {
     let write =
         Write { node: "n2".into(), service: Some(("web".into(), service.clone())), ..Write::default() };
     let mut forwards = Forwards::default();
-    forwards.asked(0, Token(1), "n2".into(), &RegistryCommand::Write(write));
-    let answered = |mut forwards: Forwards, issued: &Issued, well| {
-        forwards.answered(place("n0", 0), issued, Token(1), well).map_err(|found| found.invariant)
+    forwards.on_request(0, Token(1), "n2".into(), &RegistryCommand::Write(write));
+    let answered = |mut forwards: Forwards, issued: &Issued, succeeded| {
+        forwards.answered(cx("n0", 0), issued, Token(1), succeeded).map_err(|found| found.invariant)
     };
 
     let mut issued = Issued::default();

@@ -9,7 +9,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::record::Record;
 use tidings_core::{Node, Time};
 
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::watch::Violation;
 
 /// The output of an expired TTL check.
@@ -64,7 +64,7 @@ impl Ttls {
     }
 
     /// A request was carried out at this time.
-    pub(super) fn asked(&mut self, at: Time, command: &RegistryCommand, node: &Node) {
+    pub(super) fn on_request(&mut self, at: Time, command: &RegistryCommand, node: &Node) {
         match command {
             RegistryCommand::Register { checks, .. } => {
                 for spec in checks {
@@ -85,20 +85,20 @@ impl Ttls {
             }
             _ => {}
         }
-        let gone: Vec<Arc<str>> = self.checks.keys().filter(|id| node.check(id).is_none()).cloned().collect();
-        gone.iter().for_each(|id| self.forget(id));
+        let deleted: Vec<Arc<str>> =
+            self.checks.keys().filter(|id| node.check(id).is_none()).cloned().collect();
+        deleted.iter().for_each(|id| self.forget(id));
     }
 
     /// R3: a record of the host's own has changed, at the latest input, which came at `last`.
     pub(super) fn changed(
         &self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         last: Time,
         old: Option<&Record>,
         new: &Record,
     ) -> Option<Violation> {
-        let check =
-            new.check().filter(|_| *new.key().owner == *place.name && *new.key().node == *place.name)?;
+        let check = new.check().filter(|_| *new.key().owner == *cx.name && *new.key().node == *cx.name)?;
         let expired = |record: &Record| {
             record.check().is_some_and(|it| it.status == Health::Critical && &*it.output == EXPIRED)
         };
@@ -114,19 +114,19 @@ impl Ttls {
                 last.since(ttl.refreshed),
                 ttl.time
             );
-            place.violation("R3 TTL not early", "", what)
+            cx.violation("R3 TTL not early", "", what)
         })?
     }
 
     /// R4 at the owner: checks whose TTL ended by `last` must be critical.
-    pub(super) fn overdue(&mut self, place: CheckContext<'_>, last: Time, node: &Node) -> Option<Violation> {
+    pub(super) fn overdue(&mut self, cx: CheckContext<'_>, last: Time, node: &Node) -> Option<Violation> {
         while let Some((ends, id)) = self.due.first().filter(|(ends, _)| *ends <= last).cloned() {
             self.due.pop_first();
             let Some(check) = node.check(&id) else { continue };
             if check.status != Health::Critical {
                 let what =
                     format!("the check {id} is {} at {last}; its time was over at {ends}", check.status);
-                return place.violation("R4 TTL not late", "", what);
+                return cx.violation("R4 TTL not late", "", what);
             }
         }
         None

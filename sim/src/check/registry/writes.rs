@@ -8,7 +8,7 @@ use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::record::{Key, Kind, Stamp};
 
 use super::issued::Issued;
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
 
@@ -25,7 +25,7 @@ impl Writes {
     /// A request about an instance has been carried out.
     pub(super) fn carried_out(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         issued: &Issued,
         token: Token,
         command: &RegistryCommand,
@@ -34,8 +34,8 @@ impl Writes {
             return;
         };
         let key = Key {
-            owner: place.name.as_str().into(),
-            node: place.name.as_str().into(),
+            owner: cx.name.as_str().into(),
+            node: cx.name.as_str().into(),
             kind: Kind::Service,
             id: id.clone(),
         };
@@ -44,8 +44,8 @@ impl Writes {
         }
     }
 
-    pub(super) fn replied(&mut self, token: Token, well: bool) {
-        let Some((key, stamp)) = self.open.remove(&token).filter(|_| well) else { return };
+    pub(super) fn replied(&mut self, token: Token, succeeded: bool) {
+        let Some((key, stamp)) = self.open.remove(&token).filter(|_| succeeded) else { return };
         self.confirmed_elsewhere(key, stamp);
     }
 
@@ -58,7 +58,7 @@ impl Writes {
     /// Checks the state that a restarted process has restored.
     pub(super) fn restarted<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         issued: &Issued,
         view: &RegistryView,
@@ -70,12 +70,12 @@ impl Writes {
         }
         let lost = self.confirmed.iter().find(|(key, stamp)| match view.get(key) {
             Some(record) => record.stamp() < **stamp,
-            None => !issued.gone_since(key, **stamp),
+            None => !issued.deleted_since(key, **stamp),
         });
         lost.map(|(key, stamp)| {
             let what =
                 format!("after a restart, {} {} is not as it was confirmed at {stamp}", key.node, key.id);
-            place.violation("R7 reads see own writes", "", what)
+            cx.violation("R7 reads see own writes", "", what)
         })?
     }
 }

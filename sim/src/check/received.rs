@@ -8,10 +8,10 @@ use tidings_core::config::Security;
 use tidings_core::{Incarnation, Member, State, Time, View};
 
 use super::claim::{Claim, Update};
+use super::context::CheckContext;
+use super::expiring_map::ExpiringMap;
 use super::names::Names;
-use super::place::CheckContext;
-use super::recent::ExpiringMap;
-use super::transition::Turns;
+use super::transition::Transitions;
 use crate::decode::Decoder;
 use crate::host::Host;
 use crate::watch::Violation;
@@ -36,7 +36,7 @@ pub(super) struct SentPackets {
 pub(super) struct Content {
     pub(super) claims: Arc<[Claim]>,
     /// It contains an indirect probe request.
-    pub(super) asks: bool,
+    pub(super) has_request: bool,
     /// IDs of updates that the sender has.
     pub(super) named: Arc<[u64]>,
 }
@@ -50,20 +50,20 @@ pub(super) struct SentPacket {
 }
 
 impl SentPackets {
-    pub(super) fn started<R>(&mut self, place: CheckContext<'_>, host: &Host<R>) {
+    pub(super) fn started<R>(&mut self, cx: CheckContext<'_>, host: &Host<R>) {
         let security = &host.config().security;
         let known = self.securities.iter().position(|known| known == security);
         let security = known.unwrap_or_else(|| {
             self.securities.push(security.clone());
             self.securities.len() - 1
         });
-        self.of_host.resize(self.of_host.len().max(place.host + 1), 0);
-        self.of_host[place.host] = security;
+        self.of_host.resize(self.of_host.len().max(cx.host + 1), 0);
+        self.of_host[cx.host] = security;
     }
 
-    pub(super) fn on_sent(&mut self, place: CheckContext<'_>, hash: u64, content: Content) {
-        let security = self.of_host.get(place.host).copied().unwrap_or_default();
-        *self.packets.put(hash, place.world_time) = SentPacket { content, sent: place.world_time, security };
+    pub(super) fn on_sent(&mut self, cx: CheckContext<'_>, hash: u64, content: Content) {
+        let security = self.of_host.get(cx.host).copied().unwrap_or_default();
+        *self.packets.put(hash, cx.world_time) = SentPacket { content, sent: cx.world_time, security };
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -73,13 +73,13 @@ impl SentPackets {
     /// The content of a datagram that a host is about to handle; `None` if irrelevant or undecodable.
     pub(super) fn on_arrival<R>(
         &mut self,
-        place: CheckContext<'_>,
+        cx: CheckContext<'_>,
         host: &Host<R>,
         payload: &[u8],
         hash: u64,
     ) -> Option<SentPacket> {
         let packet = self.packets.get_mut(&hash)?.clone();
-        if self.of_host.get(place.host) == Some(&packet.security) {
+        if self.of_host.get(cx.host) == Some(&packet.security) {
             return Some(packet);
         }
         let mut understood = false;
@@ -90,10 +90,10 @@ impl SentPackets {
 
 /// M3 and M6: the first of the claims handled in the last step that changed nothing and should have.
 pub(super) fn ignored<R>(
-    place: CheckContext<'_>,
+    cx: CheckContext<'_>,
     host: &Host<R>,
     names: &Names,
-    turns: &Turns,
+    transitions: &Transitions,
     claims: &[Claim],
 ) -> Option<Violation> {
     let view = host.node()?.members();
@@ -104,18 +104,18 @@ pub(super) fn ignored<R>(
             None => !matches!(claim.update, Update::Alive(_)) || is_hidden(host, view, name),
         };
         // The incarnation starts over if the member was forgotten or gave up its name in this step.
-        !counts && claim.incarnation <= CREDIBLE_MAX && !turns.begins_anew(name)
+        !counts && claim.incarnation <= CREDIBLE_MAX && !transitions.starts_over(name)
     })?;
     let name = names.text(member);
     let held = view.get(name).map(|held| (held.state(), held.incarnation()));
-    if name == place.name {
+    if name == cx.name {
         let own = held.map_or(0, |(_, own)| own);
         let what = format!("it was accused at incarnation {incarnation}, and stays at {own}");
-        return place.violation("M6 self is alive", "", what);
+        return cx.violation("M6 self is alive", "", what);
     }
     let held = held.map_or("nothing".into(), |(state, at)| format!("{state:?} at {at}"));
-    let what = format!("it heard {update} at incarnation {incarnation}, and holds {held}");
-    place.violation("M3 precedence", name, what)
+    let what = format!("it received {update} at incarnation {incarnation}, and holds {held}");
+    cx.violation("M3 precedence", name, what)
 }
 
 /// Whether a member's entry reflects this claim or a newer one.

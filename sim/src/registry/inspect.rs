@@ -70,8 +70,8 @@ impl<R: Rider> World<R> {
     /// The running hosts with a registry.
     #[must_use]
     pub fn registrars(&self) -> Vec<HostId> {
-        let keeps = |host: &HostId| self.host(*host).config.registry.enabled;
-        self.living().into_iter().filter(keeps).collect()
+        let has_registry = |host: &HostId| self.host(*host).config.registry.enabled;
+        self.living().into_iter().filter(has_registry).collect()
     }
 
     /// Checks that those of these hosts that run a registry have the same records of all present members.
@@ -79,8 +79,9 @@ impl<R: Rider> World<R> {
     /// # Errors
     /// The first disagreement found.
     pub fn registry_agreement_among(&self, hosts: &[HostId]) -> Result<(), Disagreement> {
-        let keeps = |host: &&HostId| self.host(**host).config.registry.enabled;
-        let mut nodes = hosts.iter().filter(keeps).filter_map(|host| Some((*host, self.host(*host).node()?)));
+        let has_registry = |host: &&HostId| self.host(**host).config.registry.enabled;
+        let mut nodes =
+            hosts.iter().filter(has_registry).filter_map(|host| Some((*host, self.host(*host).node()?)));
         let Some((first, reference)) = nodes.next() else { return Ok(()) };
         let (view, registry) = (reference.view(), reference.registry());
         for (host, node) in nodes {
@@ -104,8 +105,8 @@ impl<R: Rider> World<R> {
                     key.id,
                     key.owner,
                     key.node,
-                    said(a.as_ref()),
-                    said(b.as_ref())
+                    describe(a.as_ref()),
+                    describe(b.as_ref())
                 );
                 return Err(Disagreement { at: with.into(), about: key.owner.to_string(), what });
             }
@@ -118,6 +119,6 @@ fn is_here(view: &View, owner: &str) -> bool {
     view.get(owner).is_some_and(|member| member.status() == Status::Alive)
 }
 
-fn said(record: Option<&Record>) -> String {
+fn describe(record: Option<&Record>) -> String {
     record.map_or_else(|| "nothing".into(), |record| format!("{} {:?}", record.stamp(), record.body()))
 }

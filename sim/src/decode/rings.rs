@@ -27,7 +27,7 @@ pub(crate) struct AgedUpdate {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RingContent {
     ages: VecDeque<u8>,
-    pub(crate) told: SmallVec<[AgedUpdate; 4]>,
+    pub(crate) aged: SmallVec<[AgedUpdate; 4]>,
     /// The updates are resent on request.
     pub(crate) given: bool,
     /// IDs of updates that the sender has.
@@ -53,7 +53,7 @@ impl RingContent {
                     matches!(message, Message::User([kind, ..]) if *kind == SerfType::Registry as u8);
                 let is_suspicion = matches!(message, Message::Suspect(_));
                 let about = subject(message).map(|name| FastHasher::of(name.as_bytes()));
-                self.told.push(AgedUpdate {
+                self.aged.push(AgedUpdate {
                     id: FastHasher::of(bytes),
                     about,
                     hops,

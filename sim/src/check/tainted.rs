@@ -8,9 +8,9 @@
 use tidings_core::Config;
 use tidings_core::wire::message::Message;
 
+use super::context::CheckContext;
+use super::expiring_map::ExpiringMap;
 use super::names::{ByName, NameId, Names};
-use super::place::CheckContext;
-use super::recent::ExpiringMap;
 use crate::decode::Decoder;
 use crate::faults::FaultKind;
 use crate::rider::Rider;
@@ -36,10 +36,10 @@ pub(super) struct TaintedMembers {
 impl TaintedMembers {
     /// A fault begins or ends.
     pub(super) fn on_fault<R: Rider>(&mut self, world: &World<R>) {
-        for trouble in world.faults_under_way() {
-            self.forged |= matches!(trouble, FaultKind::Hostile { .. });
-            self.damaged |= matches!(trouble, FaultKind::Corrupt { .. });
-            self.cut |= matches!(trouble, FaultKind::Truncate { .. });
+        for fault_kind in world.faults_under_way() {
+            self.forged |= matches!(fault_kind, FaultKind::Hostile { .. });
+            self.damaged |= matches!(fault_kind, FaultKind::Corrupt { .. });
+            self.cut |= matches!(fault_kind, FaultKind::Truncate { .. });
         }
     }
 
@@ -57,8 +57,8 @@ impl TaintedMembers {
         self.damaged || self.cut
     }
 
-    pub(super) fn on_sent(&mut self, place: CheckContext<'_>, hash: u64) {
-        self.sent.put(hash, place.world_time);
+    pub(super) fn on_sent(&mut self, cx: CheckContext<'_>, hash: u64) {
+        self.sent.put(hash, cx.world_time);
     }
 
     /// A packet is about to be handled.

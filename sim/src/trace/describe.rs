@@ -34,7 +34,7 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
             ("probe-started", about(target), format!("pings {target} ({seq})"))
         }
         Decision::ProbeLate { target, seq } => {
-            ("probe-late", about(target), format!("{target} is late ({seq}), helpers are asked"))
+            ("probe-late", about(target), format!("{target} is late ({seq}), indirect probes start"))
         }
         Decision::ExtraProbe { target } => {
             ("extra-probe", about(target), format!("{target} is next, outside the round robin"))
@@ -48,7 +48,8 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
         Decision::State { member, before, after, incarnation, from } => {
             let before = before.map_or("unknown".to_owned(), |before| format!("{before:?}").to_lowercase());
             let after = format!("{after:?}").to_lowercase();
-            let text = format!("{member} is {after}, was {before}, incarnation {incarnation}, says {from}");
+            let text =
+                format!("{member} is {after}, was {before}, incarnation {incarnation}, claimed by {from}");
             ("state", about(member), text)
         }
         Decision::Status { member, before, after, ltime } => {
@@ -68,7 +69,7 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
             ("suspicion-over", about(member), format!("of {member}, {confirmations} confirmations"))
         }
         Decision::Refuted { from, accusation, accused, incarnation } => {
-            let text = format!("{from} said {accusation:?} at {accused}; now at {incarnation}");
+            let text = format!("{from} claimed {accusation:?} at {accused}; now at {incarnation}");
             ("refuted", about(from), text)
         }
         Decision::Awareness { before, after } => {
@@ -77,12 +78,12 @@ pub(super) fn decision(decision: &Decision) -> (&'static str, Option<String>, St
         Decision::BroadcastFinished { member, transmits, dropped } => {
             let of = member.as_deref().unwrap_or("the Serf layer");
             let how = if *dropped { "dropped" } else { "done" };
-            let text = format!("news of {of} {how} after {transmits} sendings");
+            let text = format!("update of {of} {how} after {transmits} transmits");
             ("broadcast-finished", member.as_deref().and_then(about), text)
         }
         Decision::Forgotten { member } => ("forgotten", about(member), member.to_string()),
         Decision::RecordWritten { key, stamp, digest } => {
-            let what = if digest.is_some() { "says anew" } else { "takes back" };
+            let what = if digest.is_some() { "writes" } else { "deletes" };
             let (kind, id, node) = (key.kind, &key.id, &key.node);
             ("record-written", about(node), format!("{what} {kind:?} {id} on {node} as {stamp}"))
         }
@@ -98,7 +99,7 @@ pub(crate) fn probe_result(result: ProbeResult) -> String {
         ProbeResult::Acked => "was acked".into(),
         ProbeResult::AckedByStream => "was acked by stream only".into(),
         ProbeResult::Failed { nacks, expected } => {
-            format!("failed; {nacks} of {expected} helpers said they could not reach it either")
+            format!("failed; {nacks} of {expected} helpers sent a nack")
         }
         _ => format!("{result:?}"),
     }
@@ -108,7 +109,7 @@ pub(crate) fn probe_result(result: ProbeResult) -> String {
 pub(super) fn cause<R: Rider>(world: &World<R>, cause: &Cause) -> String {
     match cause {
         Cause::Timer => " (by its timer)".into(),
-        Cause::Command => " (as it was told to)".into(),
+        Cause::Command => " (by a command)".into(),
         Cause::Packet(from) => format!(" (a packet from {})", world.name_at(*from)),
         Cause::Stream(with) => format!(" (a stream with {})", world.name_at(*with)),
         other => format!(" ({other:?})"),

@@ -15,7 +15,7 @@ use crate::workload::Task;
 impl<R: Rider> Cluster<R> {
     /// Registers an instance at a host, replacing any of the same service.
     pub fn register(&mut self, host: HostId, what: Registration) -> Token {
-        self.story.beyond.insert("what was registered");
+        self.action_log.beyond.insert("what was registered");
         self.world.ask_registry(host, what.command())
     }
 
@@ -23,7 +23,7 @@ impl<R: Rider> Cluster<R> {
     pub fn deregister(&mut self, host: HostId, service: &str) -> Token {
         let members = Pick::These(vec![host]);
         let task = RegistryTask::Deregister { members, service: service.into() };
-        self.story.does(self.world.now(), Task::Registry(task));
+        self.action_log.does(self.world.now(), Task::Registry(task));
         self.world.ask_registry(host, RegistryCommand::Deregister(service.into()))
     }
 
@@ -31,7 +31,7 @@ impl<R: Rider> Cluster<R> {
     pub fn refresh(&mut self, host: HostId, service: &str, status: Health) -> Token {
         let members = Pick::These(vec![host]);
         let task = RegistryTask::Refresh { members, service: service.into(), status: status.into() };
-        self.story.does(self.world.now(), Task::Registry(task));
+        self.action_log.does(self.world.now(), Task::Registry(task));
         self.world.ask_registry(host, report(service, status))
     }
 
@@ -43,14 +43,14 @@ impl<R: Rider> Cluster<R> {
             service: service.map(Into::into),
             on: reason.is_some(),
         };
-        self.story.does(self.world.now(), Task::Registry(task));
+        self.action_log.does(self.world.now(), Task::Registry(task));
         let (service, reason) = (service.map(Into::into), reason.map(Into::into));
         self.world.ask_registry(host, RegistryCommand::Maintain { service, reason })
     }
 
     /// Sets whether the health probes of a host's instance fail.
     pub fn sicken(&mut self, host: HostId, service: &str, ill: bool) -> &mut Self {
-        self.story.beyond.insert("which instances are ill");
+        self.action_log.beyond.insert("which instances are ill");
         let known = &mut self.world.host_mut(host).ill;
         if ill {
             known.insert(service.into());

@@ -9,7 +9,7 @@ use tidings_core::registry::record::{Key, Record, Stamp};
 use tidings_core::{Status, Time};
 
 use super::issued::Issued;
-use crate::check::place::CheckContext;
+use crate::check::context::CheckContext;
 use crate::check::{bounds, liveness};
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -21,14 +21,14 @@ const OPEN_MAX: usize = 4096;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Obligations {
-    due: BTreeMap<(Time, u64), Promise>,
+    due: BTreeMap<(Time, u64), Obligation>,
     made: u64,
     /// When each host's process started; `None`: it does not run.
     started: Vec<Option<Time>>,
 }
 
 #[derive(Clone, Debug)]
-struct Promise {
+struct Obligation {
     made: Time,
     owner: HostId,
     key: Key,
@@ -54,43 +54,43 @@ impl Obligations {
     }
 
     /// Creates the obligation for a write.
-    pub(super) fn make<R: Rider>(
-        &mut self,
-        world: &World<R>,
-        place: CheckContext<'_>,
-        key: &Key,
-        stamp: Stamp,
-    ) {
-        let config = world.host(place.host).config();
+    pub(super) fn make<R: Rider>(&mut self, world: &World<R>, cx: CheckContext<'_>, key: &Key, stamp: Stamp) {
+        let config = world.host(cx.host).config();
         let bound = bounds::spread(config, world.hosts().len());
-        let (true, Some(bound)) = (liveness::is_peace(world, config), bound) else { return };
+        let (true, Some(bound)) = (liveness::is_fault_free(world, config), bound) else { return };
         if self.due.len() >= OPEN_MAX {
             return;
         }
-        let knows = |to: &HostId| *to != place.host && know_each_other(world, *to, place.host);
+        let knows = |to: &HostId| *to != cx.host && know_each_other(world, *to, cx.host);
         let to = (0..world.hosts().len()).filter(knows).collect();
         self.made += 1;
-        let (made, owner) = (place.world_time, place.host);
-        let promise = Promise { made, owner, key: key.clone(), stamp, to };
-        self.due.insert((made + bound, self.made), promise);
+        let (made, owner) = (cx.world_time, cx.host);
+        let obligation = Obligation { made, owner, key: key.clone(), stamp, to };
+        self.due.insert((made + bound, self.made), obligation);
     }
 
-    pub(super) fn look<R: Rider>(&mut self, world: &World<R>, issued: &Issued) -> Option<Violation> {
+    pub(super) fn verify<R: Rider>(&mut self, world: &World<R>, issued: &Issued) -> Option<Violation> {
         while let Some(first) = self.due.first_entry() {
             if first.key().0 > world.now() {
                 return None;
             }
-            let promise = first.remove();
-            let missed = promise.to.iter().find(|to| !self.kept(world, issued, &promise, **to));
+            let obligation = first.remove();
+            let missed = obligation.to.iter().find(|to| !self.fulfilled(world, issued, &obligation, **to));
             if let Some(to) = missed {
-                return broken(world, &promise, *to);
+                return broken(world, &obligation, *to);
             }
         }
         None
     }
 
-    fn kept<R: Rider>(&self, world: &World<R>, issued: &Issued, promise: &Promise, to: HostId) -> bool {
-        let Promise { made, owner, key, stamp, .. } = promise;
+    fn fulfilled<R: Rider>(
+        &self,
+        world: &World<R>,
+        issued: &Issued,
+        obligation: &Obligation,
+        to: HostId,
+    ) -> bool {
+        let Obligation { made, owner, key, stamp, .. } = obligation;
         let there = |host: HostId| {
             let since = self.started.get(host).copied().flatten();
             since.is_some_and(|since| since <= *made) && !world.host(host).was_hampered_since(*made)
@@ -101,7 +101,7 @@ impl Obligations {
         let Some(node) = world.host(to).node() else { return true };
         match node.registry().get(key) {
             Some(record) => record.stamp() >= *stamp,
-            None => issued.gone_since(key, *stamp),
+            None => issued.deleted_since(key, *stamp),
         }
     }
 }
@@ -120,14 +120,14 @@ fn know_each_other<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
         && holds(b, a)
 }
 
-fn broken<R: Rider>(world: &World<R>, promise: &Promise, to: HostId) -> Option<Violation> {
-    let Promise { made, owner, key, stamp, .. } = promise;
+fn broken<R: Rider>(world: &World<R>, obligation: &Obligation, to: HostId) -> Option<Violation> {
+    let Obligation { made, owner, key, stamp, .. } = obligation;
     let node = world.host(*owner).node()?;
     let (by, at) = (world.host(*owner).name(), world.host(to).name());
     let record = node.registry().get(key).cloned();
     let expired = record.as_ref().and_then(Record::check).is_some_and(|it| &*it.output == "TTL expired");
     let what = format!(
-        "{by} wrote {:?} {} on {} as {stamp} at {made}, in peace, and {at} has not heard of it",
+        "{by} wrote {:?} {} on {} as {stamp} at {made}, without faults, and {at} has not received it",
         key.kind, key.id, key.node
     );
     let invariant = if expired { "R4 TTL not late" } else { "L8 spread" };

@@ -176,23 +176,23 @@ impl<R: Rider> World<R> {
     #[must_use]
     pub fn heard(&self, at: HostId, kind: MemberEventKind, of: HostId) -> Vec<Time> {
         let name = &self.hosts[of].config.name;
-        let news = self.hosts[at].events.iter().filter_map(|(when, event)| match event {
-            Event::Members(news) if news.kind == kind => {
-                news.members.iter().any(|member| member.name() == name).then_some(*when)
+        let member_event = self.hosts[at].events.iter().filter_map(|(when, event)| match event {
+            Event::Members(member_event) if member_event.kind == kind => {
+                member_event.members.iter().any(|member| member.name() == name).then_some(*when)
             }
             _ => None,
         });
-        news.collect()
+        member_event.collect()
     }
 
     /// The user events of this name that were delivered at a host.
     #[must_use]
     pub fn user_events(&self, at: HostId, name: &str) -> Vec<&UserEvent> {
-        let news = self.hosts[at].events.iter().filter_map(|(_, event)| match event {
+        let member_event = self.hosts[at].events.iter().filter_map(|(_, event)| match event {
             Event::User(event) if &*event.name == name => Some(event),
             _ => None,
         });
-        news.collect()
+        member_event.collect()
     }
 
     /// A matrix of all views: a line per host, a letter per member.
@@ -258,8 +258,8 @@ fn equal(old: &Member, new: &Member) -> bool {
 fn first_difference(a: &View, b: &View, equal: fn(&Member, &Member) -> bool) -> Option<(String, String)> {
     let mut found = None;
     each_difference(a, b, equal, |name, old, new| {
-        let gone = |member: Option<&Member>| member.is_some_and(|member| !here(member));
-        if found.is_none() && !(gone(old) && gone(new)) {
+        let is_departed = |member: Option<&Member>| member.is_some_and(|member| !here(member));
+        if found.is_none() && !(is_departed(old) && is_departed(new)) {
             found = Some((name.to_owned(), format!("{} and {}", held(old), held(new))));
         }
     });
@@ -335,11 +335,11 @@ fn held(member: Option<&Member>) -> String {
         member.status(),
         member.addr(),
         member.incarnation(),
-        told_tags(&member.tags())
+        describe_tags(&member.tags())
     )
 }
 
-pub(crate) fn told_tags(tags: &Tags) -> String {
+pub(crate) fn describe_tags(tags: &Tags) -> String {
     let all: Vec<String> = tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
     if all.is_empty() { "no tags".into() } else { format!("tags {}", all.join(", ")) }
 }

@@ -8,7 +8,7 @@ use tidings_core::Time;
 use crate::hash::FastMap;
 
 /// Longer than any packet is in flight, or any probe with its helpers lasts.
-const KEPT: Duration = Duration::from_secs(60);
+const RETENTION: Duration = Duration::from_secs(60);
 /// Smaller maps are not swept.
 const FEW: usize = 4096;
 
@@ -18,18 +18,18 @@ pub(super) struct ExpiringMap<K, V = ()> {
     entries: FastMap<K, (Time, V)>,
     /// The size that triggers the next sweep.
     most: usize,
-    kept: Duration,
+    retention: Duration,
 }
 
 impl<K, V> Default for ExpiringMap<K, V> {
     fn default() -> Self {
-        ExpiringMap::keeping(KEPT)
+        ExpiringMap::with_retention(RETENTION)
     }
 }
 
 impl<K, V> ExpiringMap<K, V> {
-    pub(super) fn keeping(kept: Duration) -> Self {
-        ExpiringMap { entries: FastMap::default(), most: FEW, kept }
+    pub(super) fn with_retention(retention: Duration) -> Self {
+        ExpiringMap { entries: FastMap::default(), most: FEW, retention }
     }
 }
 
@@ -37,7 +37,7 @@ impl<K: Hash + Eq, V: Default> ExpiringMap<K, V> {
     /// Inserts or renews an entry, and returns its value. Sweeping costs about as much per entry as inserting.
     pub(super) fn put(&mut self, key: K, now: Time) -> &mut V {
         if self.entries.len() >= self.most {
-            self.entries.retain(|_, (at, _)| now.since(*at) < self.kept);
+            self.entries.retain(|_, (at, _)| now.since(*at) < self.retention);
             self.most = FEW.max(2 * self.entries.len());
         }
         let (at, value) = self.entries.entry(key).or_insert_with(|| (now, V::default()));
@@ -65,20 +65,20 @@ mod tests {
     #[test]
     fn it_forgets_what_is_old_and_nothing_else() {
         let at = |seconds: u64| Time::ZERO + Duration::from_secs(seconds);
-        let mut recent: ExpiringMap<u64> = ExpiringMap::default();
+        let mut expiring_map: ExpiringMap<u64> = ExpiringMap::default();
         for key in 0..FEW as u64 - 1 {
-            recent.put(key, at(key % 2 * 50));
+            expiring_map.put(key, at(key % 2 * 50));
         }
-        recent.put(0, at(50));
-        recent.put(FEW as u64 - 1, at(50));
-        recent.put(u64::MAX, at(70));
-        assert!(recent.contains(&0), "it was put again");
-        assert!(recent.contains(&1) && recent.contains(&u64::MAX));
-        assert!(!recent.contains(&2), "70 s old");
-        assert_eq!(recent.entries.len(), FEW / 2 + 2);
+        expiring_map.put(0, at(50));
+        expiring_map.put(FEW as u64 - 1, at(50));
+        expiring_map.put(u64::MAX, at(70));
+        assert!(expiring_map.contains(&0), "it was put again");
+        assert!(expiring_map.contains(&1) && expiring_map.contains(&u64::MAX));
+        assert!(!expiring_map.contains(&2), "70 s old");
+        assert_eq!(expiring_map.entries.len(), FEW / 2 + 2);
         for key in 0..FEW as u64 {
-            recent.put(FEW as u64 + key, at(71));
+            expiring_map.put(FEW as u64 + key, at(71));
         }
-        assert_eq!(recent.entries.len(), FEW * 3 / 2 + 2, "it grows with what is recent");
+        assert_eq!(expiring_map.entries.len(), FEW * 3 / 2 + 2, "it grows with what is recent");
     }
 }

@@ -28,13 +28,13 @@ mod tests {
 
     #[quickcheck]
     fn it_agrees_with_a_search(sizes: Vec<u8>) -> bool {
-        let mut peaks = SlidingMax::default();
+        let mut sliding_max = SlidingMax::default();
         for (moment, size) in sizes.iter().enumerate() {
-            peaks.put(moment as u32, usize::from(*size));
+            sliding_max.put(moment as u32, usize::from(*size));
         }
         (0..=sizes.len()).all(|moment| {
             let largest = sizes[moment..].iter().max().map_or(0, |size| usize::from(*size));
-            peaks.since(moment as u32) == largest
+            sliding_max.since(moment as u32) == largest
         })
     }
 }
