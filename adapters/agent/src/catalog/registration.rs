@@ -136,10 +136,10 @@ pub(crate) fn service(mut fields: Fields, allowed: Allowed) -> Result<Registrati
     let mut one = fields.objects(&["Check"])?;
     one.retain(|check| !check.is_blank());
     let alone = one.len() == 1;
-    let named = |key: &str, location| if alone { key.to_owned() } else { format!("{key}[{location}]") };
+    let named = |key: &str, index| if alone { key.to_owned() } else { format!("{key}[{index}]") };
     let one = one.into_iter().enumerate().map(|(location, fields)| (named("check", location), fields));
     let several = fields.objects(&["Checks"])?.into_iter().enumerate();
-    let several = several.map(|(location, fields)| (format!("checks[{location}]"), fields));
+    let several = several.map(|(index, fields)| (format!("checks[{index}]"), fields));
     let checks: Vec<(String, Fields)> = one.chain(several).collect();
     let kind = fields.text(&["Kind"])?;
     for mesh in [&["Proxy"], &["Connect"], &["Token"]] {

@@ -95,19 +95,19 @@ fn processors(text: &str) -> Value {
         };
         let number =
             |name: &str| of(name).split(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0.0_f64);
-        let sum = |name: &str| number(name) as i64;
+        let integer = |name: &str| number(name) as i64;
         json!({
-            "cpu": sum("processor"),
+            "cpu": integer("processor"),
             "vendorId": of("vendor_id"),
             "family": of("cpu family"),
             "model": of("model"),
-            "stepping": sum("stepping"),
+            "stepping": integer("stepping"),
             "physicalId": of("physical id"),
             "coreId": of("core id"),
             "cores": 1,
             "modelName": of("model name"),
             "mhz": number("cpu MHz"),
-            "cacheSize": sum("cache size"),
+            "cacheSize": integer("cache size"),
             "flags": of("flags").split_whitespace().collect::<Vec<_>>(),
             "microcode": of("microcode"),
         })
