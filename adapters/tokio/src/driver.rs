@@ -18,13 +18,13 @@ use crate::checks::Checks;
 use crate::clock::{Clock, Timer};
 use crate::completion::Completion;
 use crate::events::{AnswerSender, Notice};
-use crate::handle::{CommandWaiter, Request, Shared};
 use crate::host::{Change, Host};
 use crate::persist::Records;
 use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::Runtime;
 use crate::stream::{Report, StreamNotice, Streams};
+use crate::task::{CommandWaiter, Request, Shared};
 use crate::udp::Udp;
 
 /// Reports, requests and completions taken in one wake-up.

@@ -1,14 +1,10 @@
 //! The handle: what applications hold.
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::pin::pin;
-use std::sync::{Arc, OnceLock};
-use std::task::Poll;
+use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
 use bytes::Bytes;
 use tidings_core::registry::RegistryView;
 use tidings_core::registry::command::RegistryCommand;
@@ -19,47 +15,11 @@ use tidings_core::{
 };
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
-use crate::clock::Clock;
 use crate::error::Error;
 use crate::events::{AnswerSender, Events, Notice, QueryStream, answers};
-use crate::metrics::{Counters, SocketMetrics};
+use crate::metrics::SocketMetrics;
 use crate::requests::MemberAnswer;
-
-/// What a handle asks of the node's task.
-pub(crate) enum Request {
-    Command {
-        command: Command,
-        waiting: CommandWaiter,
-    },
-    Inspect(Box<dyn FnOnce(&Node) + Send>),
-    /// Leave, then stop.
-    LeaveAndShutdown,
-    Shutdown,
-}
-
-/// Who waits for a command.
-#[derive(Debug)]
-pub(crate) struct CommandWaiter {
-    pub(crate) reply: oneshot::Sender<Result<Reply, CommandError>>,
-    /// For a query, where its answers go.
-    pub(crate) answers: Option<AnswerSender>,
-    /// For a request to another member, where its answer goes.
-    pub(crate) asked: Option<oneshot::Sender<MemberAnswer>>,
-}
-
-/// What the node's task publishes.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) view: ArcSwap<View>,
-    pub(crate) registry: ArcSwap<RegistryView>,
-    pub(crate) counters: Arc<Counters>,
-    pub(crate) config: Arc<Config>,
-    pub(crate) local_addr: SocketAddr,
-    pub(crate) events_max: usize,
-    pub(crate) clock: Clock,
-    /// How the leave went after which the node stopped.
-    pub(crate) left: OnceLock<Result<(), CommandError>>,
-}
+use crate::task::{CommandWaiter, Request, Shared};
 
 /// How a join went.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -521,96 +481,4 @@ impl Handle {
 
 fn unexpected(reply: &Reply) -> ! {
     panic!("the node answered another command than it was given: {reply:?}")
-}
-
-/// Runs the node's task to its end, and makes the end known once everything it owned is gone.
-pub(crate) async fn supervise(task: impl Future<Output = ()>, ended: watch::Sender<Option<Error>>) {
-    let end = {
-        let mut task = pin!(task);
-        std::future::poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(context))) {
-            Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(())) => Poll::Ready(Error::Stopped),
-            Err(panic) => Poll::Ready(Error::Panicked(panic_text(panic.as_ref()))),
-        })
-        .await
-    };
-    ended.send_replace(Some(end));
-}
-
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message").to_owned()
-}
-
-#[cfg(all(test, feature = "rt"))]
-mod tests {
-    use super::*;
-
-    /// A handle to a task that is no node.
-    fn handle(task: impl Future<Output = ()> + Send + 'static, requests: mpsc::Sender<Request>) -> Handle {
-        let (ender, ended) = watch::channel(None);
-        let config = Config::lan("a", "127.0.0.1:7946".parse().unwrap());
-        let local_addr = config.advertise;
-        let shared = Arc::new(Shared {
-            view: ArcSwap::default(),
-            registry: ArcSwap::default(),
-            counters: Arc::default(),
-            config: Arc::new(config),
-            local_addr,
-            events_max: 1,
-            clock: Clock::start(),
-            left: OnceLock::new(),
-        });
-        let events = broadcast::Sender::new(1).downgrade();
-        tokio::spawn(supervise(task, ender));
-        Handle { requests, events, ended, changed: watch::channel(()).1, shared }
-    }
-
-    #[tokio::test]
-    async fn a_panic_in_the_nodes_task_reaches_who_waits_and_who_comes_later() {
-        let (requests, mut requested) = mpsc::channel(1);
-        let task = async move {
-            let _request = requested.recv().await;
-            panic!("the {} is broken", "invariant");
-        };
-        let handle = handle(task, requests);
-        let error = Error::Panicked("the invariant is broken".into());
-        assert_eq!(handle.leave().await, Err(error.clone()));
-        assert_eq!(handle.leave().await, Err(error.clone()));
-        assert_eq!(handle.shutdown().await, Err(error.clone()));
-        assert_eq!(handle.ended().await, error);
-        assert!(handle.subscribe().next().await.is_none());
-    }
-
-    #[tokio::test]
-    async fn a_task_that_ends_is_a_node_that_stopped() {
-        let (requests, requested) = mpsc::channel(1);
-        let handle = handle(async move { drop(requested) }, requests);
-        assert_eq!(handle.leave().await, Err(Error::Stopped));
-        assert_eq!(handle.shutdown().await, Ok(()));
-    }
-
-    #[test]
-    fn a_runtime_that_goes_away_is_a_node_that_stopped() {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let (requests, requested) = mpsc::channel(1);
-        let handle = runtime.block_on(async {
-            handle(
-                async move {
-                    let _requested = requested;
-                    std::future::pending().await
-                },
-                requests,
-            )
-        });
-        drop(runtime);
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        assert_eq!(runtime.block_on(handle.leave()), Err(Error::Stopped));
-    }
-
-    #[test]
-    fn handles_can_be_shared_between_threads() {
-        fn shared<T: Clone + Send + Sync + 'static>() {}
-        shared::<Handle>();
-    }
 }

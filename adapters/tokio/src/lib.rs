@@ -62,6 +62,7 @@ mod resolve;
 pub mod runtime;
 mod spawn;
 mod stream;
+mod task;
 mod udp;
 
 pub use crate::checks::{CheckReply, CheckRequest};

@@ -14,7 +14,7 @@ use crate::clock::{Clock, Timer};
 use crate::driver::{Driver, Waiters};
 use crate::error::SpawnError;
 use crate::events::Events;
-use crate::handle::{Handle, Shared, supervise};
+use crate::handle::Handle;
 use crate::host::{Follow, Host};
 use crate::metrics::Counters;
 use crate::options::Options;
@@ -23,6 +23,7 @@ use crate::requests::Requests;
 use crate::resolve::Resolver;
 use crate::runtime::Runtime;
 use crate::stream::{Limits, Streams};
+use crate::task::{Shared, supervise};
 use crate::udp::{Udp, zone};
 
 /// Requests that may wait for the node; more make their senders wait.
