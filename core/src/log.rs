@@ -1,5 +1,5 @@
-//! A log of records: bytes to be written, and what can be read back after a crash at any instant. An agent keeps its
-//! own registrations in one, and its [store](crate::store::log) in another.
+//! The format of an append-only log that can be recovered after a crash at any instant. An agent keeps its own
+//! registrations in one, and its [store](crate::store::log) in another.
 //!
 //! ```
 //! use tidings_core::log::{self, Entry};
@@ -31,9 +31,9 @@
 //! | 2 | body: length of the key |
 //! | .. | body: the key, and with a put the value |
 //!
-//! The length has a checksum of its own, so that an entry that ends too early can be told from a damaged one.
-//! The first is what an ordinary crash leaves: its entry is lost, and nothing else. Later entries of a key replace
-//! earlier ones. To compact a log, [`start`] a new one and [`append`] the entries that are left.
+//! The length has a checksum of its own, so that a truncated entry can be distinguished from a damaged one. The first is
+//! what an ordinary crash leaves: its entry is lost, and nothing else. Later entries of a key replace earlier ones. To
+//! compact a log, [`start`] a new one and [`append`] the entries that are left.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -43,7 +43,7 @@ use thiserror::Error;
 #[cfg(test)]
 mod tests;
 
-/// What a log starts with: seven bytes that nothing else starts with, and the format's version.
+/// The start of a log: seven magic bytes and the format version.
 pub const HEADER: [u8; 8] = *b"tdg-log\x01";
 /// Bytes of a key at most.
 pub const KEY_BYTES_MAX: usize = 4 << 10;
@@ -61,7 +61,7 @@ const DELETE: u8 = 2;
 /// A change of the record with this key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry<'a> {
-    /// The record is this from now on.
+    /// Creates or replaces the record.
     Put {
         /// Names the record.
         key: &'a [u8],
@@ -75,7 +75,7 @@ pub enum Entry<'a> {
     },
 }
 
-/// An entry that no log takes. Nothing was written.
+/// An entry exceeds the size limits. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "an entry with {key_bytes} bytes of key and {value_bytes} of value is too large for the log: \
@@ -88,23 +88,23 @@ pub struct EntryTooLarge {
     pub value_bytes: usize,
 }
 
-/// Where a log stops being good, and why.
+/// Where the valid part of a log ends, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// The place of the header or entry that is not good, in bytes from the start of the log.
+    /// The byte offset of the invalid header or entry.
     pub at: usize,
     /// What is wrong there.
     pub defect: Defect,
 }
 
-/// What is wrong at the end of a log's good part.
+/// What is wrong at the end of a log's valid part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Defect {
     /// The log ends within the header or an entry: the last write was torn.
     #[error("the log is cut short")]
     Torn,
-    /// It is another program's, or of another kind. Who keeps other records than registrations says so in own words.
+    /// The file is another program's, or another kind of log. Users other than the registry supply their own message.
     #[error("this is no log of registrations")]
     Foreign,
     /// It is a log of another version of the format.
@@ -158,8 +158,7 @@ pub fn append(out: &mut Vec<u8>, entry: Entry<'_>) -> Result<(), EntryTooLarge> 
     Ok(())
 }
 
-/// Reads a log up to its end or the first thing that is not good. An empty log is good: one that
-/// was about to be started.
+/// Reads a log up to its end or its first defect. An empty log is valid: it was about to be started.
 #[must_use]
 pub fn replay(log: &[u8]) -> Replay<'_> {
     let (header_len, mut defect) = match check_header(log) {
@@ -189,14 +188,13 @@ pub struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    /// The good entries, in the order they were appended.
+    /// The valid entries, in the order they were appended.
     #[must_use]
     pub fn entries(&self) -> Entries<'a> {
         self.entries
     }
 
-    /// Bytes of the log that are good. Cut off the rest before anything is appended; if nothing is
-    /// left, [`start`] anew.
+    /// Length of the valid part. Truncate the log to it before appending; if it is 0, call [`start`] again.
     #[must_use]
     pub fn good_len(&self) -> usize {
         self.good_len
@@ -209,10 +207,10 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// The good entries of a log.
+/// The valid entries of a log.
 #[derive(Clone, Copy, Debug)]
 pub struct Entries<'a> {
-    /// Whole entries that have been checked.
+    /// Complete, verified entries.
     rest: &'a [u8],
 }
 

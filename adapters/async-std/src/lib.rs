@@ -28,14 +28,14 @@
 //!
 //! # Features
 //! - `async-std` (default): [`spawn`] on async-std's threads. Without it there is [`node`] alone.
-//! - `tracing`: a span around each node's task; events and what its sockets met as `tracing` events.
+//! - `tracing`: a span around each node's task; events and socket errors as `tracing` events.
 //!
 //! # What it costs
-//! One task for a node, in which its streams run too: whatever executor polls it, no other is asked
-//! to. Names are looked up by threads of the crate `blocking`.
+//! One task for a node, in which its streams run too: it needs no executor but the one that polls it. Names are looked up
+//! by threads of the crate `blocking`.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-// Its documentation speaks of all there is.
+// The documentation links to items of all features.
 #![cfg_attr(not(feature = "async-std"), allow(rustdoc::broken_intra_doc_links))]
 
 mod on_async_io;
@@ -76,11 +76,10 @@ pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Ev
     Ok((handle, events))
 }
 
-/// Makes a node: its handle, a subscription from the very first event on, and the future that is the
-/// node. It lives while that is polled, by whatever executor; dropping it stops the node.
+/// Creates a node: its handle, a subscription from the first event on, and the future that runs it. Any executor may poll
+/// the future; dropping it stops the node.
 ///
-/// After the node's end the future goes on for a moment, at most the time a stream may take, until
-/// what was said on streams is written.
+/// After the node stops, the future runs until its streams are flushed, at most for the stream time-out.
 ///
 /// # Errors
 /// See [`SpawnError`].
@@ -93,7 +92,7 @@ pub fn node(
     Ok((handle, events, tasks.run(task)))
 }
 
-/// The README's code is tried with the tests.
+/// Runs the README's code as doctests.
 #[cfg(all(doctest, feature = "async-std"))]
 #[doc = include_str!("../README.md")]
 struct ReadMe;

@@ -21,7 +21,6 @@ impl Tasks {
         Tasks(Arc::new(Executor::new()))
     }
 
-    /// The runtime of the node.
     pub(crate) fn runtime(&self) -> AsyncIo {
         AsyncIo { tasks: Arc::downgrade(&self.0) }
     }
@@ -67,7 +66,7 @@ impl Runtime for AsyncIo {
         host: String,
         port: u16,
     ) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static {
-        // A task of a pool of threads begins when it is made; this one waits for its turn.
+        // `unblock` starts its task at once; the async block defers that until the first poll.
         async move { blocking::unblock(move || Ok((host, port).to_socket_addrs()?.collect())).await }
     }
 
@@ -82,14 +81,13 @@ impl Runtime for AsyncIo {
     }
 }
 
-/// A UDP socket.
 #[derive(Debug)]
 pub(crate) struct Udp(Async<UdpSocket>);
 
 impl Datagrams for Udp {
     async fn ready(&self, sending: bool) {
-        // The reactor tells only of what comes while it is asked, and who asks may be called away each
-        // time: a node that always has other work would never hear.
+        // The reactor reports only readiness that arises during a wait, and each wait may be cancelled: a busy node would
+        // never receive.
         let next = self.0.get_ref().peek_from(&mut [0]);
         if !matches!(next, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
             return;
@@ -111,7 +109,6 @@ impl Datagrams for Udp {
     }
 }
 
-/// A listening TCP socket.
 #[derive(Debug)]
 pub(crate) struct Listening(Async<TcpListener>);
 
@@ -124,7 +121,6 @@ impl Listener for Listening {
     }
 }
 
-/// A TCP connection.
 #[derive(Debug)]
 pub(crate) struct Tcp(Async<TcpStream>);
 
@@ -154,7 +150,6 @@ impl Stream for Tcp {
     }
 }
 
-/// An alarm clock.
 #[derive(Debug)]
 pub(crate) struct Clock(Timer);
 

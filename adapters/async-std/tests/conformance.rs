@@ -1,4 +1,4 @@
-//! A node on async-std keeps what every driver promises.
+//! The driver conformance tests on async-std.
 
 #[macro_use]
 #[path = "../../../core/tests/conformance/mod.rs"]

@@ -1,4 +1,4 @@
-//! The same future on smol's executor keeps what every driver promises.
+//! The driver conformance tests on smol's executor.
 
 #[macro_use]
 #[path = "../../../core/tests/conformance/mod.rs"]
@@ -34,9 +34,9 @@ impl Host for Smol {
 
 conformance!(Hosted<Smol>);
 
-/// The reactor tells of datagrams only while it is asked, and streams run in the node's own task.
+/// The reactor reports datagrams only during a wait, and streams run in the node's own task.
 #[test]
-fn a_node_that_always_has_requests_hears_the_others() {
+fn a_busy_node_still_receives_datagrams() {
     let make = |name| node(Config::lan(name, "127.0.0.1:0".parse().unwrap()), Options::default()).unwrap();
     let ((a, mut events, busy), (b, _, task)) = (make("a"), make("b"));
     smol::spawn(task).detach();
@@ -47,12 +47,12 @@ fn a_node_that_always_has_requests_hears_the_others() {
         for _ in 0..8 {
             scope.spawn(|| {
                 while !is_over.load(Ordering::Relaxed) {
-                    let look = a.inspect(|_| std::thread::sleep(Duration::from_millis(1)));
-                    smol::block_on(look).unwrap();
+                    let inspect = a.inspect(|_| std::thread::sleep(Duration::from_millis(1)));
+                    smol::block_on(inspect).unwrap();
                 }
             });
         }
-        let heard = Smol::wait(async {
+        let received = Smol::wait(async {
             b.join(vec![a.local_addr().to_string()], false).await?;
             b.user_event("hello", "", false).await?;
             while let Some(notice) = events.next().await {
@@ -63,7 +63,7 @@ fn a_node_that_always_has_requests_hears_the_others() {
             Ok::<_, Error>(())
         });
         is_over.store(true, Ordering::Relaxed);
-        heard.unwrap();
+        received.unwrap();
     });
 }
 

@@ -20,7 +20,7 @@ use crate::protocol::{
 };
 use crate::subscription::Subscription;
 
-/// Bounds of a connection.
+/// Time-outs and size limits of a connection.
 ///
 /// ```
 /// use std::time::Duration;
@@ -32,13 +32,13 @@ use crate::subscription::Subscription;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Time to resolve the agent's name, to connect, and for the agent's first answers: for each.
+    /// Time-out for each of: resolving the agent's name, connecting, and the handshake.
     pub connect: Duration,
-    /// Time for the agent to take one request.
+    /// Time-out for writing one request.
     pub write: Duration,
     /// Bytes of one object from the agent; the list of members is the largest.
     pub object_bytes_max: usize,
-    /// Records a subscription holds until they are taken.
+    /// Records that a subscription buffers.
     pub records_max: usize,
 }
 
@@ -47,20 +47,20 @@ impl Default for Limits {
         Limits {
             connect: Duration::from_secs(10),
             write: Duration::from_secs(10),
-            // As many members as an agent may know, with tags as large as they may be.
+            // Fits the largest member list with the largest tags.
             object_bytes_max: 128 << 20,
             records_max: 512,
         }
     }
 }
 
-/// Requests that wait to be written; further ones wait with their callers.
+/// Capacity of the write queue; further callers wait.
 const OUTGOING_MAX: usize = 64;
 
 /// A connection to an agent. Clones share it, and may be used at the same time.
 ///
-/// Once connected, answers are waited for without limit: a leave or a key command takes its time. Dropping all
-/// clones and subscriptions closes the connection.
+/// Once connected, requests have no time-out: a leave or a key command may take long. Dropping all clones and
+/// subscriptions closes the connection.
 #[derive(Clone, Debug)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -82,8 +82,8 @@ impl std::fmt::Debug for Inner {
 }
 
 impl Client {
-    /// Connects to `host:port`, or to a socket file such as `unix:///run/tidings.sock`, agrees on the version and, if
-    /// there is a key, shows it.
+    /// Connects to `host:port`, or to a socket file such as `unix:///run/tidings.sock`, performs the handshake, and
+    /// authenticates if a key is given.
     ///
     /// Must be called inside a tokio runtime with I/O and time enabled.
     ///
@@ -105,7 +105,7 @@ impl Client {
         let connection = drive(halves, requests, Arc::clone(&table), limits.object_bytes_max, limits.write);
         tokio::spawn(connection);
         let seq = AtomicU64::new(0);
-        // A channel without room cannot be made.
+        // A channel of capacity 0 panics.
         let records_max = limits.records_max.max(1);
         let client = Client { inner: Arc::new(Inner { outgoing, table, seq, records_max }) };
         let greeting = client.inner.greet(auth_key);
@@ -121,10 +121,10 @@ impl Client {
         self.inner.request(&Request::Event(event)).await
     }
 
-    /// Makes a failed member one that left; with `prune` it is forgotten at once.
+    /// Marks a failed member as left; with `prune` it is forgotten at once.
     ///
     /// # Errors
-    /// [`Error::Agent`] when the word could not be spread.
+    /// [`Error::Agent`] when the leave intent could not be broadcast.
     pub async fn force_leave(&self, node: &str, prune: bool) -> Result<(), Error> {
         self.inner.request(&Request::ForceLeave(ForceLeave { node: node.to_owned(), prune })).await
     }
@@ -135,7 +135,7 @@ impl Client {
     /// [`Error::Agent`] when none did.
     pub async fn join(&self, addresses: Vec<String>, replay: bool) -> Result<i64, Error> {
         let request = Request::Join(Join { existing: addresses, replay });
-        Ok(self.inner.ask::<JoinResponse>(&request).await?.num)
+        Ok(self.inner.request_body::<JoinResponse>(&request).await?.num)
     }
 
     /// All members, in no particular order.
@@ -143,7 +143,7 @@ impl Client {
     /// # Errors
     /// As for every request: [`Error::Closed`], [`Error::Agent`].
     pub async fn members(&self) -> Result<Vec<Member>, Error> {
-        Ok(self.inner.ask::<MembersResponse>(&Request::Members).await?.members)
+        Ok(self.inner.request_body::<MembersResponse>(&Request::Members).await?.members)
     }
 
     /// The members that match.
@@ -151,7 +151,7 @@ impl Client {
     /// # Errors
     /// [`Error::Closed`] also when an expression is not valid: Serf's agent closes the connection.
     pub async fn members_filtered(&self, filter: MembersFiltered) -> Result<Vec<Member>, Error> {
-        Ok(self.inner.ask::<MembersResponse>(&Request::MembersFiltered(filter)).await?.members)
+        Ok(self.inner.request_body::<MembersResponse>(&Request::MembersFiltered(filter)).await?.members)
     }
 
     /// Makes the agent leave its cluster and end.
@@ -175,28 +175,28 @@ impl Client {
     /// # Errors
     /// As for every request: [`Error::Closed`], [`Error::Agent`].
     pub async fn stats(&self) -> Result<StatsResponse, Error> {
-        self.inner.ask(&Request::Stats).await
+        self.inner.request_body(&Request::Stats).await
     }
 
-    /// Where a member is in the network; `None` if nothing is known of it.
+    /// The network coordinate of a member; `None` if it is unknown.
     ///
     /// # Errors
     /// As for every request: [`Error::Closed`], [`Error::Agent`].
     pub async fn coordinate(&self, node: &str) -> Result<Option<Coordinate>, Error> {
         let request = Request::GetCoordinate(GetCoordinate { node: node.to_owned() });
-        let response: CoordinateResponse = self.inner.ask(&request).await?;
+        let response: CoordinateResponse = self.inner.request_body(&request).await?;
         Ok(response.ok.then_some(response.coord))
     }
 
-    /// Gives every member a further key (base64).
+    /// Installs a key (base64) on all members.
     ///
     /// # Errors
-    /// [`Error::Keys`] with each node's answer when not all could take it.
+    /// [`Error::Keys`] with each node's response if any of them failed.
     pub async fn install_key(&self, key: &str) -> Result<KeyResponse, Error> {
         self.keys(&Request::InstallKey(KeyRequest { key: key.to_owned() })).await
     }
 
-    /// Makes every member encrypt with a key it has (base64).
+    /// Makes an installed key (base64) the primary key on all members.
     ///
     /// # Errors
     /// As [`install_key`](Self::install_key).
@@ -204,7 +204,7 @@ impl Client {
         self.keys(&Request::UseKey(KeyRequest { key: key.to_owned() })).await
     }
 
-    /// Takes a key from every member (base64).
+    /// Removes a key (base64) from all members.
     ///
     /// # Errors
     /// As [`install_key`](Self::install_key).
@@ -212,7 +212,7 @@ impl Client {
         self.keys(&Request::RemoveKey(KeyRequest { key: key.to_owned() })).await
     }
 
-    /// Asks every member for its keys.
+    /// Lists the keys of all members.
     ///
     /// # Errors
     /// As [`install_key`](Self::install_key).
@@ -226,18 +226,18 @@ impl Client {
     /// [`Error::Agent`] when it has none; [`Error::Closed`] when it does not know the command, as
     /// Serf's agents do not.
     pub async fn micro_apps(&self) -> Result<Vec<MicroApp>, Error> {
-        self.inner.ask(&Request::ListMicroApps).await
+        self.inner.request_body(&Request::ListMicroApps).await
     }
 
-    /// Where each service is, as far as the agent knows.
+    /// The addresses that the agent knows for each service.
     ///
     /// # Errors
     /// As [`micro_apps`](Self::micro_apps).
     pub async fn routers(&self) -> Result<Vec<Router>, Error> {
-        self.inner.ask(&Request::ListRouters).await
+        self.inner.request_body(&Request::ListRouters).await
     }
 
-    /// Has the agent take over what another one knows of where services are.
+    /// Imports the service addresses that another agent knows.
     ///
     /// # Errors
     /// As [`micro_apps`](Self::micro_apps).
@@ -245,7 +245,7 @@ impl Client {
         self.inner.request(&Request::UpdateRouters(routers)).await
     }
 
-    /// Has the agent read its configuration again, and waits until it is in force.
+    /// Reloads the agent's configuration, and waits until it is applied.
     ///
     /// # Errors
     /// [`Error::Agent`] when it cannot be used, and nothing has changed; [`Error::Closed`] when the agent does
@@ -254,20 +254,20 @@ impl Client {
         self.inner.request(&Request::Reload).await
     }
 
-    /// Has the agent carry out an operation of the table in `adapters/agent/docs/control.md`, with JSON in and out.
+    /// Runs an operation of the table in `adapters/agent/docs/control.md`, with JSON in and out.
     ///
     /// # Errors
     /// [`Error::Agent`] with what was wrong; [`Error::Closed`] when the agent does not know the command, as Serf's
     /// agents do not.
     pub async fn call(&self, operation: &str, body: impl Into<Bytes>) -> Result<Bytes, Error> {
         let request = Request::Call(Call { name: operation.to_owned(), body: body.into() });
-        Ok(self.inner.ask::<CallResponse>(&request).await?.body)
+        Ok(self.inner.request_body::<CallResponse>(&request).await?.body)
     }
 
-    /// Answers a query that came by a stream of this connection.
+    /// Responds to a query that was received on a stream of this connection.
     ///
     /// # Errors
-    /// [`Error::Agent`] when it is unknown, over, answered already, or the answer is too large.
+    /// [`Error::Agent`] when it is unknown, expired, answered already, or the answer is too large.
     pub async fn respond(&self, id: u64, payload: Bytes) -> Result<(), Error> {
         self.inner.request(&Request::Respond(Respond { id, payload })).await
     }
@@ -275,7 +275,7 @@ impl Client {
     /// Receives events from now on: a comma list such as `member-join,user:deploy,query`, or `*`.
     ///
     /// # Errors
-    /// [`Error::Agent`] when the list holds an unknown word.
+    /// [`Error::Agent`] when the list holds an unknown event type.
     pub async fn stream(&self, event_type: &str) -> Result<Subscription<StreamRecord>, Error> {
         let request = Request::Stream(Stream { event_type: event_type.to_owned() });
         self.inner.subscribe(&request, true).await
@@ -290,7 +290,7 @@ impl Client {
         self.inner.subscribe(&request, true).await
     }
 
-    /// Asks the cluster; acknowledgements and answers come until the query's time is over.
+    /// Sends a query; acks and responses arrive until it times out.
     ///
     /// # Errors
     /// [`Error::Agent`] when the query is too large or its name reserved.
@@ -325,7 +325,7 @@ impl Inner {
     }
 
     /// Sends a request whose answer has a body.
-    async fn ask<M: Message>(&self, request: &Request) -> Result<M, Error> {
+    async fn request_body<M: Message>(&self, request: &Request) -> Result<M, Error> {
         match self.exchange(request, true).await? {
             Answer { error, body: Some(body) } if error.is_empty() => Ok(M::decode(&body)?),
             Answer { error, .. } => Err(Error::Agent(error)),
@@ -348,7 +348,7 @@ impl Inner {
         let tally = Arc::new(Tally::default());
         let feed = Feed { records, tally: Arc::clone(&tally), is_query: !must_stop };
         let (seq, failed) = self.send(request, |seq| self.table.expect_records(seq, to, feed)).await?;
-        // Made before the answer, so that giving up while waiting stops it as well.
+        // Created before the response, so that cancelling the wait stops it as well.
         let mut subscription = Subscription::new(receiver, tally, seq, must_stop, Arc::clone(self));
         let answer = self.wait(answer, failed).await?;
         if answer.error.is_empty() {
@@ -358,18 +358,18 @@ impl Inner {
         Err(Error::Agent(answer.error))
     }
 
-    /// Queues a request. `expect` is called with its number and says whether the connection lives.
+    /// Queues a request. `expect` is called with its number and returns whether the connection is open.
     ///
-    /// Between the two there is no await: whoever gives up waiting leaves nothing half done.
+    /// Cancel-safe: there is no await between the two.
     async fn send(
         &self,
         request: &Request,
         expect: impl FnOnce(u64) -> bool,
     ) -> Result<(u64, oneshot::Receiver<Error>), Error> {
-        let permit = self.outgoing.reserve().await.map_err(|_| self.table.end_of_all())?;
+        let permit = self.outgoing.reserve().await.map_err(|_| self.table.close_error())?;
         let seq = self.next_seq();
         if !expect(seq) {
-            return Err(self.table.end_of_all());
+            return Err(self.table.close_error());
         }
         let mut bytes = Vec::new();
         request.encode(seq, &mut bytes);
@@ -378,8 +378,7 @@ impl Inner {
         Ok((seq, failed))
     }
 
-    /// Stops a subscription that nobody listens to, if there is room for the request now; if not,
-    /// its records go nowhere.
+    /// Stops a dropped subscription if the write queue has room; otherwise its records are discarded.
     pub(crate) fn stop_unattended(&self, of: u64) {
         let seq = self.next_seq();
         let mut bytes = Vec::new();
@@ -391,13 +390,13 @@ impl Inner {
         }
     }
 
-    /// Waits for the answer, or for what kept the request from being written.
+    /// Waits for the response, or for a write error.
     async fn wait(
         &self,
         answer: oneshot::Receiver<Answer>,
         mut failed: oneshot::Receiver<Error>,
     ) -> Result<Answer, Error> {
-        answer.await.map_err(|_| failed.try_recv().unwrap_or_else(|_| self.table.end_of_all()))
+        answer.await.map_err(|_| failed.try_recv().unwrap_or_else(|_| self.table.close_error()))
     }
 
     fn next_seq(&self) -> u64 {

@@ -1,4 +1,4 @@
-//! One connection: a task that writes what it is given and delivers what arrives.
+//! The task of one connection: it writes requests and dispatches responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,12 @@ use crate::error::Error;
 use crate::pending::{Next, Table};
 use crate::protocol::{Malformed, Message, ObjectBuffer, ResponseHeader};
 
-/// Bytes asked of the socket at a time.
+/// Bytes per read.
 const READ_BYTES: usize = 64 << 10;
 
-/// A request on its way out.
 pub(crate) struct Outgoing {
     pub(crate) bytes: Vec<u8>,
-    /// Told when it could not be written; dropped once it is.
+    /// Receives a write error; dropped after a successful write.
     pub(crate) failure: Option<oneshot::Sender<Error>>,
 }
 
@@ -29,25 +28,25 @@ pub(crate) async fn drive(
     outgoing: mpsc::Receiver<Outgoing>,
     table: Arc<Table>,
     object_bytes_max: usize,
-    write_patience: Duration,
+    write_timeout: Duration,
 ) {
     let read = async {
-        // Before the other half ends, so that nobody learns of the end without its cause.
+        // Before the other half ends, so that no caller sees the end without its cause.
         table.close(read_objects(read, &table, object_bytes_max).await.err());
     };
     tokio::select! {
         () = read => {}
-        () = write_requests(write, outgoing, write_patience) => table.close(None),
+        () = write_requests(write, outgoing, write_timeout) => table.close(None),
     }
 }
 
 async fn write_requests(
     mut socket: impl AsyncWrite + Unpin,
     mut outgoing: mpsc::Receiver<Outgoing>,
-    patience: Duration,
+    write_timeout: Duration,
 ) {
     while let Some(Outgoing { bytes, failure }) = outgoing.recv().await {
-        let error = match timeout(patience, socket.write_all(&bytes)).await {
+        let error = match timeout(write_timeout, socket.write_all(&bytes)).await {
             Ok(Ok(())) => continue,
             Ok(Err(error)) => Error::Write(error),
             Err(_) => Error::WriteTimedOut,
@@ -59,7 +58,7 @@ async fn write_requests(
     }
 }
 
-/// Reads until the connection ends, or what comes cannot be understood.
+/// Reads until the connection closes or the input is malformed.
 async fn read_objects(
     mut socket: impl AsyncRead + Unpin,
     table: &Table,

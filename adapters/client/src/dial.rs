@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::error::DialError;
 
-/// What arrives of a connection, and what is sent on it.
+/// The read and write halves of a connection.
 pub(crate) type Halves = (Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>);
 
 /// The socket file that an agent's address names, if it names one: `unix:///run/tidings.sock` or the path alone.
@@ -33,22 +33,21 @@ pub fn socket_path(addr: &str) -> Option<&Path> {
     path.starts_with('/').then(|| Path::new(path.strip_prefix("//").unwrap_or(path)))
 }
 
-/// Connects to an agent.
-pub(crate) async fn dial(addr: &str, patience: Duration) -> Result<Halves, DialError> {
+pub(crate) async fn dial(addr: &str, time_limit: Duration) -> Result<Halves, DialError> {
     if let Some(path) = socket_path(addr) {
-        return dial_unix(path, patience).await;
+        return dial_unix(path, time_limit).await;
     }
-    let (read, write) = dial_tcp(addr, patience).await?.into_split();
+    let (read, write) = dial_tcp(addr, time_limit).await?.into_split();
     Ok((Box::new(read), Box::new(write)))
 }
 
 #[cfg(unix)]
-async fn dial_unix(path: &Path, patience: Duration) -> Result<Halves, DialError> {
+async fn dial_unix(path: &Path, time_limit: Duration) -> Result<Halves, DialError> {
     let failed = |problem| DialError::Unix { path: path.to_owned(), problem };
     if !path.is_absolute() {
         return Err(failed("the path of a socket begins with a slash: unix:///run/tidings.sock".to_owned()));
     }
-    let connected = timeout(patience, tokio::net::UnixStream::connect(path)).await;
+    let connected = timeout(time_limit, tokio::net::UnixStream::connect(path)).await;
     let stream = connected.map_err(|_| failed("i/o timeout".to_owned()))?;
     let (read, write) = stream.map_err(|error| failed(problem(&error)))?.into_split();
     Ok((Box::new(read), Box::new(write)))
@@ -60,22 +59,22 @@ async fn dial_unix(path: &Path, _: Duration) -> Result<Halves, DialError> {
 }
 
 /// Connects to the first address of `addr` that answers.
-async fn dial_tcp(addr: &str, patience: Duration) -> Result<TcpStream, DialError> {
+async fn dial_tcp(addr: &str, time_limit: Duration) -> Result<TcpStream, DialError> {
     let (host, port) = split(addr)?;
     // Go takes an empty host for this machine, and names it as it was given.
     if host.is_empty() {
         let local = SocketAddr::from(([127, 0, 0, 1], port));
-        return connect(local, addr.to_owned(), patience).await;
+        return connect(local, addr.to_owned(), time_limit).await;
     }
     let lookup = || DialError::Lookup { host: host.to_owned() };
     if is_numeric(host) && host.parse::<IpAddr>().is_err() {
         return Err(lookup());
     }
-    let resolved = timeout(patience, lookup_host((host, port))).await;
+    let resolved = timeout(time_limit, lookup_host((host, port))).await;
     let addrs = resolved.map_err(|_| lookup())?.map_err(|_| lookup())?;
     let mut failure = lookup();
     for addr in addrs {
-        match connect(addr, addr.to_string(), patience).await {
+        match connect(addr, addr.to_string(), time_limit).await {
             Ok(stream) => return Ok(stream),
             Err(error) => failure = error,
         }
@@ -83,8 +82,8 @@ async fn dial_tcp(addr: &str, patience: Duration) -> Result<TcpStream, DialError
     Err(failure)
 }
 
-async fn connect(addr: SocketAddr, name: String, patience: Duration) -> Result<TcpStream, DialError> {
-    let problem = match timeout(patience, TcpStream::connect(addr)).await {
+async fn connect(addr: SocketAddr, name: String, time_limit: Duration) -> Result<TcpStream, DialError> {
+    let problem = match timeout(time_limit, TcpStream::connect(addr)).await {
         Ok(Ok(stream)) => {
             // Requests are small and wait for their answers.
             let _ = stream.set_nodelay(true);
@@ -96,7 +95,7 @@ async fn connect(addr: SocketAddr, name: String, patience: Duration) -> Result<T
     Err(DialError::Connect { addr: name, problem })
 }
 
-/// Go's words for what the system said.
+/// Go's text for an OS error.
 fn problem(error: &io::Error) -> String {
     use io::ErrorKind;
     let words = match error.kind() {
@@ -114,7 +113,7 @@ fn problem(error: &io::Error) -> String {
     format!("connect: {words}")
 }
 
-/// Splits `host:port`; brackets around an IPv6 address are taken away.
+/// Splits `host:port`; brackets around an IPv6 address are removed.
 fn split(addr: &str) -> Result<(&str, u16), DialError> {
     if addr.is_empty() {
         return Err(DialError::MissingAddress);
@@ -142,7 +141,7 @@ mod tests {
     use super::{socket_path, split};
 
     #[test]
-    fn a_socket_file_is_told_from_a_host() {
+    fn a_socket_file_is_distinguished_from_a_host() {
         for (addr, expected) in [
             ("unix:///run/t.sock", Some("/run/t.sock")),
             ("unix:/run/t.sock", Some("/run/t.sock")),

@@ -1,4 +1,4 @@
-//! What a client may meet.
+//! Errors of the RPC client.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,13 +12,13 @@ pub enum Error {
     /// The agent could not be reached.
     #[error(transparent)]
     Dial(#[from] DialError),
-    /// The agent refused the request; the connection is as it was.
+    /// The agent refused the request; the connection stays usable.
     #[error("{0}")]
     Agent(String),
-    /// The agent refused a key command, and said what each node answered.
+    /// A key command failed; the report has each node's response.
     #[error("{error}")]
     Keys {
-        /// What went wrong altogether.
+        /// The overall error.
         error: String,
         /// The answers.
         report: crate::protocol::KeyResponse,
@@ -26,17 +26,18 @@ pub enum Error {
     /// The connection has ended.
     #[error("client closed")]
     Closed,
-    /// What the agent sent is no RPC, or larger than
-    /// [`Limits::object_bytes_max`](crate::Limits::object_bytes_max); the connection is given up.
+    /// The agent's data is malformed, or larger than [`Limits::object_bytes_max`](crate::Limits::object_bytes_max); the
+    /// connection is closed.
     #[error("client closed: what the agent sent cannot be read: {0}")]
     Garbled(Malformed),
-    /// The agent answered with something else than what was asked for; only this request is lost.
+    /// The response has an unexpected type; only this request fails.
     #[error("the agent's answer could not be decoded: {0}")]
     Answer(#[from] Malformed),
-    /// The agent took the connection, but did not say who it is in [`Limits::connect`](crate::Limits::connect).
+    /// The agent accepted the connection, but did not complete the handshake within
+    /// [`Limits::connect`](crate::Limits::connect).
     #[error("the agent does not answer: i/o timeout")]
     Silent,
-    /// The agent did not take a request in [`Limits::write`](crate::Limits::write); the connection is given up.
+    /// A request was not written within [`Limits::write`](crate::Limits::write); the connection is closed.
     #[error("write tcp: i/o timeout")]
     WriteTimedOut,
     /// The request could not be written.
@@ -70,15 +71,15 @@ pub enum DialError {
     Unix {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         problem: String,
     },
     /// The connection was not made.
     #[error("dial tcp {addr}: {problem}")]
     Connect {
-        /// Where to.
+        /// The address.
         addr: String,
-        /// What the system said.
+        /// The OS error.
         problem: String,
     },
 }

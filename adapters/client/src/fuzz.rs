@@ -1,8 +1,7 @@
-//! What fuzz targets do with the bytes they are given, and plain tests with bytes kept from earlier:
-//! nothing panics, nothing is held beyond its bound, and what was understood once is written and
-//! understood the same way again.
+//! Fuzz targets, which plain tests also run on a corpus: no panics, bounded memory, and decoded messages survive a round
+//! trip.
 //!
-//! Outside of the promises about versions: for this project's own `fuzz/` and tests.
+//! Not a stable API: only for this project's `fuzz/` and tests.
 
 use std::fmt::Debug;
 
@@ -16,8 +15,7 @@ use crate::protocol::{
 /// Bytes of an object at most, small enough for a fuzzer to reach.
 const OBJECT_BYTES_MAX: usize = 2 << 10;
 
-/// What a client sends, in slices as long as the first byte says: headers, bodies where their
-/// command has one.
+/// Decodes request headers and bodies. The first byte sets the chunk size.
 pub fn requests(bytes: &[u8]) {
     let mut awaiting = None;
     for object in objects(bytes) {
@@ -37,13 +35,13 @@ fn body(command: Command, object: &[u8]) {
     request.encode(1, &mut encoded);
     let mut buffer = ObjectBuffer::new(2 * encoded.len());
     buffer.extend(&encoded);
-    let header = buffer.next_object().expect("a whole request").expect("its header");
+    let header = buffer.next_object().expect("a complete request").expect("its header");
     assert_eq!(RequestHeader::decode(&header).map(|it| it.command).as_deref(), Ok(command.as_str()));
-    let object = buffer.next_object().expect("a whole request").expect("its body");
+    let object = buffer.next_object().expect("a complete request").expect("its body");
     assert_eq!(same(&command.decode_request(&object)), same(&Ok::<_, Malformed>(request)));
 }
 
-/// What an agent sends, in slices as long as the first byte says: headers, and bodies of any kind.
+/// Decodes response headers and bodies of all types. The first byte sets the chunk size.
 pub fn responses(bytes: &[u8]) {
     for object in objects(bytes) {
         let _ = again::<ResponseHeader>(&object);
@@ -60,13 +58,13 @@ pub fn responses(bytes: &[u8]) {
     }
 }
 
-/// The objects in what arrives: the same in slices and in one piece.
+/// Splits the input into objects, and checks that chunking does not change them.
 fn objects(bytes: &[u8]) -> Vec<Bytes> {
     let Some((&len, bytes)) = bytes.split_first() else { return Vec::new() };
-    let whole = cut(&[bytes]);
+    let unsliced = cut(&[bytes]);
     let slices: Vec<&[u8]> = bytes.chunks(usize::from(len % 32) + 1).collect();
-    assert_eq!(cut(&slices), whole, "slices made other objects");
-    whole
+    assert_eq!(cut(&slices), unsliced, "slices made other objects");
+    unsliced
 }
 
 fn cut(pieces: &[&[u8]]) -> Vec<Bytes> {
@@ -87,7 +85,7 @@ fn cut(pieces: &[&[u8]]) -> Vec<Bytes> {
     objects
 }
 
-/// Decodes an object, and again what it is encoded to.
+/// Decodes an object, and checks its round trip.
 fn again<M: Message + Debug>(object: &[u8]) -> Result<M, Malformed> {
     let message = M::decode(object)?;
     let mut encoded = Vec::new();

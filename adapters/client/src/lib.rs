@@ -1,4 +1,4 @@
-//! Speaks to a running agent, Tidings' own or Serf's, over the port or socket file of its RPC.
+//! A client for the RPC of a Tidings or Serf agent, over TCP or a Unix socket.
 //!
 //! * [`protocol`]: the messages, encoded and decoded in both directions. It does no I/O, and the
 //!   agent's server uses it as well.
@@ -36,7 +36,7 @@ pub use dial::socket_path;
 pub use error::{DialError, Error};
 pub use subscription::Subscription;
 
-/// The README's code is tried with the tests.
+/// Runs the README's code as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct ReadMe;

@@ -1,4 +1,4 @@
-//! What a connection still waits for, by sequence number.
+//! The pending requests of a connection, by sequence number.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,7 +21,7 @@ pub(crate) struct Answer {
 pub(crate) struct Tally {
     /// Records that found the queue full.
     pub(crate) missed: AtomicU64,
-    /// The agent, or we, ended it in order.
+    /// Either side ended it cleanly.
     pub(crate) ended: AtomicBool,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Tally {
 pub(crate) struct Feed {
     pub(crate) records: mpsc::Sender<Bytes>,
     pub(crate) tally: Arc<Tally>,
-    /// The record that ends it is a query's; streams end when they are stopped.
+    /// A query ends with a final record; a stream ends when it is stopped.
     pub(crate) is_query: bool,
 }
 
@@ -47,7 +47,7 @@ impl Feed {
     }
 }
 
-/// Whether a query's time is over. A record that cannot be understood is left to the receiver.
+/// Whether this is a query's final record. A malformed one is left to the receiver.
 fn is_done(record: &[u8]) -> bool {
     QueryRecord::decode(record).is_ok_and(|record| record.kind == QueryRecordKind::Done)
 }
@@ -59,19 +59,19 @@ enum PendingReply {
     Start { to: oneshot::Sender<Answer>, feed: Feed },
     /// For records.
     Records(Feed),
-    /// For the answer to a stop nobody waits for; it ends this subscription.
+    /// For the answer to the stop of this dropped subscription.
     Stop { of: u64 },
 }
 
 /// Stopped subscriptions whose number is remembered.
 const STOPPED_MAX: usize = 64;
 
-/// What is waited for. Everything is let go when the connection ends.
+/// The pending requests. All fail when the connection closes.
 pub(crate) struct Table(Mutex<State>);
 
 enum State {
     Open(Open),
-    /// With what could not be understood, if that is why.
+    /// With the decoding error, if that was the cause.
     Ended(Option<Malformed>),
 }
 
@@ -117,20 +117,19 @@ impl Table {
         self.insert(seq, PendingReply::Start { to, feed })
     }
 
-    /// Expects the answer to a stop that nobody waits for. False when the connection has ended.
+    /// Expects the answer to the stop of a dropped subscription. False when the connection has ended.
     pub(crate) fn expect_stop(&self, seq: u64, of: u64) -> bool {
         self.insert(seq, PendingReply::Stop { of })
     }
 
-    /// Ends a subscription in order.
+    /// Ends a subscription cleanly.
     pub(crate) fn end(&self, seq: u64) {
         if let State::Open(open) = &mut *self.lock() {
             open.end(seq);
         }
     }
 
-    /// Lets everything go: whoever waits learns that the connection has ended, and of what could not
-    /// be understood. What is told first stays.
+    /// Fails all pending requests. The first cause is kept.
     pub(crate) fn close(&self, cause: Option<Malformed>) {
         let mut state = self.lock();
         if let State::Open(_) = *state {
@@ -138,8 +137,8 @@ impl Table {
         }
     }
 
-    /// Why nothing comes any more.
-    pub(crate) fn end_of_all(&self) -> Error {
+    /// The error for requests on a closed connection.
+    pub(crate) fn close_error(&self) -> Error {
         match *self.lock() {
             State::Ended(Some(cause)) => Error::Garbled(cause),
             _ => Error::Closed,
@@ -149,7 +148,7 @@ impl Table {
     /// Takes a header in, and delivers it if nothing follows.
     ///
     /// # Errors
-    /// If nobody waits for it and what follows is therefore unknown.
+    /// The header matches no request, so the type of the next object is unknown.
     pub(crate) fn on_header(&self, header: ResponseHeader) -> Result<Next, Malformed> {
         let ResponseHeader { error, seq } = header;
         let mut state = self.lock();
@@ -160,8 +159,8 @@ impl Table {
             }
             Some(PendingReply::Records(_)) if error.is_empty() => return Ok(Next::Body(seq, error)),
             Some(_) => {}
-            // An agent that wants authentication takes the body for a second request of the same
-            // number and refuses that as well (`adapters/agent/docs/rpc.md#errors`).
+            // An agent that requires authentication takes the body for a second request of the same number and refuses
+            // that as well (`adapters/agent/docs/rpc.md#errors`).
             None if !error.is_empty() => return Ok(Next::Header),
             None if open.stopped.contains(&seq) => return Ok(Next::Body(seq, error)),
             None => return Err(Malformed::Type),

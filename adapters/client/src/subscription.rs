@@ -14,9 +14,8 @@ use crate::protocol::{Message, Request, Stop};
 
 /// Records of one stream, monitor or query, in the order they came.
 ///
-/// The agent's side is never held up: records that find the queue full are dropped and counted
-/// ([`missed`](Self::missed)). Dropping a subscription tells the agent to stop, as far as it has
-/// something to stop.
+/// The agent's side is never blocked: records that find the queue full are dropped and counted
+/// ([`missed`](Self::missed)). Dropping a stream or monitor stops it at the agent.
 #[derive(Debug)]
 pub struct Subscription<M> {
     records: mpsc::Receiver<Bytes>,
@@ -44,8 +43,7 @@ impl<M: Message> Subscription<M> {
         self.must_stop = false;
     }
 
-    /// The next record; `None` once a query's time is over. It can be dropped and called again
-    /// without losing a record.
+    /// The next record; `None` once a query has ended. Cancel-safe.
     ///
     /// # Errors
     /// [`Error::Closed`] when the connection has ended before, [`Error::Answer`] for a record that
@@ -54,11 +52,11 @@ impl<M: Message> Subscription<M> {
         match self.records.recv().await {
             Some(record) => Ok(Some(M::decode(&record)?)),
             None if self.tally.ended.load(Ordering::Acquire) => Ok(None),
-            None => Err(self.client.table.end_of_all()),
+            None => Err(self.client.table.close_error()),
         }
     }
 
-    /// Records dropped so far because nobody took them in time.
+    /// Records dropped so far because the queue was full.
     #[must_use]
     pub fn missed(&self) -> u64 {
         self.tally.missed.load(Ordering::Relaxed)
@@ -71,7 +69,7 @@ impl<M: Message> Subscription<M> {
     /// [`Error::Closed`] when the connection has ended.
     pub async fn stop(mut self) -> Result<(), Error> {
         if self.must_stop {
-            // Given up while this waits, it is stopped by being dropped.
+            // If this is cancelled, `drop` sends the stop.
             self.client.request(&Request::Stop(Stop { stop: self.seq })).await?;
             self.client.table.end(self.seq);
             self.must_stop = false;

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
-/// The longest that a Consul server without a leader took to say so (`no-leader-session` among the recordings).
+/// The longest that a Consul server without a leader took to report that (`no-leader-session` among the recordings).
 const LATE: Duration = Duration::from_millis(7330);
 
 /// An agent that gives this answer to everything, so much later. Returns its address.

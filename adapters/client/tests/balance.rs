@@ -1,4 +1,4 @@
-//! Spreading work over instances, and going round those that fail, in virtual time.
+//! Load balancing and outlier ejection, in virtual time.
 #![cfg(feature = "discovery")]
 
 use std::time::Duration;
@@ -23,21 +23,21 @@ async fn instances(ids: &[&str]) -> (Discovery, Vec<ServiceHandle>) {
     (discovery, registered)
 }
 
-/// Whom the next picks meet, in order of their names.
+/// The IDs of the next picks, sorted.
 fn next(picker: &Picker, picks: usize) -> String {
     let mut ids: Vec<String> = (0..picks).map(|_| picker.pick().unwrap().0.id.clone()).collect();
     ids.sort();
     ids.concat()
 }
 
-/// Reports that an instance has failed, as soon as it is its turn.
+/// Reports that an instance has failed, as soon as it is picked.
 fn fail(picker: &Picker, id: &str) {
     let (_, report) = (0..10).filter_map(|_| picker.pick()).find(|(it, _)| it.id == id).unwrap();
     report.failed();
 }
 
 #[tokio::test(start_paused = true)]
-async fn instances_take_turns_and_rest_after_failures() {
+async fn instances_rotate_and_are_ejected_after_failures() {
     let (discovery, _registered) = instances(&["a", "b", "c"]).await;
     let mut watch = discovery.watch("web");
     let picker = watch.picker();
@@ -56,7 +56,7 @@ async fn instances_take_turns_and_rest_after_failures() {
     report.succeeded();
     report.failed();
     sleep(secs(1.01)).await;
-    assert_eq!(next(&picker, 3), "abc", "what worked begins anew");
+    assert_eq!(next(&picker, 3), "abc", "a success resets the ejection time");
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,7 +70,7 @@ async fn half_of_all_are_used_whatever_is_reported() {
         report.failed();
         sleep(secs(0.1)).await;
     }
-    // Those that have rested longest are tried first.
+    // Those that were ejected longest are tried first.
     assert_eq!(next(&picker, 4), "aabb");
     let (discovery, _registered) = instances(&["a"]).await;
     let mut watch = discovery.watch("web");
@@ -89,8 +89,8 @@ mod tower {
 
     use super::*;
 
-    /// What a balancer is told within a tenth of a second.
-    async fn told<F>(endpoints: &mut Endpoints<F>) -> (String, Vec<Report>)
+    /// The changes that a balancer gets within a tenth of a second.
+    async fn drain<F>(endpoints: &mut Endpoints<F>) -> (String, Vec<Report>)
     where
         F: FnMut(&std::sync::Arc<Instance>, Report) -> Report + Unpin,
     {
@@ -110,34 +110,34 @@ mod tower {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_balancer_hears_of_what_it_can_use() {
+    async fn a_balancer_gets_the_usable_instances() {
         let store = Memory::new();
         let discovery = Discovery::with_store(store.clone());
         let web = |host: &str| Registration::new("web", 80).host(host).id("a");
         let mut endpoints = discovery.watch("web").endpoints(|_, report| report);
-        assert_eq!(told(&mut endpoints).await.0, "");
+        assert_eq!(drain(&mut endpoints).await.0, "");
         let a = discovery.register(web("h1")).unwrap();
         let _b = discovery.register(web("h2").id("b")).unwrap();
-        let (words, reports) = told(&mut endpoints).await;
+        let (words, reports) = drain(&mut endpoints).await;
         assert_eq!(words, "+a@h1:80 +b@h2:80");
         a.replace(web("h1").attribute("version", "2")).unwrap();
-        assert_eq!(told(&mut endpoints).await.0, "", "it is at the same place");
+        assert_eq!(drain(&mut endpoints).await.0, "", "it has the same address");
         a.replace(web("h3")).unwrap();
-        assert_eq!(told(&mut endpoints).await.0, "+a@h3:80 -a@h1:80");
+        assert_eq!(drain(&mut endpoints).await.0, "+a@h3:80 -a@h1:80");
         reports[1].failed();
-        assert_eq!(told(&mut endpoints).await.0, "-b@h2:80");
+        assert_eq!(drain(&mut endpoints).await.0, "-b@h2:80");
         sleep(secs(1.0)).await;
-        assert_eq!(told(&mut endpoints).await.0, "+b@h2:80");
+        assert_eq!(drain(&mut endpoints).await.0, "+b@h2:80");
         // Whatever happens to the store, the balancer goes on with what it has.
         for trouble in [Memory::cut, Memory::hang, |store: &Memory| store.refuse("no")] {
             trouble(&store);
             sleep(secs(600.0)).await;
-            assert_eq!(told(&mut endpoints).await.0, "");
+            assert_eq!(drain(&mut endpoints).await.0, "");
             store.heal();
             sleep(secs(60.0)).await;
-            assert_eq!(told(&mut endpoints).await.0, "");
+            assert_eq!(drain(&mut endpoints).await.0, "");
         }
         drop(a);
-        assert_eq!(told(&mut endpoints).await.0, "-a@h3:80");
+        assert_eq!(drain(&mut endpoints).await.0, "-a@h3:80");
     }
 }

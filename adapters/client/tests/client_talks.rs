@@ -1,4 +1,4 @@
-//! The client against agents that say what real ones were recorded saying, and worse.
+//! The client against mock agents that replay recordings, or misbehave.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn request(request: Request, seq: u64) -> Step {
 }
 
 #[tokio::test]
-async fn plain_commands_say_and_understand_what_the_reference_does() {
+async fn plain_commands_match_the_recordings_of_serf() {
     for version in VERSIONS {
         with_recording(version, "cli-event", None, async |client| {
             let event = Event { name: "deploy".into(), payload: "v3".into(), coalesce: true };
@@ -68,7 +68,7 @@ async fn plain_commands_say_and_understand_what_the_reference_does() {
 }
 
 #[tokio::test]
-async fn a_failed_join_tells_the_error_and_leaves_the_connection_usable() {
+async fn a_failed_join_returns_the_error_and_leaves_the_connection_usable() {
     for version in VERSIONS {
         let steps = recorded(version, "cli-join-fail");
         let Step::Expect(bytes) = &steps[2] else { panic!("the talk has another form") };
@@ -146,7 +146,7 @@ async fn key_commands_report_each_node_when_they_fail() {
 }
 
 #[tokio::test]
-async fn a_wrong_key_is_told_when_connecting_and_a_missing_one_by_each_command() {
+async fn a_wrong_key_fails_the_connect_and_a_missing_one_each_command() {
     for version in VERSIONS {
         let (addr, played) = agent(recorded(version, "cli-auth-wrong")).await;
         let error = Client::connect(&addr, Some("nope")).await.unwrap_err();
@@ -167,7 +167,7 @@ async fn a_wrong_key_is_told_when_connecting_and_a_missing_one_by_each_command()
 }
 
 #[tokio::test]
-async fn an_agent_that_is_not_there_is_told_in_the_words_of_go() {
+async fn a_missing_agent_is_reported_in_the_words_of_go() {
     let error = Client::connect("127.0.0.99:1", None).await.unwrap_err();
     assert_eq!(error.to_string(), "dial tcp 127.0.0.99:1: connect: connection refused");
     let error = Client::connect("nonsense", None).await.unwrap_err();
@@ -187,14 +187,14 @@ async fn whatever_cannot_be_understood_closes_the_connection() {
         (huge, format!("{wrong}it is larger than its limit")),
         (cut, ended.to_owned()),
     ];
-    for (garbage, told) in cases {
+    for (garbage, reported) in cases {
         let mut steps = handshake();
         // The last one is incomplete for ever: only the agent's end ends it.
         steps.extend([request(Request::Members, 2), Step::Send(garbage), Step::End]);
         let (addr, _played) = agent(steps).await;
         let client = Client::connect(&addr, None).await.unwrap();
-        assert_eq!(client.members().await.unwrap_err().to_string(), told);
-        assert_eq!(client.stats().await.unwrap_err().to_string(), told);
+        assert_eq!(client.members().await.unwrap_err().to_string(), reported);
+        assert_eq!(client.stats().await.unwrap_err().to_string(), reported);
     }
 }
 
@@ -223,7 +223,7 @@ fn stream_of_everything() -> Step {
 }
 
 #[tokio::test]
-async fn a_listener_that_does_not_take_its_records_loses_them_and_holds_up_nobody() {
+async fn a_slow_subscriber_loses_records_and_blocks_nothing() {
     let mut steps = handshake();
     let records: Vec<u8> = (0..10).flat_map(user).collect();
     steps.extend([stream_of_everything(), Step::Send([header("", 2), records].concat())]);
@@ -281,24 +281,24 @@ async fn listeners_learn_that_the_connection_has_ended() {
 #[tokio::test]
 async fn clones_share_the_connection_and_each_gets_its_own_answer() {
     let mut steps = handshake();
-    let ask = |seq| {
+    let send = |seq| {
         let get = tidings_client::protocol::GetCoordinate { node: "n".into() };
         request(Request::GetCoordinate(get), seq)
     };
     let answer = |seq| Step::Send([header("", seq), b"\x81\xa2Ok\xc3".to_vec()].concat());
-    steps.extend((2..=9).flat_map(|seq| [ask(seq)]));
+    steps.extend((2..=9).flat_map(|seq| [send(seq)]));
     // The order of the answers is the agent's affair.
     steps.extend((2..=9).rev().map(answer));
     let (addr, played) = agent(steps).await;
     let client = Client::connect(&addr, None).await.unwrap();
-    let asked: Vec<_> = (0..8)
+    let sent: Vec<_> = (0..8)
         .map(|_| {
             let client = client.clone();
             tokio::spawn(async move { client.coordinate("n").await.unwrap().is_some() })
         })
         .collect();
-    for asked in asked {
-        assert!(asked.await.unwrap());
+    for sent in sent {
+        assert!(sent.await.unwrap());
     }
     drop(client);
     played.await.unwrap();
@@ -340,7 +340,7 @@ async fn a_stream_that_was_stopped_in_vain_is_stopped_when_dropped() {
 
 #[tokio::test]
 async fn an_agent_that_is_stopped_is_not_waited_for() {
-    // The system takes the connection; nobody reads.
+    // The OS accepts the connection; nothing reads from it.
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let mut limits = Limits::default();

@@ -19,11 +19,11 @@ fn web(id: &str) -> Registration {
     Registration::new("web", 80).host("h").id(id)
 }
 
-/// What a watch has to tell now, in a line.
-async fn told(watch: &mut Watch) -> String {
-    let mut told = Vec::new();
+/// The pending events of a watch, in one line.
+async fn drain(watch: &mut Watch) -> String {
+    let mut drain = Vec::new();
     while let Ok(event) = tokio::time::timeout(secs(1), watch.next()).await {
-        told.push(match event {
+        drain.push(match event {
             Some(Ok(Event::Up(instance))) => format!("+{}", instance.id),
             Some(Ok(Event::Down(instance))) => format!("-{}", instance.id),
             Some(Ok(Event::Current)) => "current".to_owned(),
@@ -31,12 +31,12 @@ async fn told(watch: &mut Watch) -> String {
             Some(Ok(other)) => format!("{other:?}"),
             Some(Err(error)) => format!("{error}"),
             None => {
-                told.push("end".to_owned());
+                drain.push("end".to_owned());
                 break;
             }
         });
     }
-    told.join(" ")
+    drain.join(" ")
 }
 
 #[tokio::test(start_paused = true)]
@@ -44,24 +44,24 @@ async fn a_service_is_there_for_as_long_as_it_is_kept() {
     let store = Memory::new();
     let discovery = Discovery::with_store(store.clone());
     let mut watch = discovery.watch("web");
-    assert_eq!(told(&mut watch).await, "current");
+    assert_eq!(drain(&mut watch).await, "current");
     let (a, b) = (discovery.register(web("a")).unwrap(), discovery.register(web("b")).unwrap());
     a.accepted().await.unwrap();
-    assert_eq!(told(&mut watch).await, "+a +b");
+    assert_eq!(drain(&mut watch).await, "+a +b");
     sleep(secs(600)).await;
-    assert_eq!(told(&mut watch).await, "");
+    assert_eq!(drain(&mut watch).await, "");
     a.replace(web("a").attribute("version", "2")).unwrap();
-    assert_eq!(told(&mut watch).await, "+a");
+    assert_eq!(drain(&mut watch).await, "+a");
     assert_eq!(watch.view().select(&[("version", "2")]).available().len(), 1);
     a.leave().await.unwrap();
-    assert_eq!(told(&mut watch).await, "-a");
+    assert_eq!(drain(&mut watch).await, "-a");
     drop(b);
-    assert_eq!(told(&mut watch).await, "-b");
+    assert_eq!(drain(&mut watch).await, "-b");
     assert_eq!(watch.view().offline().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_has_gone_is_known_though_nobody_reads_events() {
+async fn removed_instances_are_known_without_reading_events() {
     let discovery = Discovery::with_store(Memory::new());
     let watch = discovery.watch("web");
     let a = discovery.register(web("a").attribute("version", "2")).unwrap();
@@ -120,7 +120,7 @@ async fn an_instance_that_another_agent_knows_now_stays_up() {
     let (list, well, ill) = (Listed::default(), Health::Passing, Health::Critical);
     let discovery = Discovery::with_store(list.clone());
     let mut watch = discovery.watch("web");
-    assert_eq!(told(&mut watch).await, "current");
+    assert_eq!(drain(&mut watch).await, "current");
     for (now, expected) in [
         (&[("a", 80, well)][..], "+web-1"),
         // Its agent has died, and is not forgotten yet.
@@ -132,7 +132,7 @@ async fn an_instance_that_another_agent_knows_now_stays_up() {
         (&[], "-web-1"),
     ] {
         list.0.send_replace(now.to_vec());
-        assert_eq!(told(&mut watch).await, expected, "{now:?}");
+        assert_eq!(drain(&mut watch).await, expected, "{now:?}");
         let known = now.iter().filter(|(_, _, health)| *health == well).count();
         assert_eq!(watch.view().available().len(), known);
         assert_eq!(discovery.list("web").await.unwrap().available().len(), known);
@@ -145,18 +145,18 @@ async fn whatever_happens_to_the_store_a_service_is_back_within_five_seconds() {
     let discovery = Discovery::with_store(store.clone());
     let a = discovery.register(web("a")).unwrap();
     let mut watch = discovery.watch("web");
-    assert_eq!(told(&mut watch).await, "+a current");
-    for (away, silent) in [(20, false), (150, false), (20, true), (150, true)] {
+    assert_eq!(drain(&mut watch).await, "+a current");
+    for (outage, silent) in [(20, false), (150, false), (20, true), (150, true)] {
         if silent {
             store.hang()
         } else {
             store.cut()
         }
-        sleep(secs(away)).await;
+        sleep(secs(outage)).await;
         assert!(matches!(*a.link().borrow(), RegistrationStatus::Gone(_)), "{:?}", a.link().borrow());
-        // A store that says nothing is given up after 75 s.
-        let is_noticed = !silent || away > 75;
-        assert_eq!(told(&mut watch).await, if is_noticed { "stale" } else { "" });
+        // A read from a silent store times out after 75 s.
+        let is_noticed = !silent || outage > 75;
+        assert_eq!(drain(&mut watch).await, if is_noticed { "stale" } else { "" });
         assert_eq!(watch.view().available().len(), 1, "the view is kept");
         store.forget();
         store.heal();
@@ -164,31 +164,31 @@ async fn whatever_happens_to_the_store_a_service_is_back_within_five_seconds() {
         while discovery.list("web").await.unwrap().available().is_empty() {
             sleep(Duration::from_millis(10)).await;
         }
-        assert!(healed.elapsed() <= secs(5), "{:?} after {away} s", healed.elapsed());
+        assert!(healed.elapsed() <= secs(5), "{:?} after {outage} s", healed.elapsed());
         sleep(secs(100)).await;
         assert!(matches!(*a.link().borrow(), RegistrationStatus::Up));
         // For others nothing has happened.
-        assert_eq!(told(&mut watch).await, if is_noticed { "current" } else { "" });
+        assert_eq!(drain(&mut watch).await, if is_noticed { "current" } else { "" });
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_told_and_tried_again() {
+async fn a_refusal_is_reported_and_retried() {
     let store = Memory::new();
     store.refuse("permission denied");
     let discovery = Discovery::with_store(store.clone());
     let a = discovery.register(web("a")).unwrap();
     assert_eq!(a.accepted().await.unwrap_err().to_string(), "memory:// refuses: permission denied");
     let mut watch = discovery.watch("web");
-    assert_eq!(told(&mut watch).await, "memory:// refuses: permission denied end");
+    assert_eq!(drain(&mut watch).await, "memory:// refuses: permission denied end");
     store.heal();
     sleep(secs(31)).await;
     a.accepted().await.unwrap();
-    assert_eq!(told(&mut discovery.watch("web")).await, "+a current");
+    assert_eq!(drain(&mut discovery.watch("web")).await, "+a current");
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_instances_gets_them_or_the_reason() {
+async fn waiting_for_instances_returns_them_or_the_reason() {
     let discovery = Discovery::with_store(Memory::new());
     let mut watch = discovery.watch("web");
     let error = watch.wait_for_instances(1, secs(10)).await.unwrap_err();

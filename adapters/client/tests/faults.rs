@@ -1,5 +1,5 @@
-//! Programs whose ways to the store fail one by one, at random, in virtual time: there are never two leaders that are
-//! sure, tokens grow, and every service is back within five seconds.
+//! Random faults of each program's link to the store, in virtual time: there are never two valid leaders, tokens grow,
+//! and every service is back within five seconds.
 #![cfg(feature = "discovery")]
 
 use std::sync::{Arc, Mutex};
@@ -11,10 +11,10 @@ use tidings_client::discovery::{Discovery, Error, Instance, Leadership, Registra
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Runs; the variable `SEEDS` has others.
+/// Number of runs; the variable `SEEDS` overrides it.
 const SEEDS: u64 = 50;
 
-/// A store behind a line of one's own.
+/// A store behind one program's faulty link.
 #[derive(Clone)]
 struct Line {
     store: Memory,
@@ -51,10 +51,10 @@ impl Line {
     }
 
     /// A request goes there, and its answer comes back; either may get lost.
-    fn by<'a, T: Send + 'a>(&'a self, asked: Boxed<'a, T>) -> Boxed<'a, T> {
+    fn by<'a, T: Send + 'a>(&'a self, request: Boxed<'a, T>) -> Boxed<'a, T> {
         Box::pin(async move {
             self.pass().await?;
-            let answer = asked.await;
+            let answer = request.await;
             self.pass().await?;
             answer
         })
@@ -113,10 +113,10 @@ impl Elections for Line {
     }
 }
 
-/// Numbers that look like chance, and are the same for the same seed.
-struct Chance(u64);
+/// A seeded RNG.
+struct SeededRng(u64);
 
-impl Chance {
+impl SeededRng {
     fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -124,7 +124,7 @@ impl Chance {
     }
 }
 
-/// Leads whenever it can, and says who else believes to lead at that moment.
+/// Leads whenever it can, and checks for another valid leader at that moment.
 async fn lead_again_and_again(discovery: Discovery, leaders: Arc<Mutex<Vec<Arc<Leadership>>>>) {
     loop {
         let election = discovery.election("one").ttl(Duration::from_secs(5));
@@ -143,7 +143,7 @@ async fn lead_again_and_again(discovery: Discovery, leaders: Arc<Mutex<Vec<Arc<L
 }
 
 async fn run(seed: u64) -> usize {
-    let (store, mut chance) = (Memory::new(), Chance(seed));
+    let (store, mut chance) = (Memory::new(), SeededRng(seed));
     let lines: Vec<Line> = (0..3).map(|_| Line::new(&store)).collect();
     let programs: Vec<Discovery> = lines.iter().cloned().map(Discovery::with_store).collect();
     let services = programs.iter().enumerate().map(|(n, program)| {
@@ -173,7 +173,7 @@ async fn run(seed: u64) -> usize {
     let view = Discovery::with_store(store).list("web").await.unwrap();
     assert_eq!(view.available().len(), services.len(), "five seconds after all lines are up");
     for candidate in &candidates {
-        // What it has found wrong has ended it.
+        // A failed assertion has ended the task.
         assert!(!candidate.is_finished());
         candidate.abort();
     }

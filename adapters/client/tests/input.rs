@@ -1,4 +1,4 @@
-//! What makes no sense is refused at once, with words that say what would do.
+//! Invalid input is refused at once, with a message that names the valid values.
 #![cfg(feature = "discovery")]
 
 use std::time::Duration;
@@ -38,7 +38,7 @@ async fn registrations_that_no_store_could_keep_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn elections_say_what_is_wrong_with_them() {
+async fn invalid_elections_report_the_reason() {
     let discovery = Discovery::with_store(Memory::new());
     for (election, expected) in [
         (discovery.election(""), "the name of an election is missing"),

@@ -45,7 +45,7 @@ fn apps_and_routers_have_the_names_of_go_and_may_come_as_arrays() {
         b"\x91\x83\xa5Addrs\x91\x82\xa4Addr\xa1a\xa4Node\xa1n\xa8Checksum\xc4\x01c\xa7Service\xa1x"
     );
     assert_eq!(Vec::<Router>::decode(b"\x91\x93\xa1x\x91\x92\xa1n\xa1a\xa1c"), Ok(vec![router]));
-    assert_eq!(Vec::<Router>::decode(b"\xc0"), Ok(Vec::new()), "nobody set it");
+    assert_eq!(Vec::<Router>::decode(b"\xc0"), Ok(Vec::new()), "it is unset");
     assert_eq!(Vec::<Router>::decode(b"\xdc\x00\x03\x80\x80\x80"), Err(Malformed::TooLarge));
 }
 

@@ -230,7 +230,7 @@ fn responses_and_records_are_understood_and_come_out_in_the_same_form() {
 }
 
 #[test]
-fn a_query_ends_with_a_record_that_says_so() {
+fn a_query_ends_with_a_done_record() {
     let all = talks();
     let talk = all.iter().find(|talk| talk.name == "cli-query").unwrap();
     let objects = objects(&talk.bytes("s2c"));

@@ -1,7 +1,6 @@
 //! Connections to a host that may have several addresses, of which some may be silent.
 //!
-//! All are tried side by side, the next one a moment after the one before (RFC 8305), so that the first that answers
-//! counts and not the first in the list.
+//! Attempts run concurrently with staggered starts (RFC 8305), and the first to succeed wins.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -21,7 +20,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// Connects to a `host:port` before the deadline.
 ///
 /// # Errors
-/// Why none of the host's addresses can be reached, in the words of the original.
+/// Why none of the host's addresses can be reached, in the words of Go's dialler.
 pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, String> {
     let Some((host, port)) = address.rsplit_once(':').filter(|(host, _)| !host.ends_with(':')) else {
         return Err(format!("dial tcp: address {address}: missing port in address"));
@@ -43,7 +42,7 @@ pub async fn connect(address: &str, deadline: Instant) -> Result<TcpStream, Stri
     if found.is_empty() {
         return Err(format!("dial tcp: lookup {host}: no such host"));
     }
-    race(in_turns(found), deadline).await
+    race(interleave(found), deadline).await
 }
 
 /// Connects to a socket file.
@@ -64,14 +63,14 @@ pub(crate) async fn connect_unix(path: &str) -> Result<Connection, String> {
 fn unknown(error: &io::Error) -> String {
     let reason = reason(error);
     match reason.rsplit_once(": ") {
-        // A name server that does not answer now says nothing about the name.
-        Some((_, told)) if told.contains("emporary") => told.to_lowercase(),
+        // A temporary resolver failure does not mean that the name is unknown.
+        Some((_, cause)) if cause.contains("emporary") => cause.to_lowercase(),
         _ => "no such host".to_owned(),
     }
 }
 
-/// The addresses of both families in turns, since it is mostly a whole family that is silent.
-fn in_turns(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+/// Interleaves IPv4 and IPv6 addresses, since usually an entire family is unreachable.
+fn interleave(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let first = found.first().is_some_and(SocketAddr::is_ipv6);
     let (one, other): (Vec<_>, Vec<_>) = found.into_iter().partition(|addr| addr.is_ipv6() == first);
     let (mut one, mut other) = (one.into_iter(), other.into_iter());
@@ -85,11 +84,11 @@ fn in_turns(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
     }
 }
 
-/// The first connection that comes about.
+/// Returns the first connection that succeeds.
 async fn race(addrs: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, String> {
-    let patience = deadline.saturating_duration_since(Instant::now());
+    let time_left = deadline.saturating_duration_since(Instant::now());
     // Each has half of the time at least.
-    let head_start = HEAD_START.min(patience / (2 * addrs.len().max(1)) as u32);
+    let head_start = HEAD_START.min(time_left / (2 * addrs.len().max(1)) as u32);
     let mut errors: Vec<(SocketAddr, String)> = Vec::new();
     let mut silent: Vec<SocketAddr> = Vec::new();
     let mut attempts = JoinSet::new();
@@ -152,9 +151,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_answers_is_found_behind_those_who_do_not() {
+    async fn a_live_address_is_found_behind_silent_ones() {
         let (_listener, _waiting, silent) = silent();
-        // Taken, and nobody listens there.
+        // Bound, but not listening.
         let taken = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         taken.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
         let refusing = taken.local_addr().unwrap().as_socket().unwrap();
@@ -181,11 +180,11 @@ mod tests {
     }
 
     #[test]
-    fn families_take_turns() {
+    fn address_families_alternate() {
         let parse = |texts: &[&str]| texts.iter().map(|text| text.parse().unwrap()).collect::<Vec<_>>();
         let found = parse(&["[::1]:1", "[::2]:1", "[::3]:1", "10.0.0.1:1"]);
-        assert_eq!(in_turns(found), parse(&["[::1]:1", "10.0.0.1:1", "[::2]:1", "[::3]:1"]));
-        assert_eq!(in_turns(Vec::new()), []);
+        assert_eq!(interleave(found), parse(&["[::1]:1", "10.0.0.1:1", "[::2]:1", "[::3]:1"]));
+        assert_eq!(interleave(Vec::new()), []);
     }
 
     #[tokio::test]

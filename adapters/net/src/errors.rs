@@ -1,4 +1,4 @@
-//! Errors of files and sockets, in the words that users of the originals know.
+//! Errors of files and sockets, in the words that users of Serf and Consul know.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -13,12 +13,12 @@ pub struct FileError {
     pub operation: &'static str,
     /// The file or directory.
     pub path: PathBuf,
-    /// What the system says.
+    /// The OS error.
     pub source: io::Error,
 }
 
 impl FileError {
-    /// What an operation on a file met.
+    /// The error of an operation on a file.
     pub fn new(operation: &'static str, path: impl Into<PathBuf>, source: io::Error) -> FileError {
         FileError { operation, path: path.into(), source }
     }
@@ -36,8 +36,7 @@ pub fn reason(error: &io::Error) -> String {
     }
 }
 
-/// Why a program was not started. Of a script or a program whose interpreter is missing, systems say that the file itself is
-/// not there.
+/// Why a program did not start. If its interpreter is missing, the OS reports the program itself as not found.
 #[must_use]
 pub fn not_started(program: &Path, error: &io::Error) -> String {
     if error.kind() != io::ErrorKind::NotFound || !program.is_file() {

@@ -1,10 +1,10 @@
-//! gRPC as such: the frames of its messages, and how a call ended.
+//! gRPC's message framing and status trailers.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use http::HeaderMap;
 use prost::Message;
 
-/// Bytes of a message that is taken: all below a prefix may come in one.
+/// Size limit of a received message, which may hold all keys under a prefix.
 const MESSAGE_MAX: usize = 256 << 20;
 /// Bytes in front of each message: whether it is compressed, and its length.
 const FRAME_HEAD: usize = 5;
@@ -22,12 +22,12 @@ pub fn framed(message: &impl Message) -> Bytes {
 /// Takes a message out of what was received, if one is there in full.
 ///
 /// # Errors
-/// Why it is not taken.
+/// The message is compressed or too large.
 pub fn unframed(received: &mut BytesMut) -> Result<Option<Bytes>, String> {
     let Some(&[compressed, a, b, c, d]) = received.first_chunk::<FRAME_HEAD>() else { return Ok(None) };
     let len = u32::from_be_bytes([a, b, c, d]) as usize;
     if compressed != 0 {
-        return Err("an answer is compressed, which nobody asked for".to_owned());
+        return Err("an answer is compressed, which was not requested".to_owned());
     }
     if len > MESSAGE_MAX {
         return Err(format!("an answer has {len} bytes, at most {MESSAGE_MAX} are taken"));
@@ -39,7 +39,7 @@ pub fn unframed(received: &mut BytesMut) -> Result<Option<Bytes>, String> {
     Ok(Some(received.split_to(len).freeze()))
 }
 
-/// The code and the words of a call that failed; `None`: it did not.
+/// The status code and message of a failed call; `None`: it succeeded.
 pub fn failure(trailers: &HeaderMap) -> Option<(&str, String)> {
     let line = |name: &str| trailers.get(name).and_then(|value| value.to_str().ok());
     let code = line("grpc-status").filter(|code| *code != "0")?;

@@ -1,4 +1,4 @@
-//! One server and its HTTP/1.1: connections are kept and used again.
+//! An HTTP/1.1 client of one server, with a connection pool.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,13 +15,12 @@ use tokio::time::{Instant, timeout};
 use crate::dial;
 use crate::tls::{Connection, Security};
 
-/// Connections that are kept while nothing is asked.
+/// Idle connections in the pool.
 const IDLE_MAX: usize = 4;
-/// For how long they are kept. Firewalls forget idle connections without a word, few of them within a minute: what is sent
-/// then is lost.
+/// Idle time-out. Firewalls silently drop idle connections, though rarely within a minute; a request on one is lost.
 const IDLE_TIME: Duration = Duration::from_secs(50);
 
-/// A server. Clones share its connections.
+/// A client of one server. Clones share its connections.
 #[derive(Clone)]
 pub struct Client(Arc<Inner>);
 
@@ -60,7 +59,7 @@ impl Client {
         Client(Arc::new(Inner { addr, security, headers, answer_max, idle }))
     }
 
-    /// The same server, which is shown a header with each request. It is never written to a log.
+    /// A client that adds a header to each request. The value is never logged.
     #[must_use]
     pub fn with_header(&self, name: HeaderName, mut value: HeaderValue) -> Client {
         value.set_sensitive(true);
@@ -77,13 +76,13 @@ impl Client {
         &self.0.addr
     }
 
-    /// Whether the server is spoken to over TLS.
+    /// Whether the client uses TLS.
     #[must_use]
     pub fn is_secure(&self) -> bool {
         self.0.security.is_some()
     }
 
-    /// Sends a request, and waits for the answer so long at most. `path`: with its query.
+    /// Sends a request, and waits up to `time_limit` for the response. `path` includes the query.
     ///
     /// # Errors
     /// There is no answer. The request may have been carried out nevertheless.
@@ -92,10 +91,10 @@ impl Client {
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Reply, String> {
-        let asked = timeout(patience, self.exchange(method, path, body.into(), patience));
-        asked.await.unwrap_or_else(|_| Err(format!("{} does not answer", self.0.addr)))
+        let response = timeout(time_limit, self.exchange(method, path, body.into(), time_limit));
+        response.await.unwrap_or_else(|_| Err(format!("{} does not answer", self.0.addr)))
     }
 
     async fn exchange(
@@ -103,7 +102,7 @@ impl Client {
         method: Method,
         path: &str,
         body: Bytes,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Reply, String> {
         let host = if self.socket().is_some() { "localhost" } else { &self.0.addr };
         let mut request = Request::builder().method(method).uri(path).header("host", host);
@@ -114,14 +113,14 @@ impl Client {
         let (mut sender, response) = loop {
             let (mut sender, is_new) = match self.idle() {
                 Some(sender) => (sender, false),
-                None => (self.connect(Instant::now() + patience).await?, true),
+                None => (self.connect(Instant::now() + time_limit).await?, true),
             };
             match sender.try_send_request(request).await {
                 Ok(response) => break (sender, response),
                 Err(mut error) => match error.take_message() {
                     // The server had closed it, and has seen nothing of this request.
                     Some(unsent) if !is_new => request = unsent,
-                    _ => return Err(self.unheard(error.error())),
+                    _ => return Err(self.describe(error.error())),
                 },
             }
         };
@@ -173,7 +172,7 @@ impl Client {
         Ok(sender)
     }
 
-    fn unheard(&self, error: &hyper::Error) -> String {
+    fn describe(&self, error: &hyper::Error) -> String {
         if error.is_parse() && self.socket().is_none() && self.0.security.is_none() {
             let addr = &self.0.addr;
             return format!("{addr} does not speak plain HTTP; if it is served over TLS, use https://{addr}");

@@ -5,11 +5,11 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`dial`] | a host that has several addresses, of which some may be silent |
-//! | [`tls`] | whom to trust, and certificates from files |
+//! | [`tls`] | verification, and certificates from files |
 //! | [`http`] | one server and its HTTP/1.1 |
 //! | [`grpc`] | the frames of gRPC |
 //! | [`etcd`] | an etcd of several members |
-//! | [`errors`], [`text`] | what systems say, and text as editors save it |
+//! | [`errors`], [`text`] | OS errors, and text as editors save it |
 #![forbid(unsafe_code)]
 
 pub mod dial;

@@ -1,13 +1,13 @@
-//! Text from outside as editors, other systems and stores of secrets save it.
+//! Decodes text as editors, other systems and secret stores save it.
 
 use std::borrow::Cow;
 
 use thiserror::Error;
 
-/// The mark that some editors write at the start of a text.
+/// The byte-order mark.
 const MARK: char = '\u{feff}';
 
-/// Bytes that are no text.
+/// The input is not valid text.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error("line {line} is neither UTF-8 nor UTF-16; save the file as UTF-8")]
 pub struct NoText {
@@ -33,7 +33,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NoText> {
     }
 }
 
-/// The same of what has to be taken in any case: U+FFFD stands for what is no text.
+/// Like [`decode`], but replaces invalid bytes with U+FFFD.
 pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     if let Some(units) = utf_16(bytes) {
         let text = char::decode_utf16(units).map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER));
@@ -45,13 +45,13 @@ pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// A secret, a name or an address without what stands around it in a file of its own.
+/// Strips white space and byte-order marks around a secret, a name or an address.
 pub fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == MARK)
 }
 
-/// Whether a host can only be meant as an IP address: the last part of a name is no number. What is written so and is no
-/// address must not be looked up, as systems read `010` there as eight.
+/// Whether a host can only be meant as an IP address: the last label of a name is never a number. If it is not a valid
+/// address, it must not be resolved, since resolvers read `010` as eight.
 ///
 /// ```
 /// use tidings_net::text::is_numeric;
@@ -79,7 +79,7 @@ fn utf_16(bytes: &[u8]) -> Option<impl Iterator<Item = u16>> {
         [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => u16::from_be_bytes,
         _ => return None,
     };
-    // Half a unit at the end is one that is no character.
+    // A trailing half unit becomes an invalid one.
     Some(bytes.chunks(2).map(move |pair| pair.try_into().map_or(0xdfff, join)))
 }
 

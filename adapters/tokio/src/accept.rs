@@ -1,4 +1,4 @@
-//! Taking connections, as many as there is room for.
+//! Accepts connections up to a limit.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// A connection that came in, with its place among the open ones.
+/// An accepted connection and its permit.
 #[derive(Debug)]
 pub(crate) struct Incoming<S> {
     pub(crate) stream: S,
@@ -24,7 +24,7 @@ pub(crate) struct Incoming<S> {
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
-/// The listening socket. When all places are taken, peers wait in the system's queue.
+/// The listening socket. When no permit is free, peers wait in the listen backlog.
 pub(crate) struct Acceptor<R: Runtime> {
     listener: R::Listener,
     permits: Arc<Semaphore>,
@@ -67,13 +67,13 @@ impl<R: Runtime> Acceptor<R> {
                 self.alarm.rings().await;
                 self.is_paused = false;
             }
-            let Ok(place) = self.permits.clone().acquire_owned().await else {
+            let Ok(permit) = self.permits.clone().acquire_owned().await else {
                 unreachable!("the semaphore is never closed")
             };
             match self.listener.accept().await {
                 Ok((stream, from)) => {
                     self.pause = PAUSE_MIN;
-                    return Incoming { stream, from: canonical(from), permit: place };
+                    return Incoming { stream, from: canonical(from), permit };
                 }
                 Err(error) => self.on_failure(&error),
             }
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_house_accepts_again_when_a_place_is_given_back() {
+    async fn accepting_resumes_when_a_permit_is_released() {
         let (mut acceptor, addr, _) = acceptor(1);
         let _first = TcpStream::connect(addr).await.unwrap();
         let second = TcpStream::connect(addr).await.unwrap();

@@ -1,4 +1,4 @@
-//! The two sockets of a node, and the address it tells the others.
+//! The two sockets of a node, and the address it advertises.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
@@ -49,7 +49,7 @@ pub(crate) fn complete_advertise(config: &mut Config, local: SocketAddr) -> Resu
         };
         config.advertise.set_ip(ip);
     }
-    // Without its zone, which others do not hear of.
+    // Drop the zone, which is not gossiped.
     config.advertise = SocketAddr::new(config.advertise.ip().to_canonical(), config.advertise.port());
     Ok(())
 }
@@ -71,7 +71,7 @@ pub(crate) fn best_address(listening: IpAddr, interface: Option<&str>) -> Option
     choose(&all, listening, default_route_source())
 }
 
-/// Whether an interface is a bridge, or down, as far as Linux says so.
+/// Whether an interface is a bridge, or down, as far as Linux reports it.
 fn is_inner(interface: &str) -> bool {
     let interface = Path::new("/sys/class/net").join(interface);
     let state = fs::read_to_string(interface.join("operstate")).unwrap_or_default();
@@ -102,7 +102,7 @@ pub(crate) fn is_link_local(ip: &IpAddr) -> bool {
 /// The source address of packets to the world. Connecting a UDP socket sends nothing.
 fn default_route_source() -> Option<IpAddr> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    // TEST-NET-1 (RFC 5737): routed like any public address, used by nobody.
+    // TEST-NET-1 (RFC 5737): routed like any public address, never assigned.
     socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;
     Some(socket.local_addr().ok()?.ip())
 }
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_told_to_others_is_one_they_can_reach() {
+    fn the_advertised_address_is_reachable() {
         let all =
             ["127.0.0.1", "169.254.0.9", "203.0.113.7", "fd00::2", "10.0.0.5", "192.168.1.4", "fe80::1"];
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();

@@ -1,4 +1,4 @@
-//! Probes on their way to whoever runs them: the node decides when, the application looks.
+//! Health probes: the node schedules them, the application runs them.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub struct CheckRequest {
     pub reply: CheckReply,
 }
 
-/// Tells the node what came of a probe. Dropped unused, it says that the check failed.
+/// Reports the result of a health probe to the node. Dropping it unused fails the check.
 #[derive(Debug)]
 pub struct CheckReply {
     id: CheckId,
@@ -26,14 +26,14 @@ pub struct CheckReply {
 }
 
 impl CheckReply {
-    /// Reports the result, with what to show for it.
+    /// Reports the status and the output of the probe.
     pub fn done(mut self, status: Health, output: String) {
         self.report(status, output);
     }
 
     fn report(&mut self, status: Health, output: String) {
         if let Some(completions) = self.completions.take() {
-            // Without a receiver the node is gone, and nobody waits.
+            // Fails only if the node has stopped.
             let _ = completions.send(Completion::Checked { id: self.id, status, output });
         }
     }
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn every_probe_has_a_result_whoever_runs_it() {
+    fn every_probe_has_a_result_with_any_runner() {
         let (completions, mut results) = mpsc::unbounded_channel();
         let status = |results: &mut mpsc::UnboundedReceiver<Completion>| match results.try_recv() {
             Ok(Completion::Checked { id, status, .. }) => (id.0, status),

@@ -13,7 +13,6 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// A clock that starts now.
     pub(crate) fn start() -> Self {
         Clock { origin: Instant::now() }
     }
@@ -27,7 +26,7 @@ impl Clock {
     }
 }
 
-/// The one timer, armed anew only when the deadline moves.
+/// The one timer, re-armed only when the deadline moves.
 #[derive(Debug)]
 pub(crate) struct Timer<A> {
     alarm: A,
@@ -39,7 +38,7 @@ impl<A: Alarm> Timer<A> {
         Timer { alarm, deadline: None }
     }
 
-    /// Makes it ring at the deadline, or not at all.
+    /// Sets or clears the deadline.
     pub(crate) fn arm(&mut self, clock: Clock, deadline: Option<Time>) {
         if self.deadline == deadline {
             return;
@@ -56,7 +55,7 @@ impl<A: Alarm> Timer<A> {
         self.deadline.is_some()
     }
 
-    /// To be called when it has rung: the next deadline may be the same one.
+    /// To be called when it has fired: the next deadline may be the same one.
     pub(crate) const fn disarm(&mut self) {
         self.deadline = None;
     }

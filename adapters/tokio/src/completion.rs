@@ -1,4 +1,4 @@
-//! Results of what the node has others do: writing, probing, looking up names.
+//! Results of work that the node delegates: writes, health probes and name look-ups.
 
 use std::net::SocketAddr;
 
@@ -22,6 +22,6 @@ pub(crate) enum Completion {
         id: ResolveId,
         result: Result<Vec<SocketAddr>, String>,
     },
-    /// What the application does about a request, without waiting for anything.
+    /// The application's command about a request; it has no reply.
     Request(RequestCommand),
 }

@@ -1,4 +1,4 @@
-//! The loop: inputs in, outputs obeyed. Nothing here knows the protocol.
+//! The event loop: feeds inputs to the node and executes its outputs. It knows nothing of the protocol.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -30,8 +30,8 @@ use crate::udp::Udp;
 /// Reports, requests and completions taken in one wake-up.
 const TAKEN_MAX: usize = 64;
 
-/// Wake-ups after which others have their turn: not every runtime takes it from who always has work.
-const TURNS_MAX: u32 = 16;
+/// Wake-ups after which the task yields: not every runtime preempts a task that is always ready.
+const WAKES_MAX: u32 = 16;
 
 /// Everything the node's task owns.
 pub(crate) struct Driver<R: Runtime> {
@@ -55,14 +55,14 @@ pub(crate) struct Driver<R: Runtime> {
     pub(crate) runtime: R,
 }
 
-/// Who waits for what.
+/// Callers that wait for replies, and deferred work.
 #[derive(Default)]
 pub(crate) struct Waiters {
     replies: HashMap<Token, CommandWaiter>,
     queries: HashMap<QueryId, AnswerSender>,
-    /// Streams that failed while outputs were obeyed.
+    /// Streams that failed while outputs were executed.
     failed: Vec<(StreamId, String)>,
-    /// The node wants to know the time of day.
+    /// The node has requested the wall-clock time.
     reads_clock: bool,
     next_token: u64,
     /// The leave that is under way.
@@ -91,10 +91,10 @@ enum Wake<S> {
 }
 
 impl<R: Runtime> Driver<R> {
-    /// Runs the node until it is told to stop or the last handle is gone.
+    /// Runs the node until shutdown, or until the last handle is dropped.
     pub(crate) async fn run(mut self) {
         self.settle();
-        let mut turns = 0_u32;
+        let mut wakes = 0_u32;
         while self.shared.left.get().is_none() {
             let wake = self.wait().await;
             if !self.on_wake(wake) {
@@ -102,15 +102,15 @@ impl<R: Runtime> Driver<R> {
             }
             self.follow_host();
             self.settle();
-            turns += 1;
-            if turns == TURNS_MAX {
-                turns = 0;
+            wakes += 1;
+            if wakes == WAKES_MAX {
+                wakes = 0;
                 yield_now().await;
             }
         }
     }
 
-    /// Tells the node if the address of its host has changed.
+    /// Notifies the node if the address of its host has changed.
     fn follow_host(&mut self) {
         let change = self.host.check(self.clock.now(), |sockets| {
             self.udp.replace_socket(&self.runtime, sockets.udp)?;
@@ -145,7 +145,7 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// Takes in what happened; `false`: stop.
+    /// Handles a wake-up; `false`: stop.
     fn on_wake(&mut self, wake: Wake<R::Stream>) -> bool {
         match wake {
             Wake::Socket => self.on_socket(),
@@ -187,11 +187,11 @@ impl<R: Runtime> Driver<R> {
 
     fn on_reports(&mut self) {
         let mut reports = std::mem::take(&mut self.pending.reports);
-        for Report { id, news } in reports.drain(..) {
+        for Report { id, notice } in reports.drain(..) {
             if !self.streams.is_open(id) {
                 continue;
             }
-            match news {
+            match notice {
                 StreamNotice::Connected => self.stream(id, StreamEvent::Connected),
                 StreamNotice::Data(bytes) => self.stream(id, StreamEvent::Data(&bytes)),
                 StreamNotice::Closed => self.stream(id, StreamEvent::Closed),
@@ -200,7 +200,7 @@ impl<R: Runtime> Driver<R> {
                     self.stream(id, StreamEvent::Failed(&text));
                 }
             }
-            // What the core wants of a stream must be known before the next report about it.
+            // Execute the core's actions on a stream before its next report.
             self.publish();
             self.execute_outputs();
         }
@@ -213,13 +213,13 @@ impl<R: Runtime> Driver<R> {
         for request in requests.drain(..) {
             match request {
                 Request::Command { command, waiting } => self.on_command(command, waiting),
-                Request::Inspect(look) => look(&self.node),
+                Request::Inspect(inspector) => inspector(&self.node),
                 Request::LeaveAndShutdown => {
                     self.pending.stops = true;
                     if self.pending.leave.is_none() {
-                        // Those who wait hear of it by the node's end.
+                        // Callers get the result when the node ends.
                         let waiting =
-                            CommandWaiter { reply: oneshot::channel().0, answers: None, asked: None };
+                            CommandWaiter { reply: oneshot::channel().0, answers: None, member_answer: None };
                         self.on_command(Command::Leave, waiting);
                     }
                 }
@@ -247,7 +247,7 @@ impl<R: Runtime> Driver<R> {
         feed(&mut self.node, self.clock.now(), input);
     }
 
-    /// Publishes what is known, does what the node wants done, arms the timer.
+    /// Publishes the views, executes the node's outputs, and arms the timer.
     fn settle(&mut self) {
         self.publish();
         self.execute_outputs();
@@ -267,11 +267,11 @@ impl<R: Runtime> Driver<R> {
         self.timer.arm(self.clock, self.node.poll_timeout());
     }
 
-    /// Before any event about it is told, so that who hears of a change finds it.
+    /// Runs before events are delivered, so that a subscriber finds each change in the view.
     fn publish(&self) {
         let view = self.node.view();
-        let news = !self.shared.view.load().same(&view);
-        if news {
+        let view_changed = !self.shared.view.load().same(&view);
+        if view_changed {
             self.shared.view.store(Arc::new(view));
         }
         let registry = self.node.registry();
@@ -279,7 +279,7 @@ impl<R: Runtime> Driver<R> {
         if registered {
             self.shared.registry.store(Arc::new(registry));
         }
-        if news || registered {
+        if view_changed || registered {
             self.changes.send_replace(());
         }
     }
@@ -296,16 +296,16 @@ impl<R: Runtime> Driver<R> {
             Output::Stream { id, action } => self.on_action(id, action),
             Output::Reply { token, result } => self.on_reply(token, result),
             Output::Event(Event::Answer(answer)) => self.on_answer(answer),
-            Output::Event(event) => self.tell(event),
+            Output::Event(event) => self.deliver(event),
             Output::Resolve { id, host, port } => self.resolver.start(id, host, port),
             Output::Persist(persist) => self.records.hand_over(persist),
             Output::RunCheck { id, spec } => self.checks.hand_over(id, spec),
             Output::ReadClock => self.pending.reads_clock = true,
-            Output::Request { id, news } => self.between.on_news(id, news),
+            Output::Request { id, news } => self.between.on_event(id, news),
             Output::Trace(trace) => {
                 #[cfg(feature = "tracing")]
                 tracing::trace!(cause = ?trace.cause, decision = ?trace.decision, "decided");
-                // Without a subscriber nobody wants to know.
+                // There may be no subscriber.
                 let _ = self.events.send(Notice::Decision(Arc::from(trace)));
             }
             _ => {}
@@ -330,7 +330,7 @@ impl<R: Runtime> Driver<R> {
     }
 
     fn on_reply(&mut self, token: Token, result: Result<Reply, CommandError>) {
-        // Whoever has the answer may end the program.
+        // The caller may exit as soon as it has the reply.
         self.udp.flush();
         if self.pending.leave == Some(token) {
             self.pending.leave = None;
@@ -343,17 +343,17 @@ impl<R: Runtime> Driver<R> {
             (Ok(Reply::QueryStarted { id, .. }), Some(answers)) => {
                 self.pending.queries.insert(*id, answers);
             }
-            (Ok(Reply::Asked { id }), _) => self.between.begin(*id, waiting.asked),
+            (Ok(Reply::Asked { id }), _) => self.between.begin(*id, waiting.member_answer),
             _ => {}
         }
-        // Without a receiver nobody waits any more.
+        // The caller may have cancelled.
         let _ = waiting.reply.send(result);
     }
 
-    /// Answers go to who asked; to all subscribers if the query came as a plain command.
+    /// Answers go to the caller; to all subscribers if the query came as a plain command.
     fn on_answer(&mut self, answer: Answer) {
         let Some(answers) = self.pending.queries.get(&answer.query) else {
-            return self.tell(Event::Answer(answer));
+            return self.deliver(Event::Answer(answer));
         };
         let last = matches!(answer.kind, AnswerKind::Done { .. });
         answers.send(answer.kind);
@@ -362,7 +362,7 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    fn tell(&self, event: Event) {
+    fn deliver(&self, event: Event) {
         #[cfg(feature = "tracing")]
         tracing::debug!(?event, "event");
         if self.events.receiver_count() > 0 {
@@ -384,9 +384,9 @@ async fn yield_now() {
     .await;
 }
 
-/// The law of use holds by construction: time is monotonic, streams are numbered once.
+/// The node's contract holds by construction: time is monotonic, and stream IDs are unique.
 fn feed(node: &mut Node, now: Time, input: Input<'_>) {
     if let Err(misuse) = node.handle_input(now, input) {
-        panic!("the driver broke the node's law of use: {misuse}");
+        panic!("the driver broke the node's contract: {misuse}");
     }
 }

@@ -1,4 +1,4 @@
-//! What can go wrong at start and later, and the words for it.
+//! Errors of starting and running a node.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,9 +21,9 @@ pub enum SpawnError {
     Bind {
         /// `tcp` or `udp`.
         network: &'static str,
-        /// The address wanted.
+        /// The requested address.
         addr: SocketAddr,
-        /// What the system says.
+        /// The OS error.
         error: io::Error,
     },
     /// The sockets could not be set up.
@@ -33,14 +33,14 @@ pub enum SpawnError {
     /// others could reach.
     #[error("No private IP address found, and explicit IP not provided")]
     NoPrivateAddress,
-    /// A fixed seed was given to a node that encrypts.
+    /// A fixed RNG seed was given to a node that encrypts.
     #[error(
         "a fixed seed must not be used with encryption keys: nonces come from the seed, and a nonce used twice \
          reveals what was sent; leave `Options::seed` unset"
     )]
     SeedWithKeys,
-    /// Records are to be written, but nobody takes them.
-    #[error("{0} is on, but `Options::persist` is not set: nobody would write the records")]
+    /// The configuration needs persistence, but no writer is set.
+    #[error("{0} is on, but `Options::persist` is not set: the records would not be written")]
     NoPersist(&'static str),
     /// The system has no random bytes to give.
     #[error("the system gives no random seed: {0}")]
@@ -60,12 +60,12 @@ pub enum Error {
     /// The node has been shut down.
     #[error("the node has been shut down")]
     Stopped,
-    /// The node's task panicked: a bug. The node is gone.
+    /// The node's task panicked: a bug. The node has stopped.
     #[error("the node's task panicked: {0}")]
     Panicked(String),
 }
 
-/// What the system says, in the words clients of the original read: no number, no capital.
+/// An OS error as Serf prints it: in lower case, without its number.
 pub(crate) fn os_text(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::TimedOut => return "connection timed out".into(),
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_port_is_named_in_the_words_of_the_original() {
+    fn a_busy_port_is_named_in_the_words_of_serf() {
         let error = SpawnError::Bind {
             network: "tcp",
             addr: "127.0.0.45:7946".parse().unwrap(),

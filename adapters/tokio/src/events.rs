@@ -1,4 +1,4 @@
-//! News to those who subscribed, answers to those who asked. Neither can stop the node.
+//! Delivers events to subscribers, and query responses to callers. Neither can block the node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,13 +13,12 @@ use tokio::sync::{broadcast, mpsc};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Notice {
-    /// Something happened. All subscribers share it.
+    /// An event, shared by all subscribers.
     Event(Arc<Event>),
-    /// The node decided something; only when [`Config::trace`](tidings_core::Config::trace) asks
-    /// for it.
+    /// The node decided something; only when [`Config::trace`](tidings_core::Config::trace) is set.
     Decision(Arc<Trace>),
-    /// This many events are gone because they were not read in time. What follows is newer;
-    /// [`Handle::view`](crate::Handle::view) tells how things stand.
+    /// This many events were dropped because they were not read in time. What follows is newer;
+    /// [`Handle::view`](crate::Handle::view) has the current state.
     Missed(u64),
     /// The host no longer has this address, which the node listens on or advertises, and the node cannot move to
     /// another one. Other members cannot reach it.
@@ -30,10 +29,10 @@ pub enum Notice {
 
 /// A subscription to a node's events, in their order, from the moment of subscribing.
 ///
-/// At most [`Options::events_max`](crate::Options::events_max) events wait; then the oldest go, and
-/// the reader is told how many it missed. A subscription does not keep its node running.
+/// At most [`Options::events_max`](crate::Options::events_max) events wait; then the oldest are dropped, and the reader
+/// gets their number. A subscription does not keep its node running.
 ///
-/// Whoever needs a `Stream` makes one of it, as of a [`QueryStream`]:
+/// To use it, or a [`QueryStream`], as a `Stream`:
 ///
 /// ```
 /// use futures_lite::{StreamExt, stream};
@@ -61,7 +60,7 @@ impl Events {
         Events { receiver }
     }
 
-    /// A subscription to a node that is gone.
+    /// A subscription to a node that has stopped.
     pub(crate) fn ended() -> Self {
         Events { receiver: broadcast::channel(1).1 }
     }
@@ -91,12 +90,12 @@ pub enum QueryItem {
     Response {
         /// The member.
         from: Arc<str>,
-        /// What it says.
+        /// The response.
         payload: Bytes,
     },
-    /// This many acks and responses are gone because they were not read in time.
+    /// This many acks and responses were dropped because they were not read in time.
     Missed(u64),
-    /// The query's time is over; the last item.
+    /// The query has ended; the last item.
     Done {
         /// How long it was open.
         after: Duration,
@@ -105,8 +104,8 @@ pub enum QueryItem {
 
 /// The answers to a query, as they come.
 ///
-/// Room is for two of each member, or [`Options::events_max`](crate::Options::events_max) if that is
-/// more; what has no room is lost, and the reader is told how many. Dropping it is fine at any time.
+/// It buffers two items per member, or [`Options::events_max`](crate::Options::events_max) if that is more; further ones
+/// are dropped, and the reader gets their number. Dropping it is fine at any time.
 #[derive(Debug)]
 pub struct QueryStream {
     id: QueryId,
@@ -164,7 +163,7 @@ impl QueueState {
     }
 }
 
-/// The asker's end, before the query's identity is known.
+/// The caller's end, before the query's ID is known.
 #[derive(Debug)]
 pub(crate) struct AnswerReceiver {
     items: mpsc::UnboundedReceiver<QueryItem>,
@@ -193,7 +192,7 @@ impl AnswerSender {
             return;
         }
         self.state.waiting.fetch_add(1, Ordering::Relaxed);
-        // Without a receiver nobody wants the answers any more.
+        // The caller may have dropped the stream.
         let _ = self.sender.send(item);
     }
 }
@@ -207,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_asker_is_told_how_many_answers_it_missed_and_still_gets_the_end() {
+    async fn a_slow_caller_gets_the_number_of_missed_answers_and_the_end() {
         let (sender, receiver) = answers(2);
         let id = QueryId { ltime: tidings_core::LamportTime::default(), id: 1 };
         let mut stream = QueryStream::new(id, Duration::from_secs(1), receiver);
@@ -235,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_subscription_to_a_node_that_is_gone_ends_at_once() {
+    async fn a_subscription_to_a_stopped_node_ends_at_once() {
         assert!(Events::ended().next().await.is_none());
     }
 }

@@ -1,4 +1,4 @@
-//! The handle: what applications hold.
+//! The application's handle to a running node.
 
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -21,7 +21,7 @@ use crate::metrics::SocketMetrics;
 use crate::requests::MemberAnswer;
 use crate::task::{CommandWaiter, Request, Shared};
 
-/// How a join went.
+/// The result of a join.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Joined {
@@ -33,15 +33,13 @@ pub struct Joined {
 
 /// A running node, as its application holds it: cheap to clone, usable from any task.
 ///
-/// The node runs until [`Handle::shutdown`] or until the last handle is dropped; both stop it at
-/// once, without leaving: the others will find out that it failed. [`Handle::leave`] before is
-/// the polite way.
+/// The node runs until [`Handle::shutdown`] or until the last handle is dropped; both stop it at once, without leaving:
+/// other members detect it as failed. Call [`Handle::leave`] first to leave gracefully.
 ///
-/// Where two members have one name the others decide, and the node that loses says
+/// In an address conflict the other members vote, and the node that loses emits
 /// [`Event::NameLost`](tidings_core::Event::NameLost): shut it down then, without leaving.
 ///
-/// All requests may be dropped while they wait. What the node was asked to do is done all the
-/// same.
+/// Any call may be cancelled. A command that was already sent is still executed.
 #[derive(Clone, Debug)]
 #[must_use = "the node stops with its last handle"]
 pub struct Handle {
@@ -49,14 +47,14 @@ pub struct Handle {
     /// Weak, so that subscriptions end with the node and not with the last handle.
     pub(crate) events: broadcast::WeakSender<Notice>,
     pub(crate) ended: watch::Receiver<Option<Error>>,
-    /// Told after the view or the registry has changed. The node has the sender: it ends with it.
+    /// Signalled after the view or the registry has changed. Closes when the node ends.
     pub(crate) changed: watch::Receiver<()>,
     pub(crate) shared: Arc<Shared>,
 }
 
 impl Handle {
-    /// Enters a cluster through any of these addresses (`[node-name/]host[:port]`; without a port
-    /// the own one). All are tried. With `replay`, user events older than the join are delivered.
+    /// Joins a cluster through any of these addresses (`[node-name/]host[:port]`; the default port is this node's). All
+    /// are tried. With `replay`, user events older than the join are delivered.
     ///
     /// # Errors
     /// [`CommandError::Join`] if none worked, and [`CommandError::OnlyItself`] if no other member answered; the node is as it
@@ -65,9 +63,8 @@ impl Handle {
         self.joined(Command::Join { addresses, replay }).await
     }
 
-    /// Looks for the cluster at these addresses from now on, until the node stops or is given others: nodes and
-    /// networks may come up in any order, and as late as they like. What comes of each round is told by
-    /// [`Event::SeedsTried`](tidings_core::Event::SeedsTried).
+    /// Sets the seed addresses, at which the node looks for its cluster until it stops or gets others: nodes and networks
+    /// may come up in any order, at any time. [`Event::SeedsTried`](tidings_core::Event::SeedsTried) reports each round.
     ///
     /// # Errors
     /// The node has left.
@@ -75,7 +72,7 @@ impl Handle {
         self.done(Command::Seek(seeds)).await
     }
 
-    /// Re-enters through members known earlier (`name/address`), one by one until one answers.
+    /// Rejoins through members known earlier (`name/address`), one by one until one answers.
     ///
     /// # Errors
     /// As for [`Handle::join`].
@@ -90,8 +87,8 @@ impl Handle {
         }
     }
 
-    /// Leaves gracefully: returns when the word has spread, or its time is over. The node goes on
-    /// running, as one that left, until it is shut down.
+    /// Leaves gracefully: returns when the leave has been broadcast, or has timed out. The node keeps running, with the
+    /// status left, until it is shut down.
     ///
     /// # Errors
     /// [`CommandError::LeaveInProgress`] and the like.
@@ -99,8 +96,9 @@ impl Handle {
         self.done(Command::Leave).await
     }
 
-    /// Announces that this process is about to end, and that another one will take its place. Call it before
-    /// [`shutdown`](Self::shutdown): members then wait 10 s for the next process, instead of declaring this one failed within 3 s.
+    /// Announces that this process is about to end, and that another one will replace it. Call it before
+    /// [`shutdown`](Self::shutdown): members then wait 10 s for the next process, instead of declaring this one failed
+    /// within 3 s.
     ///
     /// # Errors
     /// [`Error::Stopped`].
@@ -108,17 +106,16 @@ impl Handle {
         self.done(Command::AnnounceRestart).await
     }
 
-    /// Turns a failed member into one that left; with `prune` it is forgotten everywhere at once.
+    /// Marks a failed member as left; with `prune` it is forgotten everywhere at once.
     ///
     /// # Errors
-    /// [`CommandError::UnknownMember`], or [`CommandError::RemovalTimedOut`] if the word did not get through in time.
+    /// [`CommandError::UnknownMember`], or [`CommandError::RemovalTimedOut`] if the broadcast timed out.
     pub async fn force_leave(&self, node: impl Into<String>, prune: bool) -> Result<(), Error> {
         self.done(Command::ForceLeave { node: node.into(), prune }).await
     }
 
-    /// Makes sure that a member is gone, or with `prune` forgotten, on all members alike, and tells how they know it
-    /// in the end. That takes a second or two; with a member that has just died, until it is found dead. One that
-    /// lives objects, and stays.
+    /// Removes a member, or with `prune` forgets it, on all members, and reports their final view of it. That takes a
+    /// second or two; for a member that has just died, until its failure is detected. A live member refutes, and stays.
     ///
     /// # Errors
     /// [`CommandError::UnknownMember`]: no member knows the name.
@@ -129,11 +126,10 @@ impl Handle {
         }
     }
 
-    /// Sends a user event to everyone. With `coalesce`, receivers may fold events of one name
-    /// into the newest.
+    /// Sends a user event to all members. With `coalesce`, receivers may merge events of one name into the newest.
     ///
-    /// When this returns, the first members have been sent the event, and spread it: the program may end. (Other members
-    /// fetch an event that fits no packet from this one, so it has to go on for a moment after such a one.)
+    /// When this returns, the event has been sent to the first members, which gossip it, so the program may exit. (An
+    /// event larger than a packet is fetched from this node, which must then run a moment longer.)
     ///
     /// # Errors
     /// It is too large, or the node has left.
@@ -147,11 +143,10 @@ impl Handle {
         self.done(Command::UserEvent { name, payload, coalesce }).await
     }
 
-    /// Asks the cluster; the stream gives acks and responses as they come.
+    /// Sends a query; the stream yields acks and responses as they arrive.
     ///
-    /// It ends when every member that is asked and lives has answered. With a
-    /// [time-out](QueryParams::timeout) of its own it lasts that long, in case somebody answers who is not known
-    /// here yet; who needs no more stops reading.
+    /// It ends when every live member that matches has answered. With an explicit [time-out](QueryParams::timeout) it
+    /// lasts that long, since members not yet known here may answer; the caller may stop reading earlier.
     ///
     /// ```
     /// use tidings_core::{Config, Event, QueryParams};
@@ -163,7 +158,7 @@ impl Handle {
     /// let (node, mut events) = spawn_with_events(config, Options::default())?;
     /// let mut answers = node.query(QueryParams { name: "uptime".into(), ..QueryParams::default() }).await?;
     ///
-    /// // Who asks is asked, too.
+    /// // The sender receives its own query, too.
     /// while let Some(notice) = events.next().await {
     ///     if let Notice::Event(event) = notice
     ///         && let Event::Query(query) = &*event
@@ -181,7 +176,7 @@ impl Handle {
     /// # Errors
     /// It is too large, its name is reserved, or too many queries are open.
     pub async fn query(&self, params: QueryParams) -> Result<QueryStream, Error> {
-        // As in the original, an ack and a response of every member have room.
+        // As in Serf, there is room for an ack and a response from every member.
         let (sender, receiver) = answers(self.shared.events_max.max(2 * self.view().len()));
         match self.request(Command::Query(Box::new(params)), Some(sender), None).await? {
             Reply::QueryStarted { id, timeout } => Ok(QueryStream::new(id, timeout, receiver)),
@@ -192,15 +187,15 @@ impl Handle {
     /// Answers a query that came as [`Event::Query`](tidings_core::Event::Query).
     ///
     /// # Errors
-    /// Its time is over, it was answered already, or the answer is too large.
+    /// The query has expired, it was answered already, or the answer is too large.
     pub async fn respond(&self, id: QueryId, payload: impl Into<Bytes>) -> Result<(), Error> {
         self.done(Command::Respond { id, payload: payload.into() }).await
     }
 
-    /// Asks the application of another member, which reads its requests from
+    /// Sends a request to the application of another member, which reads its requests from
     /// [`Options::requests`](crate::Options::requests). Both need
-    /// [`requests.enabled`](tidings_core::config::Requests::enabled). The bytes are theirs to make sense of. The member
-    /// has to take the request `within` so long; its answer may take longer.
+    /// [`requests.enabled`](tidings_core::config::Requests::enabled). The body is opaque. The member must accept the
+    /// request `within` this time; its answer may take longer.
     ///
     /// ```
     /// use std::time::Duration;
@@ -254,11 +249,11 @@ impl Handle {
         moment.since(self.shared.clock.now())
     }
 
-    /// Changes the own tags: removes the keys in `delete`, then sets those in `set`. With
-    /// `replace`, every tag that is not in `set` goes.
+    /// Changes this node's tags: removes the keys in `delete`, then sets those in `set`. With `replace`, every tag that
+    /// is not in `set` is removed.
     ///
     /// # Errors
-    /// They are too large, or (changed all the same) the word did not get through in time.
+    /// They are too large; or the broadcast timed out, in which case they are still changed.
     pub async fn update_tags(
         &self,
         delete: Vec<String>,
@@ -268,7 +263,7 @@ impl Handle {
         self.done(Command::UpdateTags { delete, set, replace }).await
     }
 
-    /// Changes or lists the encryption keys of the whole cluster.
+    /// Changes or lists the encryption keys of all members.
     ///
     /// # Errors
     /// [`CommandError::Keys`] with the report, if not every member did it.
@@ -283,7 +278,7 @@ impl Handle {
     /// subscribers.
     ///
     /// # Errors
-    /// What the node finds wrong with it, or that the node is gone.
+    /// The node rejects the command, or has stopped.
     pub async fn command(&self, command: Command) -> Result<Reply, Error> {
         if let Command::Request(_) = command {
             let words = "requests to other members need a reader of their answers: use Handle::ask_member";
@@ -304,8 +299,7 @@ impl Handle {
         self.shared.registry.load_full()
     }
 
-    /// Tells when [`view`](Self::view) or [`registry`](Self::registry) has changed from now on, until the node
-    /// ends.
+    /// Signals each later change of [`view`](Self::view) or [`registry`](Self::registry), until the node ends.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {
         let mut changed = self.changed.clone();
@@ -313,8 +307,8 @@ impl Handle {
         changed
     }
 
-    /// Registers, deregisters or reports. The whole cluster sees it in [`registry`](Self::registry), where
-    /// [`registry.enabled`](tidings_core::config::Registry::enabled) is set.
+    /// Registers or deregisters a service or a check, or reports health. All members see the change in
+    /// [`registry`](Self::registry), where [`registry.enabled`](tidings_core::config::Registry::enabled) is set.
     ///
     /// ```
     /// use tidings_core::Config;
@@ -347,23 +341,23 @@ impl Handle {
         self.done(Command::Registry(Box::new(command))).await
     }
 
-    /// How the node stands.
+    /// Statistics of the node's current state.
     ///
     /// # Errors
-    /// The node is gone.
+    /// The node has stopped.
     pub async fn stats(&self) -> Result<Stats, Error> {
         self.inspect(Node::stats).await
     }
 
-    /// What the node has done so far.
+    /// The node's counters.
     ///
     /// # Errors
-    /// The node is gone.
+    /// The node has stopped.
     pub async fn metrics(&self) -> Result<Metrics, Error> {
         self.inspect(|node| node.metrics().clone()).await
     }
 
-    /// What the node's sockets met so far. Never waits.
+    /// Counters of socket errors and drops. Never waits.
     #[must_use]
     pub fn socket_metrics(&self) -> SocketMetrics {
         self.shared.counters.snapshot()
@@ -387,20 +381,20 @@ impl Handle {
         &self.shared.config
     }
 
-    /// Runs a closure on the node's task. The node waits for it: be brief. If it panics, the
-    /// panic goes on here and the node lives.
+    /// Runs a closure on the node's task. The node waits for it: be brief. If it panics, the panic resumes in the caller
+    /// and the node keeps running.
     ///
     /// # Errors
-    /// The node is gone.
+    /// The node has stopped.
     pub async fn inspect<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&Node) -> T + Send + 'static,
+        inspector: impl FnOnce(&Node) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (sender, receiver) = oneshot::channel();
-        let look = Box::new(move |node: &Node| {
-            let _ = sender.send(catch_unwind(AssertUnwindSafe(|| look(node))));
+        let inspector = Box::new(move |node: &Node| {
+            let _ = sender.send(catch_unwind(AssertUnwindSafe(|| inspector(node))));
         });
-        self.ask(Request::Inspect(look), receiver).await?.or_else(|panic| resume_unwind(panic))
+        self.send(Request::Inspect(inspector), receiver).await?.or_else(|panic| resume_unwind(panic))
     }
 
     /// Subscribes to events from now on. Subscribing after the node's end gives an empty
@@ -417,7 +411,7 @@ impl Handle {
     /// Stopping a stopped node is fine.
     ///
     /// # Errors
-    /// [`Error::Panicked`] if the node did not end well.
+    /// [`Error::Panicked`] if the node panicked.
     pub async fn shutdown(&self) -> Result<(), Error> {
         // If this fails, the node has ended already.
         let _ = self.requests.send(Request::Shutdown).await;
@@ -427,8 +421,7 @@ impl Handle {
         }
     }
 
-    /// Leaves, then stops, whatever became of the leave. Whoever asks for it while the node leaves, for
-    /// whatever reason, waits for the same end, and hears the same.
+    /// Leaves, then stops, even if the leave fails. A call during a leave waits for that leave, and returns its result.
     ///
     /// # Errors
     /// Those of [`Handle::leave`]; the node is stopped all the same. [`Error::Stopped`] if it was stopped
@@ -442,7 +435,7 @@ impl Handle {
         }
     }
 
-    /// Waits until the node has stopped, for whatever reason, and tells why.
+    /// Waits until the node has stopped, for whatever reason, and returns the cause.
     ///
     /// [`Error::Stopped`] is the normal end.
     pub async fn ended(&self) -> Error {
@@ -462,14 +455,14 @@ impl Handle {
         &self,
         command: Command,
         answers: Option<AnswerSender>,
-        asked: Option<oneshot::Sender<MemberAnswer>>,
+        member_answer: Option<oneshot::Sender<MemberAnswer>>,
     ) -> Result<Reply, Error> {
         let (reply, receiver) = oneshot::channel();
-        let waiting = CommandWaiter { reply, answers, asked };
-        Ok(self.ask(Request::Command { command, waiting }, receiver).await??)
+        let waiting = CommandWaiter { reply, answers, member_answer };
+        Ok(self.send(Request::Command { command, waiting }, receiver).await??)
     }
 
-    async fn ask<T>(&self, request: Request, receiver: oneshot::Receiver<T>) -> Result<T, Error> {
+    async fn send<T>(&self, request: Request, receiver: oneshot::Receiver<T>) -> Result<T, Error> {
         if self.requests.send(request).await.is_ok()
             && let Ok(answer) = receiver.await
         {

@@ -27,7 +27,7 @@
 //! # Features
 //! - `rt` (default): [`spawn`] on tokio's own runtime. Without it there is [`node`] alone, for any
 //!   [`runtime`]; of tokio only the channels are then built.
-//! - `tracing`: a span around each node's task; events and what its sockets met as `tracing` events.
+//! - `tracing`: a span around each node's task; events and socket errors as `tracing` events.
 //!
 //! # What it costs
 //! One task for a node, one more for each open stream. A wake-up takes up to 64 datagrams, none of
@@ -35,11 +35,11 @@
 //! own. Any runtime with time and I/O will do, a current-thread one too.
 //!
 //! # In tests
-//! A node lives in real time: with tokio's clock paused (`start_paused`) its timer rings at once, again and
-//! again. For tests in virtual time there is `tidings-sim`.
+//! A node runs in real time: with tokio's clock paused (`start_paused`) its timer fires at once, again and again. For
+//! tests in virtual time there is `tidings-sim`.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
-// Its documentation speaks of all there is.
+// The documentation links to items of all features.
 #![cfg_attr(not(feature = "rt"), allow(rustdoc::private_intra_doc_links))]
 
 mod accept;
@@ -81,7 +81,7 @@ pub use tidings_core as core;
 #[doc(no_inline)]
 pub use tokio::sync::mpsc;
 
-/// The README's code is tried with the tests.
+/// Runs the README's code as doctests.
 #[cfg(all(doctest, feature = "rt"))]
 #[doc = include_str!("../README.md")]
 struct ReadMe;

@@ -1,8 +1,8 @@
-//! What sockets met: counters of the driver, beside those of the core.
+//! The driver's socket counters; the core has its own metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What a node's sockets met so far. Every field only grows.
+/// Counters of a node's socket errors and drops. Every field only grows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SocketMetrics {
@@ -14,11 +14,11 @@ pub struct SocketMetrics {
     pub receive_errors: u64,
     /// Failed attempts to accept a connection, each followed by a pause.
     pub accept_errors: u64,
-    /// Streams that failed because their bytes had no room to wait in.
+    /// Streams that failed because the write backlog was full.
     pub streams_overflowed: u64,
 }
 
-/// The same, as counted.
+/// The live counters behind [`SocketMetrics`].
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) send_errors: Counter,

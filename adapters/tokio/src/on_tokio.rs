@@ -33,7 +33,7 @@ impl Runtime for Tokio {
     type Alarm = TokioAlarm;
 
     fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<UdpSocket> {
-        // Tokio tells by a panic alone that a runtime was built without one of them.
+        // Only a panic shows that a runtime was built without time or I/O.
         let taken = catch_unwind(AssertUnwindSafe(|| {
             drop(tokio::time::sleep(Duration::ZERO));
             UdpSocket::from_std(socket)
@@ -113,7 +113,7 @@ impl Stream for TcpStream {
     }
 }
 
-/// Made when it is first set: its place in the runtime's wheel is then kept.
+/// Created when it is first set; its entry in the runtime's timer wheel is then reused.
 #[derive(Debug)]
 pub(crate) struct TokioAlarm(Option<Pin<Box<Sleep>>>);
 

@@ -1,4 +1,4 @@
-//! What a node on tokio can be told besides its [`Config`](tidings_core::Config).
+//! Options of a node on tokio, besides its [`Config`](tidings_core::Config).
 
 use std::net::SocketAddr;
 
@@ -16,15 +16,14 @@ pub struct Options {
     /// Address to listen on, for UDP and TCP; port 0 takes any port free for both.
     /// `None` (default): the address in [`Config::advertise`](tidings_core::Config::advertise).
     pub bind: Option<SocketAddr>,
-    /// The interface that the address to listen on was taken from. If it gets another address in place of that one, the
-    /// node listens there. `None` (default): the sockets stay where they are.
+    /// The interface that the address to listen on was taken from. If its address changes, the node listens on the new
+    /// one. `None` (default): the sockets stay where they are.
     pub interface: Option<String>,
-    /// Seed of all the node's randomness. `None` (default): drawn from the system. A fixed one
-    /// repeats choices for tests and is refused together with encryption keys, whose nonces come
-    /// from it.
+    /// The node's RNG seed. `None` (default): drawn from the system. A fixed one repeats choices for tests and is refused
+    /// together with encryption keys, whose nonces come from it.
     pub seed: Option<[u8; 32]>,
-    /// What a snapshot of an earlier run says, so that no old event is taken for new; default:
-    /// nothing. Entering the cluster again is [`Handle::rejoin`](crate::Handle::rejoin)'s.
+    /// State from the snapshot of an earlier run, so that old events are not delivered again; default: empty. To rejoin
+    /// the cluster, call [`Handle::rejoin`](crate::Handle::rejoin).
     pub restored: Restored,
     /// Events a subscriber may be behind before it misses the oldest, default 1024. One
     /// ring serves all subscribers. Also the answers of one query that may wait to be read, if the
@@ -35,12 +34,12 @@ pub struct Options {
     pub stream_backlog_max: usize,
     /// Datagrams that may wait while the socket is full, default 1024; more are dropped.
     pub datagram_backlog_max: usize,
-    /// Who writes snapshot, keyring and registrations; needed if the configuration asks for them. The example
-    /// `remember` does, and reads them again.
+    /// The writer of snapshot, keyring and registrations; required if the configuration persists any. The example
+    /// `remember` writes and restores them.
     pub persist: Option<mpsc::Sender<PersistRequest>>,
-    /// Who runs the probes of checks. Without one they fail.
+    /// The runner of health probes. Without one, checks fail.
     pub checks: Option<mpsc::Sender<CheckRequest>>,
-    /// Who answers requests of other members, where [`requests.enabled`](tidings_core::config::Requests::enabled) is
+    /// The handler of requests from other members, where [`requests.enabled`](tidings_core::config::Requests::enabled) is
     /// set. Without one they are refused, as they are while the channel is full.
     pub requests: Option<mpsc::Sender<MemberRequest>>,
 }

@@ -1,4 +1,4 @@
-//! Records on their way to stable storage: the node decides what, the application writes.
+//! Persistence: the node decides what to store, the application writes it.
 
 use tidings_core::{Persist, PersistId};
 use tokio::sync::mpsc;
@@ -15,11 +15,11 @@ pub struct PersistRequest {
     /// Requests lost before this one because the channel was full. Not zero: appended records are
     /// incomplete until the next [`Persist::Replace`].
     pub lost: u64,
-    /// Present if the node waits to hear how it went.
+    /// Present if the node waits for the result.
     pub reply: Option<PersistReply>,
 }
 
-/// Tells the node how a write went. Dropped unused, it says that the write failed.
+/// Reports the result of a write to the node. Dropping it unused reports a failure.
 #[derive(Debug)]
 pub struct PersistReply {
     id: PersistId,
@@ -27,14 +27,14 @@ pub struct PersistReply {
 }
 
 impl PersistReply {
-    /// Reports the outcome; the text of an error reaches whoever asked for the change.
+    /// Reports the outcome; the text of an error reaches the caller that requested the change.
     pub fn done(mut self, result: Result<(), String>) {
         self.report(result);
     }
 
     fn report(&mut self, result: Result<(), String>) {
         if let Some(completions) = self.completions.take() {
-            // Without a receiver the node is gone, and nobody waits.
+            // Fails only if the node has stopped.
             let _ = completions.send(Completion::Persisted { id: self.id, result });
         }
     }
@@ -62,8 +62,8 @@ impl Records {
         Records { writer, completions, lost: 0 }
     }
 
-    /// Hands a record to the writer. If that cannot take it, it counts as lost, and who waits for
-    /// it is told so (by the reply's drop).
+    /// Hands a record to the writer. If that cannot take it, it counts as lost, and the dropped reply reports the
+    /// failure.
     pub(crate) fn hand_over(&mut self, persist: Persist) {
         let reply = match &persist {
             Persist::Keyring { id, .. } | Persist::Registry { id, .. } | Persist::Events { id, .. } => {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_writer_is_told_how_many_records_it_lost() {
+    fn a_full_writer_gets_the_number_of_lost_records() {
         let (completions, _) = mpsc::unbounded_channel();
         let (writer, mut written) = mpsc::channel(1);
         let mut records = Records::new(Some(writer), completions);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyring_nobody_writes_is_reported_as_not_written() {
+    fn an_unwritten_keyring_is_reported() {
         let (completions, mut outcomes) = mpsc::unbounded_channel();
         let (writer, mut written) = mpsc::channel(1);
         let mut records = Records::new(Some(writer), completions);

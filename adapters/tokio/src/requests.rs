@@ -1,4 +1,4 @@
-//! Requests between the applications of two members: the answers as they come, and whoever answers.
+//! Requests between the applications of two members, with streamed answers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use crate::error::Error;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct MemberRequest {
-    /// Who asks, as that member says itself.
+    /// The name that the sender claims.
     pub from: Arc<str>,
-    /// What it asks.
+    /// The request.
     pub body: Bytes,
     /// Where the answer goes.
     pub reply: MemberReply,
 }
 
-/// Answers another member's request. Dropped unused, it tells that member that no answer will come, and the member
-/// cannot know what became of its request.
+/// Answers another member's request. Dropping it unused notifies that member that no answer will come, and leaves the
+/// outcome unknown to it.
 #[derive(Debug)]
 pub struct MemberReply {
     id: RequestId,
@@ -35,23 +35,23 @@ pub struct MemberReply {
 impl MemberReply {
     /// Answers, at any length.
     pub fn answer(mut self, body: impl Into<Bytes>) {
-        self.tell(RequestCommand::Answer { id: self.id, body: body.into() });
+        self.send(RequestCommand::Answer { id: self.id, body: body.into() });
     }
 
-    /// Says that the request was not carried out and will not be, and why.
+    /// Reports that the request was not carried out and will not be, and why.
     pub fn refuse(mut self, reason: impl Into<String>) {
-        self.tell(RequestCommand::Refuse { id: self.id, reason: reason.into() });
+        self.send(RequestCommand::Refuse { id: self.id, reason: reason.into() });
     }
 
-    /// Waits until nobody wants the answer any more: who asked is gone, or has given up. Cancel safe.
+    /// Waits until the requesting member has cancelled or disconnected. Cancel safe.
     pub async fn withdrawn(&mut self) {
-        // Without a sender the request is over, or the node.
+        // The sender is dropped when the request or the node ends.
         let _ = (&mut self.withdrawn).await;
     }
 
-    fn tell(&mut self, command: RequestCommand) {
+    fn send(&mut self, command: RequestCommand) {
         if let Some(completions) = self.completions.take() {
-            // Without a receiver the node is gone, and all its streams with it.
+            // Fails only if the node has stopped, which closes its streams.
             let _ = completions.send(Completion::Request(command));
         }
     }
@@ -59,15 +59,15 @@ impl MemberReply {
 
 impl Drop for MemberReply {
     fn drop(&mut self) {
-        self.tell(RequestCommand::Drop(self.id));
+        self.send(RequestCommand::Drop(self.id));
     }
 }
 
-/// The answer of another member, as it comes. Dropped, it tells that member that no answer is wanted any more.
+/// The streamed answer of another member. Dropping it cancels the request.
 #[derive(Debug)]
 pub struct MemberAnswer {
     id: RequestId,
-    news: mpsc::UnboundedReceiver<RequestEvent>,
+    events: mpsc::UnboundedReceiver<RequestEvent>,
     completions: mpsc::UnboundedSender<Completion>,
     over: bool,
 }
@@ -82,7 +82,7 @@ impl MemberAnswer {
         if self.over {
             return Ok(None);
         }
-        match self.news.recv().await {
+        match self.events.recv().await {
             Some(RequestEvent::Part(part)) => {
                 let _ = self.completions.send(Completion::Request(RequestCommand::Read(self.id)));
                 Ok(Some(part))
@@ -99,7 +99,7 @@ impl MemberAnswer {
         }
     }
 
-    /// Waits for the whole answer.
+    /// Waits for the complete answer.
     ///
     /// # Errors
     /// As for [`next`](Self::next).
@@ -123,14 +123,14 @@ impl Drop for MemberAnswer {
     }
 }
 
-/// The node's end: never waits for anybody.
+/// The node's end: it never waits.
 #[derive(Debug)]
 pub(crate) struct Requests {
     answerer: Option<mpsc::Sender<MemberRequest>>,
     completions: mpsc::UnboundedSender<Completion>,
     /// Where the answers to own requests go.
     own: HashMap<RequestId, mpsc::UnboundedSender<RequestEvent>>,
-    /// Dropped when nobody wants the answer any more.
+    /// Dropped when the request is withdrawn.
     others: HashMap<RequestId, oneshot::Sender<()>>,
 }
 
@@ -142,24 +142,23 @@ impl Requests {
         Requests { answerer, completions, own: HashMap::new(), others: HashMap::new() }
     }
 
-    /// An own request is under way. Without a reader, nobody wants its answer.
+    /// Registers an outgoing request. Without a reader it is cancelled.
     pub(crate) fn begin(&mut self, id: RequestId, reader: Option<oneshot::Sender<MemberAnswer>>) {
-        let (sender, news) = mpsc::unbounded_channel();
-        let answer = MemberAnswer { id, news, completions: self.completions.clone(), over: false };
+        let (sender, events) = mpsc::unbounded_channel();
+        let answer = MemberAnswer { id, events, completions: self.completions.clone(), over: false };
         if let Some(reader) = reader {
             self.own.insert(id, sender);
             let _ = reader.send(answer);
         }
     }
 
-    /// The node has news of a request.
-    pub(crate) fn on_news(&mut self, id: RequestId, news: RequestEvent) {
-        match news {
+    pub(crate) fn on_event(&mut self, id: RequestId, event: RequestEvent) {
+        match event {
             RequestEvent::Asked { from, body } => self.hand_over(id, from, body),
             RequestEvent::Withdrawn => drop(self.others.remove(&id)),
             RequestEvent::Part(_) => {
                 if let Some(reader) = self.own.get(&id) {
-                    let _ = reader.send(news);
+                    let _ = reader.send(event);
                 }
             }
             last => {

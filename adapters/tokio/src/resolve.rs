@@ -40,7 +40,7 @@ impl<R: Runtime> Resolver<R> {
         let completions = self.completions.clone();
         let Ok(open) = self.open.clone().try_acquire_owned() else {
             let result = Err(format!("lookup {host}: too many lookups under way"));
-            // Without a receiver the node is gone; so below.
+            // Fails only if the node has stopped; likewise below.
             let _ = completions.send(Completion::Resolved { id, result });
             return;
         };
@@ -48,7 +48,7 @@ impl<R: Runtime> Resolver<R> {
         let looking = self.runtime.look_up(host.clone(), port);
         self.runtime.spawn(async move {
             let found = async {
-                let _turn = running.acquire_owned().await;
+                let _permit = running.acquire_owned().await;
                 found(&host, looking.await)
             };
             tokio::select! {
@@ -56,14 +56,14 @@ impl<R: Runtime> Resolver<R> {
                     drop(open);
                     let _ = completions.send(Completion::Resolved { id, result });
                 }
-                // Nobody waits for it any more.
+                // The node has stopped.
                 () = completions.closed() => {}
             }
         });
     }
 }
 
-/// What the system's resolver found; errors in the words of the original.
+/// The resolver's result, with errors in Serf's words.
 fn found(host: &str, found: io::Result<Vec<SocketAddr>>) -> Result<Vec<SocketAddr>, String> {
     let text = match found {
         Ok(found) if !found.is_empty() => return Ok(found),
@@ -89,7 +89,7 @@ mod tests {
 
     #[cfg(feature = "rt")]
     #[tokio::test]
-    async fn localhost_resolves_with_the_port_asked_for() {
+    async fn localhost_resolves_with_the_requested_port() {
         let (completions, mut outcomes) = mpsc::unbounded_channel();
         let tokio = crate::on_tokio::Tokio::current().unwrap();
         Resolver::new(tokio, completions).start(ResolveId(7), "localhost".into(), 7946);
@@ -102,7 +102,7 @@ mod tests {
         }
     }
 
-    /// A runtime whose look-ups never end, but for their being given up.
+    /// A runtime whose look-ups end only when they are cancelled.
     #[cfg(feature = "rt")]
     #[derive(Clone)]
     struct Endless(crate::on_tokio::Tokio, Arc<()>);

@@ -1,5 +1,4 @@
-//! What a node's driver needs of a runtime: sockets that say when they are ready, one alarm, names
-//! looked up, and tasks.
+//! What a node's driver needs of a runtime: readiness-based sockets, a timer, name resolution, and tasks.
 //!
 //! [`spawn`](crate::spawn) is for tokio. Another runtime implements [`Runtime`] and drives the future
 //! that [`node`](crate::node) gives; the crate `tidings-async-std` does so. Everything else - handles,
@@ -23,25 +22,25 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     type Listener: Listener<Stream = Self::Stream>;
     /// A TCP connection.
     type Stream: Stream;
-    /// An alarm clock.
+    /// A timer.
     type Alarm: Alarm;
 
     /// Takes over a socket that does not block.
     ///
     /// # Errors
-    /// What the system says.
+    /// The OS error.
     fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<Self::Datagrams>;
 
     /// Takes over a listening socket that does not block.
     ///
     /// # Errors
-    /// What the system says.
+    /// The OS error.
     fn listener(&self, listener: std::net::TcpListener) -> io::Result<Self::Listener>;
 
-    /// Opens a connection. Dropping the future gives it up.
+    /// Opens a connection. Dropping the future cancels it.
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send + 'static;
 
-    /// Asks the system's resolver.
+    /// Resolves a name with the system's resolver.
     fn look_up(
         &self,
         host: String,
@@ -51,7 +50,7 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     /// An alarm that is not set.
     fn alarm(&self) -> Self::Alarm;
 
-    /// Runs a task to its end, beside the one that asks.
+    /// Runs a task to completion, concurrently with the caller.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static);
 }
 
@@ -63,13 +62,13 @@ pub trait Datagrams: Send + Sync + 'static {
     /// Receives a datagram, if there is one.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else what the system says.
+    /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
     fn try_recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
 
     /// Sends a datagram, if there is room.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else what the system says.
+    /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
     fn try_send_to(&self, payload: &[u8], to: SocketAddr) -> io::Result<usize>;
 }
 
@@ -93,22 +92,22 @@ pub trait Stream: Send + Sync + 'static {
     /// Appends what there is to read, at most `most` bytes; 0: the peer has finished.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is nothing yet; else what the system says.
+    /// [`io::ErrorKind::WouldBlock`] if there is nothing yet; else the OS error.
     fn try_read(&self, buffer: &mut BytesMut, most: usize) -> io::Result<usize>;
 
     /// Writes as much as there is room for.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if there is none; else what the system says.
+    /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
 
     /// The socket itself, for its addresses and options.
     fn socket(&self) -> SockRef<'_>;
 }
 
-/// An alarm clock.
+/// A resettable timer.
 pub trait Alarm: Send + 'static {
-    /// Sets it anew.
+    /// Sets or moves the deadline.
     fn set(&mut self, moment: Instant);
 
     /// Waits for the moment it was set to. Cancel safe; never ends if it is not set.

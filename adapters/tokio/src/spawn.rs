@@ -29,7 +29,7 @@ use crate::udp::{Udp, zone};
 /// Requests that may wait for the node; more make their senders wait.
 const REQUESTS_MAX: usize = 256;
 
-/// Sockets accepted beyond the core's own limit, so that it is the core that turns peers away.
+/// Sockets accepted beyond the core's own limit, so that it is the core that rejects peers.
 const SPARE_SOCKETS: usize = 32;
 
 /// Bytes a stream may have waiting beside one message of the largest size.
@@ -66,8 +66,8 @@ pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Ev
     Ok((handle, events))
 }
 
-/// Makes a node on any runtime: its handle, a subscription from the very first event on, and the
-/// future that is the node. It lives while that is polled; dropping it stops the node.
+/// Creates a node on any runtime: its handle, a subscription from the first event on, and the future that runs it.
+/// Dropping the future stops the node.
 ///
 /// # Errors
 /// See [`SpawnError`].
@@ -139,13 +139,13 @@ pub fn node<R: Runtime>(
     Ok((handle, Events::new(subscription), task))
 }
 
-/// A number greater than that of any run before, as long as the time of day only goes on.
+/// A number greater than that of any run before, unless the wall clock is set back.
 fn this_run() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2)
 }
 
-/// What the node itself cannot know to be wrong.
+/// Checks the options against the configuration, which the core cannot do.
 fn check(config: &Config, options: &Options) -> Result<(), SpawnError> {
     if options.seed.is_some() && !config.security.keys.is_empty() {
         return Err(SpawnError::SeedWithKeys);

@@ -1,7 +1,7 @@
 //! Streams: one task each, which connects, reads slices, writes what waits and closes.
 //!
-//! The core owns their deadlines. This side bounds what they hold: sockets by places, unread
-//! bytes by the queue of reports, unwritten bytes by room for each stream and for all together.
+//! The core owns their deadlines. This side bounds what they hold: sockets by permits, unread bytes by the queue of
+//! reports, unwritten bytes by a budget for each stream and for all together.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -20,21 +20,21 @@ use crate::udp::{canonical, in_zone};
 
 /// Bytes read at once.
 const SLICE: usize = 16 << 10;
-/// Bytes that anything waiting to be written is charged at least: about what it takes besides its own.
-const ORDER_COST: usize = 256;
+/// Minimum charge for a queued write, in bytes: roughly its overhead.
+const WRITE_COST: usize = 256;
 /// Reports waiting for the node; beyond, streams stop reading.
 const REPORTS_MAX: usize = 64;
 /// After what is pending was written, how long the peer may take to finish.
 const DRAIN: Duration = Duration::from_secs(1);
 
-/// Something a stream has to tell the node.
+/// A message from a stream's task to the node.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) id: StreamId,
-    pub(crate) news: StreamNotice,
+    pub(crate) notice: StreamNotice,
 }
 
-/// What it tells; the owned twin of [`StreamEvent`](tidings_core::StreamEvent).
+/// The owned form of [`StreamEvent`](tidings_core::StreamEvent).
 #[derive(Debug)]
 pub(crate) enum StreamNotice {
     Connected,
@@ -43,7 +43,7 @@ pub(crate) enum StreamNotice {
     Failed(String),
 }
 
-/// What streams may hold.
+/// Resource limits of streams.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// Streams connected by this node.
@@ -66,15 +66,15 @@ pub(crate) struct Streams<R> {
     accepted: u64,
     reporter: mpsc::Sender<Report>,
     pub(crate) reports: mpsc::Receiver<Report>,
-    places: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
     room: Arc<Semaphore>,
     limits: Limits,
 }
 
-/// The way to one stream's task. Dropped, it ends the task at once.
+/// Controls one stream's task. Dropping it ends the task at once.
 #[derive(Debug)]
 struct StreamHandle {
-    orders: mpsc::UnboundedSender<StreamCommand>,
+    commands: mpsc::UnboundedSender<StreamCommand>,
     room: Arc<Semaphore>,
 }
 
@@ -100,7 +100,7 @@ impl<R: Runtime> Streams<R> {
             accepted: 0,
             reporter,
             reports,
-            places: Arc::new(Semaphore::new(limits.dialled_max)),
+            slots: Arc::new(Semaphore::new(limits.dialled_max)),
             room: Arc::new(Semaphore::new(limits.backlog_max)),
             limits,
         }
@@ -125,10 +125,10 @@ impl<R: Runtime> Streams<R> {
     /// # Errors
     /// Too many are open.
     pub(crate) fn connect(&mut self, id: StreamId, to: SocketAddr) -> Result<(), String> {
-        let Ok(place) = self.places.clone().try_acquire_owned() else {
+        let Ok(permit) = self.slots.clone().try_acquire_owned() else {
             return Err(format!("dial tcp {to}: too many streams open"));
         };
-        let worker = self.worker(id, place);
+        let worker = self.worker(id, permit);
         self.runtime.spawn(worker.dial(in_zone(to, self.limits.zone)));
         Ok(())
     }
@@ -136,11 +136,11 @@ impl<R: Runtime> Streams<R> {
     /// Writes bytes after all earlier ones. Unknown streams have failed already.
     ///
     /// # Errors
-    /// The bytes have no room to wait in; the stream is gone.
+    /// The backlog is full; the stream is closed.
     pub(crate) fn send(&mut self, id: StreamId, bytes: Bytes) -> Result<(), String> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let len = bytes.len();
-        let room = u32::try_from(len.max(ORDER_COST)).ok().and_then(|permits| {
+        let room = u32::try_from(len.max(WRITE_COST)).ok().and_then(|permits| {
             let own = link.room.clone().try_acquire_many_owned(permits).ok()?;
             let shared = self.room.clone().try_acquire_many_owned(permits).ok()?;
             Some([own, shared])
@@ -150,14 +150,14 @@ impl<R: Runtime> Streams<R> {
             return Err(format!("write: no room for {len} more bytes, the peer reads too slowly"));
         };
         // Without a receiver the task has failed, and its report is on the way.
-        let _ = link.orders.send(StreamCommand::Write(QueuedBytes { bytes, _room: room }));
+        let _ = link.commands.send(StreamCommand::Write(QueuedBytes { bytes, _room: room }));
         Ok(())
     }
 
     /// Writes what is pending, then closes. Nothing more is reported about this stream.
     pub(crate) fn close(&mut self, id: StreamId) {
         if let Some(link) = self.links.remove(&id) {
-            let _ = link.orders.send(StreamCommand::Close);
+            let _ = link.commands.send(StreamCommand::Close);
         }
     }
 
@@ -166,18 +166,18 @@ impl<R: Runtime> Streams<R> {
         self.links.remove(&id);
     }
 
-    fn worker(&mut self, id: StreamId, place: OwnedSemaphorePermit) -> Worker<R> {
-        let (sender, orders) = mpsc::unbounded_channel();
+    fn worker(&mut self, id: StreamId, permit: OwnedSemaphorePermit) -> Worker<R> {
+        let (sender, commands) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(self.limits.backlog_each_max));
-        self.links.insert(id, StreamHandle { orders: sender, room });
+        self.links.insert(id, StreamHandle { commands: sender, room });
         Worker {
             runtime: self.runtime.clone(),
             id,
-            orders,
+            commands,
             reporter: self.reporter.clone(),
             pending: VecDeque::new(),
             linger: self.limits.linger,
-            _place: place,
+            _permit: permit,
         }
     }
 }
@@ -187,11 +187,11 @@ impl<R: Runtime> Streams<R> {
 struct Worker<R> {
     runtime: R,
     id: StreamId,
-    orders: mpsc::UnboundedReceiver<StreamCommand>,
+    commands: mpsc::UnboundedReceiver<StreamCommand>,
     reporter: mpsc::Sender<Report>,
     pending: VecDeque<QueuedBytes>,
     linger: Duration,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// What one attempt to read gave.
@@ -209,7 +209,7 @@ impl<R: Runtime> Worker<R> {
             loop {
                 tokio::select! {
                     result = &mut connecting => break result,
-                    order = self.orders.recv() => match order {
+                    command = self.commands.recv() => match command {
                         Some(StreamCommand::Write(pending)) => self.pending.push_back(pending),
                         Some(StreamCommand::Close) | None => return,
                     },
@@ -231,20 +231,20 @@ impl<R: Runtime> Worker<R> {
 
     /// Moves bytes both ways until the core closes the stream or it fails.
     async fn serve(mut self, stream: R::Stream) {
-        // Messages are written as a whole; waiting for more would only delay them.
+        // Messages are written in one piece; waiting for more would only delay them.
         let _ = stream.socket().set_tcp_nodelay(true);
         let mut reading = true;
         let mut answered = !self.pending.is_empty();
         let mut buffer = BytesMut::new();
         loop {
             let result = tokio::select! {
-                order = self.orders.recv() => match order {
+                command = self.commands.recv() => match command {
                     Some(StreamCommand::Write(pending)) => {
                         answered = true;
                         self.pending.push_back(pending);
                         Ok(())
                     }
-                    // Turned away without a word: nothing to flush or to wait for.
+                    // Rejected before any write: nothing to flush or to wait for.
                     Some(StreamCommand::Close) if !answered => return,
                     Some(StreamCommand::Close) => return self.close(&stream).await,
                     None => return,
@@ -308,9 +308,9 @@ impl<R: Runtime> Worker<R> {
         }
     }
 
-    /// Tells the node; `false` if it is gone.
-    async fn report(&self, news: StreamNotice) -> bool {
-        self.reporter.send(Report { id: self.id, news }).await.is_ok()
+    /// Notifies the node; `false` if it has stopped.
+    async fn report(&self, notice: StreamNotice) -> bool {
+        self.reporter.send(Report { id: self.id, notice }).await.is_ok()
     }
 }
 
@@ -344,7 +344,7 @@ fn write(stream: &impl Stream, pending: &mut VecDeque<QueuedBytes>) -> io::Resul
     Ok(())
 }
 
-/// A broken stream in the words of the original: `read tcp LOCAL->PEER: read: reason`.
+/// A broken stream in Serf's words: `read tcp LOCAL->PEER: read: reason`.
 fn failure(stream: &impl Stream, doing: &str, error: &io::Error) -> String {
     let reason = os_text(error);
     let socket = stream.socket();

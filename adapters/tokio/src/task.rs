@@ -17,7 +17,7 @@ use crate::events::AnswerSender;
 use crate::metrics::Counters;
 use crate::requests::MemberAnswer;
 
-/// What a handle asks of the node's task.
+/// A message from a handle to the node's task.
 pub(crate) enum Request {
     Command {
         command: Command,
@@ -29,14 +29,14 @@ pub(crate) enum Request {
     Shutdown,
 }
 
-/// Who waits for a command.
+/// The channels of a caller that waits for a command.
 #[derive(Debug)]
 pub(crate) struct CommandWaiter {
     pub(crate) reply: oneshot::Sender<Result<Reply, CommandError>>,
     /// For a query, where its answers go.
     pub(crate) answers: Option<AnswerSender>,
     /// For a request to another member, where its answer goes.
-    pub(crate) asked: Option<oneshot::Sender<MemberAnswer>>,
+    pub(crate) member_answer: Option<oneshot::Sender<MemberAnswer>>,
 }
 
 /// What the node's task publishes.
@@ -49,11 +49,11 @@ pub(crate) struct Shared {
     pub(crate) local_addr: SocketAddr,
     pub(crate) events_max: usize,
     pub(crate) clock: Clock,
-    /// How the leave went after which the node stopped.
+    /// The result of the leave after which the node stopped.
     pub(crate) left: OnceLock<Result<(), CommandError>>,
 }
 
-/// Runs the node's task to its end, and makes the end known once everything it owned is gone.
+/// Runs the node's task, and publishes how it ended once all its resources are dropped.
 pub(crate) async fn supervise(task: impl Future<Output = ()>, ended: watch::Sender<Option<Error>>) {
     let end = {
         let mut task = pin!(task);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_panic_in_the_nodes_task_reaches_who_waits_and_who_comes_later() {
+    async fn a_panic_in_the_nodes_task_reaches_current_and_later_callers() {
         let (requests, mut requested) = mpsc::channel(1);
         let task = async move {
             let _request = requested.recv().await;
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_runtime_that_goes_away_is_a_node_that_stopped() {
+    fn a_dropped_runtime_is_a_node_that_stopped() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (requests, requested) = mpsc::channel(1);
         let handle = runtime.block_on(async {

@@ -15,13 +15,13 @@ use bytes::Bytes;
 use crate::metrics::Counters;
 use crate::runtime::{Datagrams, Runtime};
 
-/// Datagrams taken in one wake-up, so that timers and streams get their turn.
+/// Datagrams taken in one wake-up, so that timers and streams are not starved.
 pub(crate) const BATCH_MAX: usize = 64;
 
 /// A datagram has at most 65,535 bytes.
 const DATAGRAM_MAX: usize = 65_536;
 
-/// Receive buffer asked of the system; halved until it agrees.
+/// Requested size of the receive buffer; halved until the OS accepts it.
 const SOCKET_BUFFER: usize = 2 << 20;
 
 /// The gossip socket.
@@ -126,7 +126,7 @@ impl<D: Datagrams> Udp<D> {
     }
 }
 
-/// Asks for a large receive buffer: a burst must survive until the node's next turn.
+/// Requests a large receive buffer: it must hold a burst until the node's next wake-up.
 fn enlarge_buffer(socket: &std::net::UdpSocket) {
     let socket = socket2::SockRef::from(socket);
     let mut size = SOCKET_BUFFER;
@@ -151,8 +151,8 @@ pub(crate) fn zone(addr: SocketAddr) -> u32 {
     if let SocketAddr::V6(v6) = addr { v6.scope_id() } else { 0 }
 }
 
-/// A link-local address as it is reached from a node in this zone. Members do not tell theirs: the number means
-/// nothing on another host.
+/// A link-local address as it is reached from a node in this zone. Members do not gossip theirs: the number means nothing
+/// on another host.
 pub(crate) fn in_zone(mut addr: SocketAddr, zone: u32) -> SocketAddr {
     if let SocketAddr::V6(v6) = &mut addr
         && v6.scope_id() == 0

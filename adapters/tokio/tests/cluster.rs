@@ -1,4 +1,4 @@
-//! Whole nodes on the loopback interface: what goes in at one comes out at the other.
+//! End-to-end tests of nodes on the loopback interface.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 
 /// Long enough for any machine; nothing waits for it unless it fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn config(name: &str) -> Config {
     let mut config = Config::local(name, "127.0.0.1:0".parse().unwrap());
@@ -27,7 +27,7 @@ fn node(name: &str) -> Handle {
 
 /// What must happen, and would fail the test rather than hang it.
 async fn soon<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.expect("it never happened")
+    tokio::time::timeout(TIMEOUT, future).await.expect("it never happened")
 }
 
 async fn join(node: &Handle, to: &Handle) {
@@ -35,13 +35,13 @@ async fn join(node: &Handle, to: &Handle) {
     assert_eq!(joined.contacted, 1);
 }
 
-/// Reads events until one is what `wanted` looks for.
-async fn until<T>(events: &mut Events, wanted: impl Fn(&Event) -> Option<T>) -> T {
+/// Reads events until `select` accepts one.
+async fn until<T>(events: &mut Events, select: impl Fn(&Event) -> Option<T>) -> T {
     let search = async {
         loop {
             match events.next().await.expect("the node stopped") {
                 Notice::Event(event) => {
-                    if let Some(found) = wanted(&event) {
+                    if let Some(found) = select(&event) {
                         return found;
                     }
                 }
@@ -82,7 +82,7 @@ async fn two_nodes_join_and_see_each_other() {
     assert_eq!(status(&b, "a"), Some(Status::Alive));
     let member = until_member(&mut events, MemberEventKind::Join, "b").await;
     assert_eq!(member.addr(), b.local_addr());
-    // Who hears of a change finds it in the view.
+    // A subscriber finds each change in the view.
     assert_eq!(status(&a, "b"), Some(Status::Alive));
     assert_eq!(soon(a.stats()).await.unwrap().members, 2);
     assert!(soon(a.metrics()).await.unwrap().streams_accepted >= 1);
@@ -104,8 +104,8 @@ async fn a_join_through_names_looks_them_up() {
 }
 
 #[tokio::test]
-async fn a_join_nobody_answers_fails_in_the_words_of_the_original() {
-    // Nobody listens there, and nobody else can.
+async fn an_unanswered_join_fails_in_the_words_of_serf() {
+    // No process listens there, or can.
     let taken = TcpSocket::new_v4().unwrap();
     taken.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let addr = taken.local_addr().unwrap();
@@ -185,7 +185,7 @@ async fn a_node_that_leaves_is_known_to_have_left() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_gone_is_found_to_have_failed_and_can_be_sent_off() {
+async fn a_stopped_node_is_detected_as_failed_and_can_be_forced_to_leave() {
     let (a, b) = (node("a"), node("b"));
     let mut events = a.subscribe();
     join(&b, &a).await;
@@ -207,7 +207,7 @@ async fn changed_tags_reach_the_other_node() {
 }
 
 #[tokio::test]
-async fn a_slow_subscriber_is_told_what_it_missed_and_stops_nobody() {
+async fn a_slow_subscriber_learns_what_it_missed_and_blocks_nothing() {
     let mut options = Options::default();
     options.events_max = 4;
     let node = spawn(config("a"), options).unwrap();
@@ -232,7 +232,7 @@ async fn a_slow_subscriber_is_told_what_it_missed_and_stops_nobody() {
 }
 
 #[tokio::test]
-async fn an_encrypted_cluster_writes_its_keyring_before_it_says_so() {
+async fn an_encrypted_cluster_writes_its_keyring_before_it_responds() {
     let (old, new) = (Bytes::from_static(&[1; 16]), Bytes::from_static(&[2; 16]));
     let start = |name: &str| {
         let mut config = config(name);
@@ -247,9 +247,9 @@ async fn an_encrypted_cluster_writes_its_keyring_before_it_says_so() {
     join(&b, &a).await;
     assert!(soon(b.stats()).await.unwrap().encrypted);
 
-    let asker = a.clone();
+    let caller = a.clone();
     let key = new.clone();
-    let asking = tokio::spawn(async move { asker.keys(KeyCommand::Install(key)).await });
+    let asking = tokio::spawn(async move { caller.keys(KeyCommand::Install(key)).await });
     for records in [&mut records_a, &mut records_b] {
         let request = soon(records.recv()).await.unwrap();
         match request.persist {
@@ -261,9 +261,9 @@ async fn an_encrypted_cluster_writes_its_keyring_before_it_says_so() {
     let report = soon(asking).await.unwrap().unwrap();
     assert_eq!((report.nodes, report.responses, report.errors), (2, 2, 0));
 
-    // A writer that fails is a member that says no.
-    let asker = a.clone();
-    let asking = tokio::spawn(async move { asker.keys(KeyCommand::Use(new)).await });
+    // A failed write makes the member report an error.
+    let caller = a.clone();
+    let asking = tokio::spawn(async move { caller.keys(KeyCommand::Use(new)).await });
     soon(records_a.recv()).await.unwrap().reply.unwrap().done(Ok(()));
     soon(records_b.recv()).await.unwrap().reply.unwrap().done(Err("disk full".into()));
     match soon(asking).await.unwrap() {
@@ -323,7 +323,7 @@ async fn half_open_connections_give_way_to_real_ones() {
         silent.push(TcpStream::connect(a.local_addr()).await.unwrap());
     }
     let b = node("b");
-    // Turned away while the others hold their places, until their time is over.
+    // Rejected while the others hold all permits, until they time out.
     let joining = async { while b.join(vec![a.local_addr().to_string()], false).await.is_err() {} };
     soon(joining).await;
     assert_eq!(status(&b, "a"), Some(Status::Alive));

@@ -1,4 +1,4 @@
-//! A node on tokio keeps what every driver promises.
+//! The driver conformance tests on tokio.
 
 #[macro_use]
 #[path = "../../../core/tests/conformance/mod.rs"]

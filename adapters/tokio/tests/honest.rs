@@ -8,7 +8,7 @@ use tidings_tokio::{Error, Handle, Notice, Options, spawn};
 use tokio::runtime::Runtime;
 
 /// Long enough for any machine; nothing waits for it unless it fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn node(name: &str) -> Handle {
     let mut config = Config::local(name, "127.0.0.1:0".parse().unwrap());
@@ -20,17 +20,17 @@ fn node(name: &str) -> Handle {
 #[test]
 fn an_event_has_left_when_its_program_may_end() {
     let others = Runtime::new().unwrap();
-    for turn in 0..10 {
+    for round in 0..10 {
         // Members that have just ended would get some of the copies.
         let (first, mut events) = others.block_on(async {
             let first = node("first");
             let events = first.subscribe();
             (first, events)
         });
-        let name = format!("event-{turn}");
+        let name = format!("event-{round}");
         let program = Runtime::new().unwrap();
         program.block_on(async {
-            let node = node(&format!("program-{turn}"));
+            let node = node(&format!("program-{round}"));
             node.join(vec![first.local_addr().to_string()], false).await.unwrap();
             node.user_event(&*name, "", false).await.unwrap();
         });
@@ -43,12 +43,12 @@ fn an_event_has_left_when_its_program_may_end() {
                 }
             }
         };
-        others.block_on(async { tokio::time::timeout(PATIENCE, arrived).await }).expect(&name);
+        others.block_on(async { tokio::time::timeout(TIMEOUT, arrived).await }).expect(&name);
     }
 }
 
 #[tokio::test]
-async fn a_join_says_that_it_reached_only_itself_or_that_the_name_is_taken() {
+async fn a_join_reports_that_it_reached_only_itself_or_that_the_name_is_taken() {
     let (alone, other, namesake) = (node("a"), node("b"), node("b"));
     let itself = alone.join(vec![alone.local_addr().to_string()], false).await;
     assert_eq!(itself, Err(Error::Command(CommandError::OnlyItself(vec![]))));
@@ -64,8 +64,8 @@ async fn what_cannot_have_an_effect_is_refused_at_once() {
         QueryParams { name: "q".into(), tags: vec![("role".into(), "(".into())], ..QueryParams::default() };
     let error = node.query(wrong).await.unwrap_err().to_string();
     assert!(error.contains("\"role\"") && error.contains("unclosed group"), "{error}");
-    let ask = RequestCommand::Ask { member: "a".into(), body: "x".into(), within: PATIENCE };
-    let error = node.command(Command::Request(ask)).await.unwrap_err().to_string();
+    let request = RequestCommand::Ask { member: "a".into(), body: "x".into(), within: TIMEOUT };
+    let error = node.command(Command::Request(request)).await.unwrap_err().to_string();
     assert!(error.contains("ask_member"), "{error}");
     node.leave().await.unwrap();
     let after = Err(Error::Command(CommandError::SendAfterLeave));

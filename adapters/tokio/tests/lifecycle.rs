@@ -14,7 +14,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 /// Long enough for any machine; nothing waits for it unless it fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn any_port() -> SocketAddr {
     "127.0.0.1:0".parse().unwrap()
@@ -56,7 +56,7 @@ async fn a_wrong_configuration_opens_no_socket() {
 }
 
 #[tokio::test]
-async fn records_that_nobody_would_write_are_refused() {
+async fn persistence_without_a_writer_is_refused() {
     let mut config = Config::lan("a", any_port());
     config.snapshot = true;
     let error = spawn(config, Options::default()).unwrap_err();
@@ -110,22 +110,22 @@ async fn after_a_shutdown_the_port_is_free_and_requests_fail() {
 }
 
 #[tokio::test]
-async fn who_ends_a_node_twice_does_not_cut_its_leave_short() {
+async fn ending_a_node_twice_does_not_cut_its_leave_short() {
     let [a, b] = ["a", "b"].map(|name| spawn(Config::local(name, any_port()), Options::default()).unwrap());
     b.join(vec![a.local_addr().to_string()], false).await.unwrap();
     let (first, second) = tokio::join!(b.leave_and_shutdown(), b.leave_and_shutdown());
     assert_eq!((first, second), (Ok(()), Ok(())));
-    let heard = async {
+    let received = async {
         while a.view().get("b").map(|member| member.status()) != Some(Status::Left) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, heard).await.expect("its leave went through");
+    tokio::time::timeout(TIMEOUT, received).await.expect("its leave succeeded");
     assert_eq!(b.leave_and_shutdown().await, Ok(()));
 }
 
 #[tokio::test]
-async fn whoever_ends_a_node_that_leaves_waits_for_its_leave() {
+async fn ending_a_leaving_node_waits_for_its_leave() {
     let [a, b, c] =
         ["a", "b", "c"].map(|name| spawn(Config::local(name, any_port()), Options::default()).unwrap());
     for node in [&b, &c] {
@@ -133,28 +133,28 @@ async fn whoever_ends_a_node_that_leaves_waits_for_its_leave() {
     }
     let (left, ended) = tokio::join!(b.leave(), b.leave_and_shutdown());
     assert_eq!((left, ended), (Ok(()), Ok(())));
-    // Who gives up waiting does not keep the node from leaving and stopping.
+    // Cancelling the call does not keep the node from leaving and stopping.
     let impatient = tokio::time::timeout(Duration::ZERO, c.leave_and_shutdown()).await;
     assert!(impatient.is_err());
-    assert_eq!(tokio::time::timeout(PATIENCE, c.ended()).await, Ok(Error::Stopped));
-    let heard = async {
+    assert_eq!(tokio::time::timeout(TIMEOUT, c.ended()).await, Ok(Error::Stopped));
+    let received = async {
         while a.view().iter().any(|member| member.name() != "a" && member.status() != Status::Left) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, heard).await.expect("both leaves went through");
+    tokio::time::timeout(TIMEOUT, received).await.expect("both leaves succeeded");
 }
 
 #[tokio::test]
-async fn changes_are_told_until_the_node_ends() {
+async fn changes_are_signalled_until_the_node_ends() {
     let [a, b] = ["a", "b"].map(|name| spawn(Config::local(name, any_port()), Options::default()).unwrap());
     let mut changes = a.changes();
     b.join(vec![a.local_addr().to_string()], false).await.unwrap();
     while a.view().len() < 2 {
-        tokio::time::timeout(PATIENCE, changes.changed()).await.unwrap().unwrap();
+        tokio::time::timeout(TIMEOUT, changes.changed()).await.unwrap().unwrap();
     }
     a.shutdown().await.unwrap();
-    while tokio::time::timeout(PATIENCE, changes.changed()).await.unwrap().is_ok() {}
+    while tokio::time::timeout(TIMEOUT, changes.changed()).await.unwrap().is_ok() {}
     assert!(a.changes().changed().await.is_err());
 }
 
@@ -167,21 +167,21 @@ async fn dropping_the_last_handle_stops_the_node() {
     drop(node);
     clone.stats().await.unwrap();
     drop(clone);
-    while tokio::time::timeout(PATIENCE, events.next()).await.unwrap().is_some() {}
+    while tokio::time::timeout(TIMEOUT, events.next()).await.unwrap().is_some() {}
     let bound = async {
         while UdpSocket::bind(addr).await.is_err() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, bound).await.unwrap();
+    tokio::time::timeout(TIMEOUT, bound).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_panic_while_looking_at_the_node_is_the_lookers_alone() {
+async fn a_panic_in_inspect_reaches_only_the_caller() {
     let node = spawn(Config::lan("a", any_port()), Options::default()).unwrap();
     let looker = node.clone();
-    let look = tokio::spawn(async move { looker.inspect(|_| panic!("curiosity")).await.map(|(): ()| ()) });
-    assert!(look.await.unwrap_err().is_panic());
+    let inspect = tokio::spawn(async move { looker.inspect(|_| panic!("curiosity")).await.map(|(): ()| ()) });
+    assert!(inspect.await.unwrap_err().is_panic());
     node.stats().await.unwrap();
 }
 
@@ -191,19 +191,19 @@ async fn half_open_connections_beyond_the_bound_do_not_stop_the_node() {
     config.stream.open_max = 8;
     let node = spawn(config, Options::default()).unwrap();
     let mut peers = Vec::new();
-    // Those beyond the bound wait in the system's queue, or are turned away; none is an error.
+    // Those beyond the bound wait in the system's queue, or are rejected; none is an error.
     for _ in 0..100 {
         peers.push(TcpStream::connect(node.local_addr()).await.unwrap());
     }
-    let stranger = UdpSocket::bind(any_port()).await.unwrap();
-    stranger.send_to(b"nonsense", node.local_addr()).await.unwrap();
+    let outsider = UdpSocket::bind(any_port()).await.unwrap();
+    outsider.send_to(b"nonsense", node.local_addr()).await.unwrap();
     node.stats().await.unwrap();
     assert_eq!(node.socket_metrics().accept_errors, 0);
     node.shutdown().await.unwrap();
     for mut peer in peers {
         // Reset or closed, but not left hanging.
         let mut rest = Vec::new();
-        let _ = tokio::time::timeout(PATIENCE, peer.read_to_end(&mut rest)).await.unwrap();
+        let _ = tokio::time::timeout(TIMEOUT, peer.read_to_end(&mut rest)).await.unwrap();
     }
 }
 
@@ -222,7 +222,7 @@ async fn each_run_of_a_registry_has_a_greater_number() {
 }
 
 #[tokio::test]
-async fn the_time_until_a_moment_of_the_nodes_clock_is_told() {
+async fn time_until_uses_the_nodes_clock() {
     let node = spawn(Config::lan("a", any_port()), Options::default()).unwrap();
     let hour = Duration::from_secs(3600);
     let left = node.time_until(tidings_core::Time::ZERO + hour);

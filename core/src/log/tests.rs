@@ -1,4 +1,4 @@
-//! What a log gives back, whatever happened to it.
+//! Recovery of a log after any damage.
 
 use std::string::ToString;
 use std::vec;
@@ -78,9 +78,9 @@ fn survives_a_cut(changes: &[Change], at: usize) -> bool {
         let torn = (at > 0).then_some(Fault { at: 0, defect: Defect::Torn });
         return replay.good_len() == 0 && replay.entries().next().is_none() && replay.fault() == torn;
     }
-    let whole = starts.iter().rposition(|&start| start <= at).expect("the header is there");
-    let torn = (starts[whole] < at).then_some(Fault { at: starts[whole], defect: Defect::Torn });
-    replay(&log[..at]).fault() == torn && gives_back(&log[..at], changes, &starts, whole)
+    let complete = starts.iter().rposition(|&start| start <= at).expect("the header is there");
+    let torn = (starts[complete] < at).then_some(Fault { at: starts[complete], defect: Defect::Torn });
+    replay(&log[..at]).fault() == torn && gives_back(&log[..at], changes, &starts, complete)
 }
 
 #[quickcheck]
@@ -96,8 +96,8 @@ fn every_single_cut_of_a_log_loses_the_last_entry_alone() {
     }
 }
 
-/// A log with a flipped bit gives all entries before the bit, says what is wrong right there, and
-/// does not take it for a torn write.
+/// A log with a flipped bit gives all entries before the bit, reports the defect there, and does not take it for a torn
+/// write.
 fn survives_a_flip(changes: &[Change], bit: usize) -> bool {
     let (mut log, starts) = write(changes);
     let bit = bit % (8 * log.len());
@@ -109,10 +109,10 @@ fn survives_a_flip(changes: &[Change], bit: usize) -> bool {
         let replay = replay(&log);
         return replay.fault() == Some(Fault { at: 0, defect }) && replay.entries().next().is_none();
     }
-    let whole = starts.iter().rposition(|&start| start <= byte).expect("the header is whole");
-    let defect = if byte - starts[whole] < 8 { Defect::LengthChecksum } else { Defect::BodyChecksum };
-    replay(&log).fault() == Some(Fault { at: starts[whole], defect })
-        && gives_back(&log, changes, &starts, whole)
+    let complete = starts.iter().rposition(|&start| start <= byte).expect("the header is complete");
+    let defect = if byte - starts[complete] < 8 { Defect::LengthChecksum } else { Defect::BodyChecksum };
+    replay(&log).fault() == Some(Fault { at: starts[complete], defect })
+        && gives_back(&log, changes, &starts, complete)
 }
 
 #[quickcheck]
@@ -208,7 +208,7 @@ fn entries_of_no_known_form_end_the_replay() {
 }
 
 #[test]
-fn faults_say_where_and_what() {
+fn faults_name_offset_and_defect() {
     for (log, text) in [
         (&b"tdg-l"[..], "byte 0: the log is cut short"),
         (b"-----BEGIN", "byte 0: this is no log of registrations"),

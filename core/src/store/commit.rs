@@ -1,4 +1,4 @@
-//! What a request changed: to be kept, and to be told to those who wait.
+//! Commits: the changes of a request, to be persisted and sent to blocking queries.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,45 +7,45 @@ use bytes::Bytes;
 
 use super::{Entry, Session, SessionId};
 
-/// Changes that count together or not at all.
+/// Changes that are applied together or not at all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
     /// One above that of the commit before.
     pub index: u64,
-    /// Each key stands here once at most.
+    /// Each key appears at most once.
     pub changes: Vec<Change>,
 }
 
-/// A record as it is from now on. Taking a change in twice is the same as once.
+/// The new state of a record. Applying a change is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// An entry.
+    /// An entry was written.
     Put(Entry),
-    /// There is no such key any more.
+    /// A key was deleted.
     Delete {
-        /// Which.
+        /// The key.
         key: Bytes,
         /// Index of the commit that deleted it.
         index: u64,
     },
-    /// A session.
+    /// A session was created.
     Begin(Session),
-    /// There is no such session any more.
+    /// A session was destroyed or invalidated.
     End(SessionId),
-    /// Nobody gets this key for so long.
+    /// A lock-delay begins.
     Delay {
-        /// Which.
+        /// The key that cannot be locked.
         key: Bytes,
         /// From the moment of the commit.
         time: Duration,
     },
-    /// What the records alone do not tell; part of a whole store, never of a request's commit.
+    /// Indexes that the records do not imply; part of a full dump, never of a request's commit.
     Indexes {
         /// Of the last commit that changed a key.
         keys: u64,
         /// Of the last that made or ended a session.
         sessions: u64,
-        /// The newest of the deletes that are forgotten.
+        /// Of the newest tombstone that was dropped.
         forgotten: u64,
     },
 }

@@ -1,4 +1,4 @@
-//! A key with its value, and the names of sessions.
+//! Key-value entries and session IDs.
 
 use core::fmt;
 use core::str::FromStr;
@@ -6,16 +6,16 @@ use core::str::FromStr;
 use bytes::Bytes;
 use thiserror::Error;
 
-/// A key with its value, and what is known about both.
+/// A key with its value and metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Any bytes but none at all.
+    /// Any bytes; never empty.
     pub key: Bytes,
     /// Any bytes.
     pub value: Bytes,
     /// A number that is the client's to use.
     pub flags: u64,
-    /// How often the key has got a new holder since the last write that was no matter of locks.
+    /// How often the key got a new holder since the last plain write.
     pub lock_index: u64,
     /// The session that holds the key.
     pub session: Option<SessionId>,
@@ -25,17 +25,17 @@ pub struct Entry {
     pub modify_index: u64,
 }
 
-/// The name of a session: a UUID.
+/// The ID of a session: a UUID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId([u8; 16]);
 
-/// A text that is no UUID in its usual form.
+/// The text is not a hyphenated UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("this is no UUID of 36 characters")]
 pub struct InvalidSessionId;
 
 impl SessionId {
-    /// The name of these bytes.
+    /// The ID with these bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         SessionId(bytes)

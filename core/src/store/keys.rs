@@ -1,4 +1,4 @@
-//! The entries by key, who holds which, and what readers wait for.
+//! The entries by key, their lock holders, and the indexes for blocking queries.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -8,11 +8,10 @@ use bytes::Bytes;
 
 use super::{Entry, SessionId};
 
-/// Deletes that are remembered, so that the index of a prefix moves with them. When there are more, the older half
-/// is forgotten; then all prefixes have the index of the newest of those at least, and who waits for an older one
-/// reads once too often.
+/// Tombstones make the index of a prefix grow with a delete. Above this number the older half is dropped; every prefix
+/// then has at least the newest dropped index, and a blocking query on an older one wakes spuriously.
 const DELETES_MAX: usize = 16 << 10;
-/// Deletes of longer keys are forgotten at once, so that those that are remembered take little memory.
+/// Longer keys get no tombstone, which bounds the memory of tombstones.
 const DELETED_KEY_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Clone, Debug, Default)]
@@ -20,11 +19,11 @@ pub(super) struct Keys {
     entries: BTreeMap<Bytes, Entry>,
     /// Which keys a session holds.
     held: BTreeSet<(SessionId, Bytes)>,
-    /// Index of the commit that deleted a key that is not there now.
+    /// Tombstones: the index of the commit that deleted each key.
     deletes: BTreeMap<Bytes, u64>,
     /// Index of the last commit that changed a key.
     pub(super) index: u64,
-    /// The newest of the deletes that are forgotten.
+    /// Index of the newest tombstone that was dropped.
     pub(super) forgotten: u64,
 }
 
@@ -33,17 +32,17 @@ impl Keys {
         self.entries.get(key)
     }
 
-    /// All entries whose keys begin so, in the order of their bytes.
-    pub(super) fn below<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
+    /// All entries with this prefix, in byte order.
+    pub(super) fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
         let from = self.entries.range::<[u8], _>((Included(prefix), Unbounded));
         from.take_while(move |(key, _)| key.starts_with(prefix)).map(|(_, entry)| entry)
     }
 
-    /// The index that a prefix was changed at last; that of the last change of all, if nothing was ever there.
-    pub(super) fn index_below(&self, prefix: &[u8]) -> u64 {
+    /// The index of the last change under a prefix; if there is none, that of the last change to any key.
+    pub(super) fn prefix_index(&self, prefix: &[u8]) -> u64 {
         let from = self.deletes.range::<[u8], _>((Included(prefix), Unbounded));
         let deletes = from.take_while(|(key, _)| key.starts_with(prefix)).map(|(_, index)| *index);
-        let entries = self.below(prefix).map(|entry| entry.modify_index);
+        let entries = self.with_prefix(prefix).map(|entry| entry.modify_index);
         deletes.chain(entries).max().map_or(self.index, |index| index.max(self.forgotten))
     }
 
@@ -52,7 +51,7 @@ impl Keys {
         from.take_while(move |(holder, _)| *holder == session).map(|(_, key)| key)
     }
 
-    /// Puts an entry in place of that of the same key, or nothing. Returns what stood there.
+    /// Sets or removes the entry of a key, and returns the previous one.
     pub(super) fn replace(&mut self, key: &Bytes, entry: Option<Entry>) -> Option<Entry> {
         let holder = entry.as_ref().and_then(|entry| entry.session);
         let before = match entry {
@@ -67,13 +66,13 @@ impl Keys {
         before
     }
 
-    /// Notes at which index a key was written for good.
+    /// Records the index of a committed write.
     pub(super) fn written(&mut self, key: &Bytes, index: u64) {
         self.index = self.index.max(index);
         self.deletes.remove(key);
     }
 
-    /// Notes at which index a key was deleted for good.
+    /// Records the index of a committed delete.
     pub(super) fn deleted(&mut self, key: &Bytes, index: u64) {
         self.index = self.index.max(index);
         if key.len() > DELETED_KEY_BYTES_MAX {
@@ -82,7 +81,7 @@ impl Keys {
         }
         self.deletes.insert(key.clone(), index);
         if self.deletes.len() > DELETES_MAX {
-            // Deletes of one commit may all have one index: then all go.
+            // Deletes of one commit may all have one index: then all are dropped.
             let mut indexes: Vec<u64> = self.deletes.values().copied().collect();
             let (_, middle, _) = indexes.select_nth_unstable(DELETES_MAX / 2);
             let middle = *middle;
@@ -91,8 +90,8 @@ impl Keys {
         }
     }
 
-    /// Makes a key what it is there.
-    pub(super) fn take_back(&mut self, kept: &Keys, key: &Bytes) {
+    /// Restores a key to its state in `kept`.
+    pub(super) fn roll_back(&mut self, kept: &Keys, key: &Bytes) {
         self.replace(key, kept.entries.get(key).cloned());
         match kept.deletes.get(key) {
             Some(index) => self.deletes.insert(key.clone(), *index),

@@ -1,4 +1,4 @@
-//! The store on disk: commits in a [log], each whole or not there.
+//! The store on disk: atomic commits in a [log].
 //!
 //! ```
 //! use tidings_core::Time;
@@ -6,14 +6,14 @@
 //!
 //! let mut store = Store::new();
 //! let mut bytes = Vec::new();
-//! log::start(&mut bytes, &store.whole(Time::ZERO));
+//! log::start(&mut bytes, &store.to_commit(Time::ZERO));
 //! let put = |key: &'static str| {
 //!     Operation::Put { key: key.into(), value: "v".into(), flags: 0, condition: Condition::Always }
 //! };
 //! let (_, commit) = store.transact(Time::ZERO, &[put("a"), put("b")]);
 //! log::append(&mut bytes, &commit.expect("something has changed"));
 //!
-//! // A write that was cut short is lost as a whole.
+//! // A write that was cut short is lost entirely.
 //! let read = log::read(&bytes[..bytes.len() - 1], Time::ZERO);
 //! assert_eq!(read.store.len(), 0);
 //! assert_eq!(log::read(&bytes, Time::ZERO).store.len(), 2);
@@ -28,7 +28,7 @@
 //! |---|---|
 //! | `put` | key, value, flags, lock index, session or nil, create index, modify index |
 //! | `delete` | key, index |
-//! | `begin` | id, name, node, lock-delay in ns, 1 if its keys are deleted, TTL in ns, the same in its client's words, three lists of checks (node's, services', both), create index |
+//! | `begin` | id, name, node, lock-delay in ns, 1 if its keys are deleted, TTL in ns, TTL as text, three lists of checks (node's, services', both), create index |
 //! | `end` | id |
 //! | `delay` | key, time in ns |
 //! | `indexes` | of keys, of sessions, of forgotten deletes |
@@ -61,10 +61,9 @@ const COMMIT: &[u8] = b"commit";
 /// What a log holds.
 #[derive(Clone, Debug)]
 pub struct LogContents {
-    /// The store as its last whole commit left it.
+    /// The store as its last complete commit left it.
     pub store: Store,
-    /// Bytes up to the end of that commit. Cut off the rest before anything is appended; if nothing is left,
-    /// [`start`] anew.
+    /// Length up to the end of that commit. Truncate the log to it before appending; if it is 0, call [`start`] again.
     pub good_len: usize,
     /// What was wrong with the rest, if there is any. With [`Defect::Foreign`] or [`Defect::Version`] the log belongs
     /// to another program or a later version, and must be left alone.
@@ -75,13 +74,13 @@ pub struct LogContents {
 #[deprecated(note = "renamed to `LogContents`")]
 pub type Read = LogContents;
 
-/// Starts a log with all that there is.
-pub fn start(out: &mut Vec<u8>, whole: &Commit) {
+/// Starts a log with a full dump of the store.
+pub fn start(out: &mut Vec<u8>, dump: &Commit) {
     log::start(out);
     entry(out, STORE, |writer| {
         writer.uint(FORMAT);
     });
-    append(out, whole);
+    append(out, dump);
 }
 
 /// Appends a commit.
@@ -137,7 +136,7 @@ fn write(out: &mut Vec<u8>, change: &Change) {
     }
 }
 
-/// Reads a log up to its last whole commit. An empty log is good: one that was about to be started.
+/// Reads a log up to its last complete commit. An empty log is valid: it was about to be started.
 #[must_use]
 pub fn read(bytes: &[u8], now: Time) -> LogContents {
     let replay = log::replay(bytes);
@@ -185,17 +184,17 @@ fn format(entry: log::Entry<'_>) -> Option<u64> {
     }
 }
 
-/// Adds the change that an entry says, or returns the index of a closing mark.
+/// Adds the change in an entry, or returns the index of a closing mark.
 fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64>, Malformed> {
     let log::Entry::Put { key, value } = entry else { return Err(Malformed::Type) };
     let reader = &mut Reader::new(value);
     if key == COMMIT {
-        // One that can be counted on from.
+        // Leave room for later indexes.
         let index = reader.u64()?;
         return if index < u64::MAX / 2 { Ok(Some(index)) } else { Err(Malformed::Range) };
     }
     if ![PUT, DELETE, BEGIN, END, DELAY, INDEXES].contains(&key) {
-        // Of a later version that thought it could be passed over.
+        // An optional entry of a later version.
         return Ok(None);
     }
     reader.array_len()?;
@@ -215,7 +214,7 @@ fn decode(entry: log::Entry<'_>, changes: &mut Vec<Change>) -> Result<Option<u64
         DELAY => Change::Delay { key: bytes(reader)?, time: Duration::from_nanos(reader.u64()?) },
         _ => Change::Indexes { keys: reader.u64()?, sessions: reader.u64()?, forgotten: reader.u64()? },
     };
-    // What is larger was never taken, and could not be written again.
+    // The store never accepts larger records, and could not write them again.
     let fits = match &change {
         Change::Put(Entry { key, value, .. }) => key.len() + value.len() <= ENTRY_BYTES_MAX,
         Change::Delete { key, .. } | Change::Delay { key, .. } => key.len() <= ENTRY_BYTES_MAX,
@@ -252,7 +251,7 @@ fn checks(reader: &mut Reader<'_>) -> Result<Vec<String>, Malformed> {
     (0..reader.array_len()?).map(|_| reader.str().map(String::from)).collect()
 }
 
-/// Copied, so that a log that was read is not kept in memory for what little is left of it.
+/// Copied, so that a few live entries do not keep the entire log in memory.
 fn bytes(reader: &mut Reader<'_>) -> Result<Bytes, Malformed> {
     reader.bytes().map(Bytes::copy_from_slice)
 }

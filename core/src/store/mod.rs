@@ -21,9 +21,9 @@
 //! | file | purpose |
 //! |---|---|
 //! | `entry`, `session` | the records |
-//! | `operation` | what can be asked of keys, and why it may fail |
+//! | `operation` | operations on keys, and their failures |
 //! | `state` | the rules |
-//! | `keys` | the entries by key, who holds which, and indexes for those who wait |
+//! | `keys` | the entries by key, lock holders, and indexes for blocking queries |
 //! | `commit`, [`log`] | what has changed, and how it is kept on disk |
 
 pub mod log;

@@ -1,4 +1,4 @@
-//! What can be asked of the keys, and why it may fail.
+//! Operations on keys, and their failures.
 
 use alloc::string::String;
 
@@ -12,70 +12,70 @@ use super::SessionId;
 pub enum Operation {
     /// Writes a value. The result is the entry without its value.
     Put {
-        /// Where.
+        /// The key.
         key: Bytes,
-        /// What.
+        /// The value.
         value: Bytes,
-        /// The client's number; not kept from before.
+        /// The client's flags; they replace the previous ones.
         flags: u64,
-        /// What must hold.
+        /// The precondition.
         condition: Condition,
     },
     /// Deletes a key. One that is not there is no failure.
     Delete {
-        /// Which.
+        /// The key.
         key: Bytes,
         /// The index of its last change must be this.
         index: Option<u64>,
     },
-    /// Deletes all keys that begin so.
+    /// Deletes all keys with a prefix.
     DeleteTree {
         /// May be empty.
         prefix: Bytes,
     },
     /// Reads a key, which must be there.
     Get {
-        /// Which.
+        /// The key.
         key: Bytes,
     },
-    /// Reads all keys that begin so, if there are any.
+    /// Reads all keys with a prefix; there may be none.
     GetTree {
-        /// How they begin.
+        /// The prefix.
         prefix: Bytes,
     },
     /// The index of the last change must be this. The result is the entry without its value.
     CheckIndex {
-        /// Of which key.
+        /// The key.
         key: Bytes,
         /// Index of a commit.
         index: u64,
     },
     /// This session must hold the key. The result is the entry without its value.
     CheckSession {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// Who.
+        /// The expected holder.
         session: SessionId,
     },
     /// There must be no such key.
     CheckNotExists {
-        /// Which.
+        /// The key.
         key: Bytes,
     },
-    /// A request that makes no sense, in words for its client, who is to learn of all that fails at once.
+    /// A malformed operation with its error text, so that the client gets all failures at once.
     Invalid(String),
 }
 
 /// What must hold for a value to be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Nothing. A holder stays, but the count of its locks is lost.
+    /// None. A holder keeps its lock, but the lock index is reset.
     Always,
     /// The index of the key's last change is this; zero: there is no such key.
     Index(u64),
-    /// The key is free, or this session's already; it is from now on.
+    /// Acquires the lock: the key must be free, or held by this session.
     Lock(SessionId),
-    /// The key is this session's; it is free from now on.
+    /// Releases the lock: this session must hold the key.
     Unlock(SessionId),
 }
 
@@ -87,7 +87,7 @@ impl Operation {
     }
 }
 
-/// Why an operation cannot be done, or a session not made. The words are those that clients of Consul know.
+/// Why an operation, or the creation of a session, failed. The messages are Consul's.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Failure {
@@ -106,24 +106,24 @@ pub enum Failure {
     /// The key has changed since.
     #[error("failed index check for key {key:?}, current modify index {found} != {wanted}")]
     IndexDiffers {
-        /// Which.
+        /// The key.
         key: String,
         /// Index of its last change.
         found: u64,
-        /// The index that was asked for.
+        /// The expected index.
         wanted: u64,
     },
     /// There is no such key.
     #[error("failed to check index, key {0:?} doesn't exist")]
     IndexOfMissing(String),
-    /// Somebody else holds the key, or nobody.
+    /// The key is free, or held by another session.
     #[error("failed session check for key {key:?}, current session \"{found}\" != \"{wanted}\"")]
     SessionDiffers {
-        /// Which.
+        /// The key.
         key: String,
         /// Its holder; empty: none.
         found: String,
-        /// The session that was asked for.
+        /// The expected session.
         wanted: SessionId,
     },
     /// There is no such key.
@@ -132,7 +132,7 @@ pub enum Failure {
     /// Another session holds the key.
     #[error("failed to lock key {0:?}, lock is already held")]
     Held(String),
-    /// The key's last holder has ended a short while ago.
+    /// The key is in lock-delay: the session of its last holder ended recently.
     #[error("failed to lock key {0:?} due to lock delay")]
     LockDelay(String),
     /// This session does not hold the key.
@@ -152,7 +152,7 @@ pub enum Failure {
         /// [`ENTRY_BYTES_MAX`](super::ENTRY_BYTES_MAX).
         max: usize,
     },
-    /// There is a session of this name.
+    /// A session with this ID exists.
     #[error("there is a session {0} already")]
     SessionExists(SessionId),
     /// The texts of a session are too long together.
@@ -163,7 +163,7 @@ pub enum Failure {
         /// [`SESSION_BYTES_MAX`](super::SESSION_BYTES_MAX).
         max: usize,
     },
-    /// It made no sense from the start.
+    /// The operation was malformed.
     #[error("{0}")]
     Invalid(String),
 }
@@ -172,8 +172,8 @@ pub enum Failure {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("operation {at}: {failure}")]
 pub struct Failed {
-    /// Its place in the transaction, from 0.
+    /// Its position in the transaction, from 0.
     pub at: usize,
-    /// Why.
+    /// The reason.
     pub failure: Failure,
 }

@@ -1,4 +1,4 @@
-//! Sessions: what holds keys, and ends with its checks, its node or its time.
+//! Sessions: they hold locks, and are invalidated by their checks, their node or their TTL.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,32 +6,32 @@ use core::time::Duration;
 
 use super::SessionId;
 
-/// The longest lock-delay that counts, whatever a session says.
+/// The cap on a session's lock-delay.
 pub const LOCK_DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// Bytes of all texts of a session together, at most.
 pub const SESSION_BYTES_MAX: usize = 600_000;
 
-/// A client's promise to be there. Keys that it holds are free again after it has ended.
+/// Ties locks to a live client. Its keys are freed when it ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
-    /// Its name.
+    /// Its ID.
     pub id: SessionId,
     /// What its client calls it; need not be unique.
     pub name: String,
-    /// The node that it belongs to, and ends with.
+    /// The node whose failure or leave invalidates it.
     pub node: String,
-    /// For so long after its end nobody gets the keys that it held, up to [`LOCK_DELAY_MAX`].
+    /// How long after its end its keys cannot be locked, up to [`LOCK_DELAY_MAX`].
     pub lock_delay: Duration,
     /// What becomes of its keys when it ends.
     pub behavior: Behavior,
-    /// It ends twice this time after it was made or renewed last; zero: never by itself.
+    /// It expires twice this time after its creation or last renewal; zero: never.
     pub ttl: Duration,
-    /// The same in its client's words.
+    /// The TTL as the client wrote it.
     pub ttl_text: String,
-    /// IDs of checks of its node that it ends with.
+    /// IDs of the node checks that can invalidate it.
     pub node_checks: Vec<String>,
-    /// IDs of checks of services on its node that it ends with.
+    /// IDs of the service checks on its node that can invalidate it.
     pub service_checks: Vec<String>,
     /// IDs of both kinds, as older clients name them.
     pub checks: Vec<String>,
@@ -52,7 +52,7 @@ pub enum Behavior {
 }
 
 impl Session {
-    /// One without checks and without an end.
+    /// A session without checks or a TTL.
     #[must_use]
     pub const fn new(id: SessionId) -> Self {
         Session {
@@ -71,7 +71,7 @@ impl Session {
         }
     }
 
-    /// The IDs of all checks that it ends with.
+    /// The IDs of all checks that can invalidate it.
     pub fn all_checks(&self) -> impl Iterator<Item = &str> {
         self.node_checks.iter().chain(&self.service_checks).chain(&self.checks).map(String::as_str)
     }

@@ -18,13 +18,13 @@ use crate::time::Time;
 
 /// Bytes of a key and its value together, at most.
 pub const ENTRY_BYTES_MAX: usize = 1_000_000;
-/// Lock-delays that are over are looked for when there are so many, and then when there are twice as many as last time.
+/// Expired lock-delays are swept at this count, and then whenever the count has doubled.
 const DELAYS_KEPT: usize = 1024;
 
 /// Keys, values, sessions and locks.
 ///
-/// It has no clock: each call that depends on time is told it. Every change comes out as a [`Commit`], to be kept and
-/// told to others; taken in by [`apply`](Store::apply), commits make the same store again.
+/// It has no clock: callers pass the time. Every change is returned as a [`Commit`] to persist and publish;
+/// [`apply`](Store::apply) rebuilds the same store from the commits.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     index: u64,
@@ -32,19 +32,19 @@ pub struct Store {
     sessions: BTreeMap<SessionId, Session>,
     /// Index of the last commit that made or ended a session.
     sessions_index: u64,
-    /// When sessions end by themselves.
+    /// When sessions expire.
     ends: BTreeMap<SessionId, Time>,
     by_end: BTreeSet<(Time, SessionId)>,
-    /// Until when nobody gets a key.
+    /// The end of each key's lock-delay.
     delays: BTreeMap<Bytes, Time>,
-    /// There are more delays than this only if some are not over.
+    /// The number of delays that triggers the next sweep.
     delays_kept: usize,
 }
 
 /// The results of a transaction: entries in the order of the operations that have some, or all that failed.
 pub type Outcome = Result<Vec<Entry>, Vec<Failed>>;
 
-/// What stood where a transaction wrote.
+/// The previous entries of the keys that a transaction wrote.
 type Before = Vec<(Bytes, Option<Entry>)>;
 
 impl Store {
@@ -66,9 +66,9 @@ impl Store {
         self.keys.get(key)
     }
 
-    /// All entries whose keys begin so, in the order of their bytes.
+    /// All entries with this prefix, in byte order.
     pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Entry> {
-        self.keys.below(prefix)
+        self.keys.with_prefix(prefix)
     }
 
     #[doc(hidden)]
@@ -89,16 +89,16 @@ impl Store {
         self.len() == 0
     }
 
-    /// Who waits for a change of this key waits for an index above this one.
+    /// The index for a blocking query on this key.
     #[must_use]
     pub fn index_of(&self, key: &[u8]) -> u64 {
         self.keys.get(key).map_or(self.keys.index, |entry| entry.modify_index)
     }
 
-    /// Who waits for a change below this prefix waits for an index above this one.
+    /// The index for a blocking query on this prefix.
     #[must_use]
     pub fn prefix_index(&self, prefix: &[u8]) -> u64 {
-        self.keys.index_below(prefix)
+        self.keys.prefix_index(prefix)
     }
 
     #[doc(hidden)]
@@ -113,12 +113,12 @@ impl Store {
         self.sessions.get(&id)
     }
 
-    /// All sessions, in the order of their names.
+    /// All sessions, in the order of their IDs.
     pub fn sessions(&self) -> impl Iterator<Item = &Session> {
         self.sessions.values()
     }
 
-    /// Who waits for a change of sessions waits for an index above this one.
+    /// The index for a blocking query on sessions.
     #[must_use]
     pub const fn sessions_index(&self) -> u64 {
         self.sessions_index
@@ -129,10 +129,10 @@ impl Store {
         self.keys.held_by(session)
     }
 
-    /// Carries out all operations, each of which sees those before it, or none. Operations behind one that fails are
-    /// still tried, so that a client learns of all that is wrong.
+    /// Applies all operations or none; each sees the earlier ones. Those after a failure are still tried, so that the
+    /// client gets all failures.
     ///
-    /// There is a commit if something has changed. Writing what stands there already changes nothing.
+    /// There is a commit if something has changed. Writing an identical entry changes nothing.
     pub fn transact(&mut self, now: Time, operations: &[Operation]) -> (Outcome, Option<Commit>) {
         let (mut results, mut failed, mut before) = (Vec::new(), Vec::new(), Vec::new());
         for (at, operation) in operations.iter().enumerate() {
@@ -174,7 +174,7 @@ impl Store {
                 before.push((key.clone(), self.keys.replace(key, None)));
             }
             Operation::DeleteTree { prefix } => {
-                let keys: Vec<Bytes> = self.keys.below(prefix).map(|entry| entry.key.clone()).collect();
+                let keys: Vec<Bytes> = self.keys.with_prefix(prefix).map(|entry| entry.key.clone()).collect();
                 before.extend(keys.into_iter().map(|key| (key.clone(), self.keys.replace(&key, None))));
             }
             Operation::Get { key } => {
@@ -183,7 +183,7 @@ impl Store {
             }
             Operation::GetTree { prefix } => {
                 self.check_key(prefix)?;
-                results.extend(self.keys.below(prefix).cloned());
+                results.extend(self.keys.with_prefix(prefix).cloned());
             }
             Operation::CheckIndex { key, index } => {
                 self.check_key(key)?;
@@ -218,7 +218,7 @@ impl Store {
         if key.is_empty() { Err(Failure::NoKey) } else { Ok(()) }
     }
 
-    /// The entry that a write leaves: that which is there already, if it changes nothing.
+    /// The entry after a write: the existing one if nothing changes.
     fn put(
         &self,
         now: Time,
@@ -239,7 +239,7 @@ impl Store {
             Condition::Index(index) if found.map_or(0, |entry| entry.modify_index) == index => (holder, 0),
             Condition::Index(_) => return Err(Failure::SetStale(text(key))),
             Condition::Lock(session) => {
-                // Before the session is looked at: clients tell a wait from a session that has ended.
+                // Checked before the session: clients distinguish a delay from an invalid session.
                 if self.delays.get(key).is_some_and(|until| *until > now) {
                     return Err(Failure::LockDelay(text(key)));
                 }
@@ -266,13 +266,13 @@ impl Store {
         })
     }
 
-    /// Commits what stands now where this stood before.
+    /// Commits the current state of the keys in `before`.
     fn commit_keys(&mut self, mut before: Before) -> Option<Commit> {
-        // Of the writes of one key, the first knows what stood there.
+        // The first write of a key has its previous entry.
         before.sort_by(|(one, _), (other, _)| one.cmp(other));
         before.dedup_by(|(later, _), (first, _)| later == first);
         let index = self.index + 1;
-        // One that was made and deleted at once is a delete, too: its client was told of this index.
+        // A key created and deleted in one transaction counts as a delete: its client has received this index.
         let changes = before.into_iter().map(|(key, _)| match self.keys.get(&key) {
             Some(entry) => Change::Put(entry.clone()),
             None => Change::Delete { key, index },
@@ -295,10 +295,10 @@ impl Store {
         Commit { index, changes }
     }
 
-    /// Makes a session. Its indexes are set here.
+    /// Creates a session. Its indexes are set here.
     ///
     /// # Errors
-    /// There is one of this name, or its texts are longer than [`SESSION_BYTES_MAX`] together.
+    /// Its ID is taken, or its texts are longer than [`SESSION_BYTES_MAX`] together.
     pub fn create_session(&mut self, now: Time, session: Session) -> Result<Commit, Failure> {
         if self.sessions.contains_key(&session.id) {
             return Err(Failure::SessionExists(session.id));
@@ -319,7 +319,7 @@ impl Store {
         self.create_session(now, session)
     }
 
-    /// A session lives for its time once more. `None`: there is no such session.
+    /// Restarts a session's TTL. `None`: there is no such session.
     pub fn renew_session(&mut self, now: Time, id: SessionId) -> Option<&Session> {
         let session = self.sessions.get(&id)?;
         let end = end(now, session);
@@ -366,14 +366,14 @@ impl Store {
         self.next_expiry()
     }
 
-    /// Ends one session whose time is over. To be called until there is none.
+    /// Invalidates one expired session. Call it until it returns `None`.
     pub fn expire(&mut self, now: Time) -> Option<Commit> {
         let (_, id) = *self.by_end.first().filter(|(end, _)| *end <= now)?;
         self.destroy_session(now, id)
     }
 
-    /// Takes in what another store, or an earlier run, has committed. Times begin anew, so that a session may live
-    /// longer than it would have, but never shorter.
+    /// Applies a commit of another store or an earlier run. TTLs and lock-delays restart, so a session may last longer
+    /// than it would have, but never shorter.
     pub fn apply(&mut self, now: Time, commit: Commit) {
         self.index = self.index.max(commit.index);
         for change in commit.changes {
@@ -381,7 +381,7 @@ impl Store {
                 Change::Put(entry) => {
                     let (key, index) = (entry.key.clone(), entry.modify_index);
                     if entry.session.is_some() {
-                        // Nobody got it before its delay was over, however long ago that was.
+                        // The key was locked again, so its delay had ended.
                         self.delays.remove(&key);
                     }
                     self.keys.replace(&key, Some(entry));
@@ -410,7 +410,7 @@ impl Store {
         }
     }
 
-    /// Everything as one commit, which makes an empty store this one.
+    /// A full dump: the commit that rebuilds this store from an empty one.
     #[must_use]
     pub fn to_commit(&self, now: Time) -> Commit {
         let (keys, forgotten, sessions) = (self.keys.index, self.keys.forgotten, self.sessions_index);
@@ -454,12 +454,12 @@ impl Store {
     }
 }
 
-/// When a session ends that is made or renewed now. Clients count on twice the time: who means 30 s asks for 15.
+/// When a session created or renewed now expires. Clients rely on twice the TTL: they request 15 s to get 30 s.
 fn end(now: Time, session: &Session) -> Option<Time> {
     (!session.ttl.is_zero()).then(|| now + session.ttl.saturating_mul(2))
 }
 
-/// A key in words for people.
+/// A key as text for error messages.
 fn text(key: &[u8]) -> String {
     String::from_utf8_lossy(key).into_owned()
 }

@@ -5,35 +5,35 @@
 //! `bugs` demands that each of them sees it.
 
 named! {
-    /// Something a node may do wrong on purpose.
+    /// A deliberate bug of a node.
     Bug,
     /// The invariants that must find it.
     invariants: &'static [&'static str],
-    /// Claims about members count whatever their incarnation, unless they say nothing new.
+    /// Claims about members count whatever their incarnation, unless they change nothing.
     IgnoresPrecedence = &["M1 incarnation-monotone", "M3 precedence", "M4 no resurrection"],
-    /// Somebody who left becomes suspect.
+    /// A member that left becomes suspect.
     SuspectsTheLeft = &["M5 left stays left"],
-    /// A member that says something new of itself loses its tags.
+    /// A member loses its tags when it updates its state.
     DropsTags = &["S7 tags"],
-    /// Accused, it says that it lives, but at no higher incarnation.
+    /// It refutes without raising its incarnation.
     RefutesInVain = &["M6 self is alive", "L4 refutation"],
     /// Suspicions last twenty times as long as they may.
     DoubtsForLong = &["M7 suspicion window"],
     /// Suspects stay suspect for ever.
     NeverBuries = &["L1 completeness"],
-    /// Those who are lost are never dialled again.
+    /// Failed members are never dialled again.
     GivesUpTheLost = &["L3 heal"],
     /// Each probe begins whether or not one is under way, and a new pass through the members with it.
     ProbesAtRandom = &["M8 one probe", "M9 round robin"],
-    /// Its packets do not say what it means; see `core/src/testing/garble.rs`.
+    /// Its packets are altered; see `core/src/testing/garble.rs`.
     GarblesPackets = &["M2 owner-only incarnation", "M13 buddy", "M14 nack timing", "S3 no phantom", "L8 spread"],
-    /// Nothing is ever sent often enough.
+    /// Broadcasts never reach their retransmit limit.
     TellsForEver = &["M10 retransmit limit", "L5 quiescence"],
-    /// On the rings it says everything twice.
+    /// On the rings it sends every update twice.
     RepeatsItself = &["M18 told once"],
-    /// Its digests name updates that nobody has.
+    /// Its digests advertise updates that no member has.
     NamesAnything = &["M19 digests"],
-    /// It does not ask for what it lacks.
+    /// It does not request missing updates.
     NeverAsks = &["L10 made up for"],
     /// Packets, queues and events are twice as large as they may be.
     DoublesLimits = &["M11 packet bound", "S6 size limits", "L7 bounded memory"],
@@ -41,29 +41,29 @@ named! {
     DespairsOfItself = &["M12 LHM bounds", "L6 no livelock"],
     /// A node that loses the vote about its name stays.
     NeverYields = &["M15 conflict"],
-    /// The application is not told that somebody has come back.
+    /// The application is not notified when a member returns.
     HidesReturns = &["M16 events match state"],
-    /// What it hears does not move its Lamport clocks.
+    /// Received messages do not advance its Lamport clocks.
     StopsItsClock = &["S1 Lamport", "L2 convergence"],
-    /// With memory it no longer needs, it gives back what tells old events from new ones.
+    /// When it releases memory, it also drops its event deduplication state.
     ForgetsEvents = &["S2 at most once"],
     /// Queries for others are answered as well.
     IgnoresFilters = &["S4 query"],
     /// A join intent applies whatever its time.
     BelievesOldJoins = &["S5 intent order"],
-    /// A newcomer does not look at the members it is told of.
+    /// A joining node ignores the members that it receives.
     LearnsNothing = &["L9 join"],
     /// It contradicts others' records as if they were its own.
     SpeaksForOthers = &["R1 owner writes"],
     /// An older version of a record replaces what is known.
     TakesOlderRecords = &["R2 version order"],
-    /// A refresh that says nothing new does not give a check its time again.
+    /// A refresh without a change does not restart a check's TTL.
     IgnoresRefreshes = &["R3 TTL not early"],
-    /// The time of checks passes unnoticed.
+    /// TTL checks do not expire.
     OversleepsChecks = &["R4 TTL not late"],
-    /// What is deleted is forgotten at once.
+    /// Tombstones are dropped at once.
     ForgetsDeletions = &["R5 no resurrection"],
-    /// With a member that is gone go its records.
+    /// The records of a failed member are dropped.
     DropsTheFailed = &["R6 member death"],
     /// A service that is registered again stays as it was registered first.
     KeepsTheFirst = &["R7 reads see own writes"],

@@ -1,4 +1,4 @@
-//! Packets that do not say what their sender means, for a deliberate bug.
+//! Alters outgoing packets, for a deliberate bug.
 
 use alloc::vec::Vec;
 
@@ -6,15 +6,15 @@ use crate::wire::compound::{Compound, parts};
 use crate::wire::message::{Message, MessageType, Suspect};
 use crate::wire::serf_message::{SerfType, UserEvent};
 
-/// Changes what a packet says: others are suspected at an incarnation that they have not reached, a
-/// suspect that is pinged is not told so, a helper fails twice, and events carry something else.
+/// Alters a packet: suspicions get a future incarnation, pings lose their piggybacked suspicion, nacks are doubled, and
+/// events get another payload.
 pub(crate) fn garble(packet: &mut Vec<u8>) {
-    let whole = core::mem::take(packet);
-    let messages: Vec<&[u8]> = match whole.split_first() {
+    let input = core::mem::take(packet);
+    let messages: Vec<&[u8]> = match input.split_first() {
         Some((&first, body)) if first == MessageType::Compound as u8 => {
             parts(body).into_iter().flatten().filter_map(Result::ok).collect()
         }
-        _ => [&*whole].into(),
+        _ => [&*input].into(),
     };
     let mut garbled = Compound::new();
     let mut pings = false;
@@ -22,9 +22,9 @@ pub(crate) fn garble(packet: &mut Vec<u8>) {
         match Message::decode(message) {
             Ok(Message::Ping(_)) => pings = true,
             Ok(Message::Suspect(_)) if pings => continue,
-            Ok(Message::Suspect(said)) => {
-                let said = Suspect { incarnation: said.incarnation + 1, ..said };
-                garbled.push_with(|out| said.encode(out));
+            Ok(Message::Suspect(suspect)) => {
+                let suspect = Suspect { incarnation: suspect.incarnation + 1, ..suspect };
+                garbled.push_with(|out| suspect.encode(out));
                 continue;
             }
             Ok(Message::Nack(_)) => {

@@ -1,12 +1,11 @@
-//! How much a node holds of what others can make grow.
+//! A node's usage of the resources that peers can grow.
 
 use crate::holdings::ResourceUsage;
 use crate::node::Node;
 use crate::time::Time;
 
 impl Node {
-    /// How much the node holds of everything that can grow, beside how much it may. Counting costs
-    /// nothing: each is known.
+    /// The usage and the limit of each resource that can grow. The counts are already known, so this is cheap.
     pub fn holdings(&self) -> impl Iterator<Item = ResourceUsage> + '_ {
         let config = self.config();
         let layers = self.swim.holdings(config).into_iter().chain(self.serf.holdings(config));
@@ -15,8 +14,7 @@ impl Node {
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
     }
 
-    /// Whether the node knows the update with this ID, or nothing that it could say counts any
-    /// more.
+    /// Whether the node knows the update with this ID, or the update is obsolete.
     #[must_use]
     pub fn knows_update(&self, id: u64) -> bool {
         self.swim.rings.knows(id)

@@ -1,5 +1,4 @@
-//! Marked places in the core: where a test may have it do something wrong, or take a branch that
-//! is rare.
+//! Test hooks in the core, for deliberate bugs and rare branches.
 //!
 //! Both exist only in builds with debug assertions and the feature `testing`. Everywhere else `bug!` and
 //! `rare!` are `false`, and nothing of this is left in the program.
@@ -38,7 +37,7 @@ macro_rules! rare {
     }};
 }
 
-/// An enum whose variants know each other and their names, with a text for each.
+/// An enum with a list of its variants, and a name and a text for each.
 #[cfg(feature = "testing")]
 macro_rules! named {
     (

@@ -1,7 +1,7 @@
 //! Support for simulators, fuzzing and the proof of the simulator's invariants.
 //!
-//! What simulators need is part of every build: nodes that share memory ([`ViewPool`]), that start in the
-//! middle of a cluster ([`Node::converged`](crate::Node::converged)), and that say how much they hold
+//! What simulators need is part of every build: nodes that share memory ([`ViewPool`]), that start in the middle of a
+//! cluster ([`Node::converged`](crate::Node::converged)), and that report their resource usage
 //! ([`Node::holdings`](crate::Node::holdings)). The rest exists with the feature `testing` alone.
 
 mod holdings;

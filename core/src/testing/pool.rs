@@ -18,7 +18,7 @@ use crate::swim::table::members::Lent;
 use crate::time::Time;
 use crate::trie::Pool;
 
-/// Kinds of settings held at most. The oldest makes room.
+/// Distinct configurations that are cached. The oldest is evicted.
 const SETTINGS_MAX: usize = 8;
 
 /// Memory, buffers, settings and encoded states that several nodes in one process share; see
@@ -28,7 +28,7 @@ pub struct ViewPool(Option<Box<Shared>>);
 
 #[derive(Clone, Debug)]
 struct Shared {
-    /// Settings that nodes work by, each of another kind.
+    /// The distinct configurations in use.
     settings: Vec<Arc<Config>>,
     /// An empty queue, lent to a node from an input until its outputs are taken out.
     outputs: VecDeque<Output>,
@@ -40,7 +40,7 @@ struct Shared {
 }
 
 impl ViewPool {
-    /// Without anything in it.
+    /// An empty pool.
     #[must_use]
     pub const fn new() -> Self {
         ViewPool(None)
@@ -112,9 +112,8 @@ impl Node {
         output
     }
 
-    /// Has the node read the same memory for its settings as others that share `pool` and have the same
-    /// ones but for their names, addresses and tags. It changes no behaviour;
-    /// [`config`](Self::config) stays what it was.
+    /// Shares the memory of the settings with nodes of `pool` that differ only in name, address and tags. It changes no
+    /// behaviour; [`config`](Self::config) stays what it was.
     pub fn share_settings(&mut self, pool: &mut ViewPool) {
         let settings = &mut pool.shared().settings;
         let known = settings.iter().find(|known| self.cx.config.works_like(known)).cloned();
@@ -141,8 +140,7 @@ impl Node {
 }
 
 impl Config {
-    /// Whether a node that runs can take these settings for its own: what else there is counts only at its
-    /// start.
+    /// Whether a running node can use the other settings: the fields ignored here matter only at its start.
     fn works_like(&self, other: &Config) -> bool {
         self.default_port() == other.default_port() && {
             let Config { name, advertise, port, tags, .. } = other.clone();
@@ -183,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn who_changes_a_shared_setting_changes_the_own_alone() {
+    fn changing_a_shared_setting_affects_only_one_node() {
         let mut pool = ViewPool::new();
         let (mut a, mut b) = (node(1, |_| {}), node(2, |_| {}));
         a.share_settings(&mut pool);

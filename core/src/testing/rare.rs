@@ -1,45 +1,43 @@
 //! Rare branches, taken more often.
 //!
-//! A node takes them on its own: the limit reached, the peer that is busy, the packet with no room
-//! left, the timer that is late. All of it is allowed, so every invariant has to hold. Each place
-//! is marked `rare!`, and which places are awake in a node, how often they strike, and when, comes
-//! from its seed by streams of their own: a place put to sleep changes nothing at the others, nor
-//! in what the node draws itself.
+//! A node takes them spontaneously: a reached limit, a busy peer, a full packet, a late timer. All are legal, so every
+//! invariant must hold. Each branch is marked `rare!`. Whether it is enabled in a node, and when it fires, comes from its
+//! own stream of the RNG seed: disabling one affects neither the others nor the node's own draws.
 
 #[cfg(debug_assertions)]
 use crate::hash;
 
 named! {
-    /// A place where a node may take its rare branch.
+    /// A rare branch that a node may take.
     Rare,
     /// What happens there, in a few words.
     what: &'static str,
-    /// A stream that a peer opens is turned away, as if the table were full.
-    StreamsRefused = "an accepted stream is turned away",
-    /// A request to ping somebody is refused, as if the table were full.
-    HelpRefused = "a request to ping somebody is refused",
+    /// A stream that a peer opens is rejected, as if the table were full.
+    StreamsRefused = "an accepted stream is rejected",
+    /// A request for an indirect probe is refused, as if the table were full.
+    HelpRefused = "a request for an indirect probe is refused",
     /// A refutation skips some incarnations.
     RefutesFar = "a refutation skips some incarnations",
-    /// A query is not told to the application, as if too many were open.
-    QueryRefused = "a query is not told to the application",
+    /// A query is not delivered to the application, as if too many were open.
+    QueryRefused = "a query is not delivered to the application",
     /// Memory is given back in the middle of work.
     MemoryReleased = "memory is given back after an input",
 }
 
-/// A set of places.
+/// A set of rare branches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rares(u64);
 
 const _: () = assert!(Rare::ALL.len() <= 64);
 
 impl Rares {
-    /// Every place.
+    /// All branches.
     #[must_use]
     pub fn all() -> Self {
         Rare::ALL.iter().copied().collect()
     }
 
-    /// Whether a place is in the set.
+    /// Whether a branch is in the set.
     #[must_use]
     pub const fn contains(self, rare: Rare) -> bool {
         self.0 >> rare as u8 & 1 == 1
@@ -52,19 +50,19 @@ impl FromIterator<Rare> for Rares {
     }
 }
 
-/// Which places strike in one node, and when.
+/// Which branches fire in one node, and when.
 #[cfg(debug_assertions)]
 #[derive(Clone, Debug)]
 pub(crate) struct Strikes {
     seed: u64,
     awake: Rares,
-    /// How often each place was passed.
+    /// How often each branch was reached.
     passed: [u64; Rare::ALL.len()],
 }
 
 #[cfg(debug_assertions)]
 impl Strikes {
-    /// Of the places in `allowed`, about half are awake in a node.
+    /// Enables about half of the branches in `allowed`.
     pub(crate) fn new(seed: &[u8; 32], allowed: Rares) -> Self {
         let seed = hash::bytes(0x7a9e, seed);
         let awake = |rare: &Rare| allowed.contains(*rare) && hash::mix(seed, 2 * *rare as u64) & 1 == 1;
@@ -72,8 +70,7 @@ impl Strikes {
         Strikes { seed, awake, passed: [0; Rare::ALL.len()] }
     }
 
-    /// Whether to take the rare branch this time: in each node and place another share of the
-    /// times, from one in two to one in sixteen.
+    /// Whether to take the branch this time. The rate varies by node and branch, from 1/2 to 1/16.
     pub(crate) fn strike(&mut self, rare: Rare) -> bool {
         if !self.awake.contains(rare) {
             return false;
@@ -98,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_strikes_the_same_whoever_else_is_awake() {
+    fn a_branch_fires_independently_of_the_others() {
         for rare in Rare::ALL.iter().copied() {
             assert_eq!(strikes(Rares::all(), rare), strikes([rare].into_iter().collect(), rare), "{rare:?}");
             assert!(!strikes(Rares::default(), rare).contains(&true), "{rare:?}");
@@ -106,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn each_place_is_awake_in_some_nodes_and_strikes_at_times() {
+    fn each_branch_is_enabled_in_some_nodes_and_fires_at_times() {
         for rare in Rare::ALL.iter().copied() {
             let mut nodes = (0..64u8).map(|seed| Strikes::new(&[seed; 32], Rares::all()));
             let awake = nodes.clone().filter(|node| node.awake.contains(rare)).count();

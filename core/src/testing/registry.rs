@@ -90,7 +90,7 @@ mod tests {
     use crate::view::View;
 
     #[test]
-    fn all_know_what_each_registered_and_have_nothing_to_tell() {
+    fn all_know_what_each_registered_and_have_nothing_to_gossip() {
         let make = |i: u8| {
             let mut config = Config::lan(format!("n{i}"), SocketAddr::from(([10, 0, 0, i], 7946)));
             config.hash_seed = Some(7);

@@ -1,5 +1,5 @@
-//! Nodes that start in the middle of a converged cluster, for simulations that do not want to sit
-//! through the join of thousands.
+//! Nodes that start in the middle of a converged cluster, for simulations that skip
+//! the join of thousands.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -16,11 +16,11 @@ use crate::swim::table::meta::encode_meta;
 use crate::time::Time;
 use crate::view::View;
 
-/// When everybody joined, on the member clock.
+/// The Lamport time of all joins.
 const JOINED: LamportTime = LamportTime(1);
 
 impl Identity {
-    /// What a node with this configuration says of itself.
+    /// The identity that a node with this configuration advertises.
     #[must_use]
     pub fn of(config: &Config) -> Self {
         let mut meta = Vec::new();
@@ -31,8 +31,8 @@ impl Identity {
 }
 
 impl View {
-    /// The view that nodes with these configurations come to when they have joined and the word of
-    /// it has died down. Made once, it is shared by all of them; see [`Node::converged`].
+    /// The view that nodes with these configurations come to when they have joined and gossip has settled. Made once, it
+    /// is shared by all of them; see [`Node::converged`].
     #[must_use]
     pub fn converged<'a>(hash_seed: u64, configs: impl IntoIterator<Item = &'a Config>) -> View {
         let mut view = View::new(hash_seed, "".into());
@@ -52,12 +52,11 @@ impl View {
 }
 
 impl Node {
-    /// Makes a node that has been a member of a converged cluster for a while: it holds `view`
-    /// (from [`View::converged`], with this node in it), has nothing left to tell, and begins to
-    /// probe. Views made from one `view` share its memory.
+    /// Makes a node that has been a member of a converged cluster for a while: it holds `view` (from [`View::converged`],
+    /// with this node in it), has nothing left to gossip, and begins to probe. Views made from one `view` share its
+    /// memory.
     ///
-    /// Its seed and its configuration mean what they mean to [`Node::new`]; of
-    /// [`Config::hash_seed`] `view` has to know.
+    /// RNG seed and configuration are as for [`Node::new`]; `view` must be built with its [`Config::hash_seed`].
     ///
     /// # Errors
     /// What [`Config::validate`] finds; [`ConfigError::Field`] when the view does not hold this
@@ -85,7 +84,7 @@ impl Node {
         let mut node = Node::restore(config, seed, now, &snapshot)?;
         node.swim.members = Members::converged(view, node.swim.me.clone());
         node.swim.plan_push_pull(&mut node.cx);
-        // It joined long ago: what a lone start has to tell is no news.
+        // It joined long ago: drop the outputs of its start.
         node.keep_writes();
         Ok(node)
     }
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_warm_node_knows_everybody_and_has_nothing_to_tell() {
+    fn a_warm_node_knows_all_members_and_has_nothing_to_gossip() {
         let configs = configs(40);
         let view = View::converged(7, &configs);
         for (i, config) in configs.iter().enumerate() {
@@ -118,22 +117,22 @@ mod tests {
             assert!(node.view().same(&view), "memory is shared");
             assert_eq!(node.view().local_name(), config.name);
             assert_eq!((node.stats().members, node.stats().failed, node.stats().left), (40, 0, 0));
-            assert_eq!(node.stats().member_time, 2, "behind everybody's join");
+            assert_eq!(node.stats().member_time, 2, "after all joins");
             assert_eq!(node.poll_output(), None);
             assert!(node.poll_timeout().is_some(), "it probes");
         }
     }
 
     #[test]
-    fn its_own_record_is_the_one_it_would_tell() {
+    fn its_own_record_is_the_one_it_would_advertise() {
         let mut config = configs(1).remove(0);
         config.tags.insert("role", "web");
         let cold = Node::new(config.clone(), [1; 32], Time::ZERO).unwrap();
         let view = View::converged(7, [&config]);
-        let (told, held) = (cold.view(), view.get("n0").unwrap());
-        assert_eq!(told.local().unwrap().identity(), held.identity());
-        assert_eq!(told.local().unwrap().hash(), held.hash());
-        assert_eq!(told.local().unwrap().incarnation(), held.incarnation());
+        let (advertised, held) = (cold.view(), view.get("n0").unwrap());
+        assert_eq!(advertised.local().unwrap().identity(), held.identity());
+        assert_eq!(advertised.local().unwrap().hash(), held.hash());
+        assert_eq!(advertised.local().unwrap().incarnation(), held.incarnation());
     }
 
     #[test]

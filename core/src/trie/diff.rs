@@ -1,4 +1,4 @@
-//! Differences of two tries, at the cost of what differs.
+//! Differences of two tries, in time proportional to the difference.
 
 use core::cmp::Ordering;
 

@@ -97,7 +97,7 @@ impl<R: Record> Subtree<R> {
         pool::add(pool, depth, self);
     }
 
-    /// Adopts what the pool has, and shows it the rest.
+    /// Adopts what the pool has, and adds the rest to it.
     pub(super) fn share(&mut self, depth: u32, pool: &mut Pool<R>) {
         if let Some(node) = pool::find(Some(pool), depth, &self.sum) {
             self.node = node;
@@ -160,7 +160,7 @@ impl<R: Record> Inner<R> {
         }
     }
 
-    /// Puts blocks in the place of some children.
+    /// Replaces some children with blocks.
     fn replace(&mut self, children: Range<usize>, blocks: Blocks<R>) {
         let (before, after) = (&self.children[..children.start], &self.children[children.end..]);
         self.starts |= blocks.starts;

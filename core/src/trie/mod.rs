@@ -1,17 +1,17 @@
 //! A persistent, canonical hash trie: the table of everything a node knows.
 //!
-//! A record's place is a seeded 64-bit hash of its key, so the records lie in the order of
-//! (hash, key). The trie is that of a binary bucket trie: a part of the hash space with at most
-//! 32 records is one leaf, a fuller one is cut in two. Four cuts at a time are packed into an
-//! inner node of 16 slots, where a leaf may cover an aligned block of 2, 4 or 8 of them.
+//! A record's position is a seeded 64-bit hash of its key, so the records lie in the order of (hash, key). The trie is
+//! that of a binary bucket trie: a part of the hash space with at most 32 records is one leaf, a fuller one is cut in
+//! two. Four cuts at a time are packed into an inner node of 16 slots, where a leaf may cover an aligned block of 2, 4 or
+//! 8 of them.
 //!
 //! - **Canonical**: the shape follows from the contents alone, never from the order of arrival.
 //!   Two nodes that know the same hold equal trees.
-//! - **Persistent**: [`Trie::clone`] is O(1) and a clone never changes. A change happens in place
-//!   where nobody else looks, and otherwise copies the path to the record.
-//! - **Measured**: every subtree knows how many records it holds, how many of them are
-//!   [live](Record::live) or [marked](Record::marked), and the sum of their [digests](Record::digest). Hence ranks, walks and
-//!   differences in the time the answer needs.
+//! - **Persistent**: [`Trie::clone`] is O(1) and a clone never changes. A change happens in place where nodes are not
+//!   shared, and otherwise copies the path to the record.
+//! - **Measured**: every subtree knows how many records it holds, how many of them are [live](Record::live) or
+//!   [marked](Record::marked), and the sum of their [digests](Record::digest). So ranks, walks and differences need no
+//!   full scan.
 //!
 //! # Walks
 //! A pass over the records in the order of `hash XOR mask`, with a random `mask` drawn per pass
@@ -46,18 +46,18 @@ use self::node::{Subtree, Summary};
 
 /// What a [`Trie`] holds. About 32 bytes serve it best; bulk belongs behind an `Arc`.
 pub trait Record: Clone + PartialEq {
-    /// What tells records apart. Of two records with equal keys a trie holds one.
+    /// Identifies a record. Of two records with equal keys a trie holds one.
     type Key: ?Sized + Ord;
 
-    /// Seeded hash of the key, well spread over all 64 bits: the place in the trie. Only tries of
-    /// one seed can be compared.
+    /// Seeded hash of the key, well spread over all 64 bits: the position in the trie. Only tries of one seed can be
+    /// compared.
     fn hash(&self) -> u64;
 
     /// The key.
     fn key(&self) -> &Self::Key;
 
-    /// A number well spread over all 64 bits, made from the key and everything else that `==`
-    /// looks at: equal records have equal digests, and different ones differ but for accident.
+    /// A number well spread over all 64 bits, made from the key and everything else that `==` looks at: equal records
+    /// have equal digests, and different ones differ except for collisions.
     fn digest(&self) -> u64;
 
     /// Whether it is counted among the live ones, by which [`Trie::nth_live`] and walks go.
@@ -75,7 +75,7 @@ pub struct Trie<R> {
 }
 
 impl<R: Record> Trie<R> {
-    /// Without records.
+    /// An empty trie.
     #[must_use]
     pub const fn new() -> Self {
         Trie { root: Subtree::EMPTY }
@@ -129,7 +129,7 @@ impl<R: Record> Trie<R> {
         self.root.get_by(hash, compare)
     }
 
-    /// Puts a record in the place of the one with the same key, and returns that one.
+    /// Inserts a record, and returns the one with the same key that it replaces.
     ///
     /// A record equal to the one there changes nothing and copies nothing.
     pub fn upsert(&mut self, record: R, pool: Option<&mut Pool<R>>) -> Option<R> {
@@ -164,9 +164,9 @@ impl<R: Record> Trie<R> {
         Iter::new(core::slice::from_ref(&self.root))
     }
 
-    /// Bytes allocated by the trie itself, without the allocator's overhead and without what the
-    /// records point to. `first_visit` is asked with the address of each node and says whether it
-    /// is new: one set of addresses for many tries counts what they share once.
+    /// Bytes allocated by the trie itself, without the allocator's overhead and without what the records point to.
+    /// `first_visit` is called with the address of each node and returns whether it is new: one set of addresses for many
+    /// tries counts what they share once.
     pub fn heap_bytes(&self, first_visit: &mut dyn FnMut(usize) -> bool) -> usize {
         self.root.node.heap_bytes(first_visit)
     }

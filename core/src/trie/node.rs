@@ -26,8 +26,8 @@ pub(super) const fn slot(hash: u64, depth: u32) -> u32 {
     (hash >> (DEPTH_MAX - SLOT_BITS - depth)) as u32 & (SLOTS - 1)
 }
 
-/// What is known of a set of records without looking at them. All arithmetic wraps, so that a
-/// difference of two summaries is one as well, and what is added can be taken away.
+/// What is known of a set of records without looking at them. All arithmetic wraps, so that a difference of two summaries
+/// is one as well, and additions can be undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Summary {
     pub(super) digest: u64,

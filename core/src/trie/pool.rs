@@ -1,4 +1,4 @@
-//! Hash-consing: nodes that exist already are found by what they will hold.
+//! Hash-consing: nodes that exist already are found by their summary.
 
 use core::fmt;
 
@@ -16,11 +16,10 @@ const LEAVES: usize = TABLES - 1;
 /// Fewer nodes than this are not worth a sweep.
 const SWEEP_MIN: usize = 1 << 12;
 
-/// Nodes that many tries may share, for a simulator that holds the views of a whole cluster.
+/// Nodes that many tries may share, for a simulator that holds the views of all members.
 ///
-/// Handed to every change of every trie of one hash seed, it lets tries that come to hold the
-/// same records share their memory again. No result of any operation depends on it, but for the
-/// accident of equal 64-bit digests of different contents.
+/// Handed to every change of every trie of one hash seed, it lets tries that come to hold the same records share their
+/// memory again. No result of any operation depends on it, unless 64-bit digests collide.
 ///
 /// What no trie uses any more is dropped by a sweep whenever the pool has doubled, so that its
 /// memory stays within a constant factor of what the tries use at that moment.
@@ -32,7 +31,7 @@ pub struct Pool<R> {
     sweep_at: usize,
 }
 
-// Derived, it would want records that can be cloned; nodes only count their references.
+// A derived implementation would require `R: Clone`; nodes are only reference-counted.
 impl<R> Clone for Pool<R> {
     fn clone(&self) -> Self {
         Pool { tables: self.tables.clone(), len: self.len, sweep_at: self.sweep_at }
@@ -46,7 +45,7 @@ impl<R> Default for Pool<R> {
 }
 
 impl<R> Pool<R> {
-    /// Without nodes.
+    /// An empty pool.
     #[must_use]
     pub const fn new() -> Self {
         Pool { tables: Vec::new(), len: 0, sweep_at: SWEEP_MIN }
@@ -92,7 +91,7 @@ pub(super) fn find<R>(pool: Option<&Pool<R>>, depth: u32, sum: &Summary) -> Opti
     pool?.tables.get(table(depth, sum))?.get(sum).cloned()
 }
 
-/// Shows a subtree to the pool, if there is one.
+/// Adds a subtree to the pool, if there is one.
 pub(super) fn add<R: Record>(pool: Option<&mut Pool<R>>, depth: u32, subtree: &Subtree<R>) {
     let (Some(pool), false) = (pool, matches!(subtree.node, Node::Empty)) else { return };
     if pool.len >= pool.sweep_at {

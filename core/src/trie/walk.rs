@@ -81,8 +81,8 @@ fn order<R: Record>(mask: u64, a: &R, b: &R) -> Ordering {
 }
 
 impl<R> Inner<R> {
-    /// The children in the order of a walk, from place `from` of 16 on. Flipping bits of the
-    /// slots' numbers maps aligned blocks to aligned blocks.
+    /// The children in the order of a walk, from position `from` of 16 on. Flipping bits of the slots' numbers maps
+    /// aligned blocks to aligned blocks.
     fn walk(&self, depth: u32, mask: u64, mut from: u32) -> impl Iterator<Item = &Subtree<R>> {
         let flip = slot(mask, depth);
         core::iter::from_fn(move || {
@@ -100,8 +100,7 @@ impl<R: Record> Subtree<R> {
         if LIVE { self.sum.live as usize } else { self.sum.count as usize }
     }
 
-    /// The record with `rank` others before it among those that `counts` takes, of which `weight`
-    /// says how many there are.
+    /// The record at `rank` among those that `counts` accepts; `weight` gives their number in a summary.
     #[inline]
     fn nth(
         &self,
@@ -159,8 +158,8 @@ impl<R: Record> Subtree<R> {
                 let below = depth + SLOT_BITS;
                 let next = inner.children[block.index].walk_after::<LIVE>(below, mask, hash, key);
                 next.or_else(|| {
-                    let place = slot(hash ^ mask, depth) & !(block.width - 1);
-                    let mut rest = inner.walk(depth, mask, place + block.width);
+                    let position = slot(hash ^ mask, depth) & !(block.width - 1);
+                    let mut rest = inner.walk(depth, mask, position + block.width);
                     rest.find(|child| child.weight::<LIVE>() > 0)?.walk_nth::<LIVE>(below, mask, 0)
                 })
             }
@@ -168,27 +167,25 @@ impl<R: Record> Subtree<R> {
     }
 }
 
-/// The record of a leaf that comes after a place in a walk. `None`: hashes are equal, and keys
-/// must be looked at.
+/// The record of a leaf that comes after a position in a walk. `None`: hashes are equal, and keys must be looked at.
 fn next_of_leaf<'a, const LIVE: bool, R: Record>(
     records: &'a [R],
     mask: u64,
-    place: u64,
+    position: u64,
     key: &R::Key,
 ) -> Option<Option<&'a R>> {
-    // Without branches on what nobody can predict. What is not ahead of the place wraps around to `!place`
-    // or more.
-    let (mut nearest, mut at) = (!place, records.len());
+    // Avoids unpredictable branches. A record that is not ahead wraps around to `!position` or more.
+    let (mut nearest, mut at) = (!position, records.len());
     for (index, record) in records.iter().enumerate() {
-        let ahead = (record.hash() ^ mask).wrapping_sub(place).wrapping_sub(1);
+        let ahead = (record.hash() ^ mask).wrapping_sub(position).wrapping_sub(1);
         let better = counts::<LIVE, R>(record) & (ahead < nearest);
         nearest = if better { ahead } else { nearest };
         at = if better { index } else { at };
     }
-    // Records of equal hashes lie side by side. One at the place is mostly the one the walk comes from.
+    // Records of equal hashes lie side by side. One at the position is mostly the one the walk comes from.
     let found = records.get(at);
     let is_twin = |other: &R| found.is_some_and(|found| found.hash() == other.hash());
-    let hash = place ^ mask;
+    let hash = position ^ mask;
     let equal = records.partition_point(|record| record.hash() < hash);
     let unclear = records[equal..].iter().take_while(|it| it.hash() == hash).any(|it| it.key() != key)
         || records.get(at + 1).is_some_and(is_twin)
@@ -204,9 +201,9 @@ fn next_by_key<'a, const LIVE: bool, R: Record>(
     hash: u64,
     key: &R::Key,
 ) -> Option<&'a R> {
-    let place = hash ^ mask;
+    let position = hash ^ mask;
     let later = |record: &&R| {
-        let ordering = (record.hash() ^ mask).cmp(&place);
+        let ordering = (record.hash() ^ mask).cmp(&position);
         counts::<LIVE, R>(record) && ordering.then_with(|| record.key().cmp(key)).is_gt()
     };
     records.iter().filter(later).min_by(|a, b| order(mask, *a, *b))
@@ -225,6 +222,6 @@ fn nth_of_leaf<const LIVE: bool, R: Record>(records: &[R], mask: u64, rank: usiz
     let mut sorted: SmallVec<[(u64, &R); LEAF_LIMIT]> =
         counted.map(|record| (record.hash() ^ mask, record)).collect();
     // Stable: records of equal hashes stay in the order of their keys.
-    sorted.sort_by_key(|&(place, _)| place);
+    sorted.sort_by_key(|&(position, _)| position);
     sorted.get(rank).map(|&(_, record)| record)
 }

@@ -9,11 +9,10 @@ use super::error::Error;
 
 /// A URL of a store in its parts, each decoded.
 ///
-/// What may be secret is in none of its texts: neither what [`Debug`](fmt::Debug) and [`Display`](fmt::Display) write, nor
-/// errors.
+/// Secrets appear neither in [`Debug`](fmt::Debug) and [`Display`](fmt::Display) output nor in errors.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Address {
-    /// In small letters.
+    /// In lower case.
     pub(crate) scheme: String,
     pub(crate) user: String,
     pub(crate) password: String,
@@ -74,7 +73,7 @@ impl Address {
         })
     }
 
-    /// Takes a parameter out, so that what is left at the end was not understood.
+    /// Removes a parameter, so that only unknown ones remain at the end.
     pub(crate) fn take(&mut self, key: &str) -> Option<String> {
         self.params.remove(key).filter(|value| !value.is_empty())
     }
@@ -82,7 +81,7 @@ impl Address {
     /// Checks that all parameters were [taken](Self::take).
     ///
     /// # Errors
-    /// [`Error::Invalid`] with the first one that was not, and those there are.
+    /// [`Error::Invalid`] with the first unknown parameter, and the known ones.
     pub(crate) fn done(&self, known: &[&str]) -> Result<(), Error> {
         let Some((key, value)) = self.params.first_key_value() else { return Ok(()) };
         let (scheme, known) = (&self.scheme, known.join(", "));

@@ -1,4 +1,4 @@
-//! The time and the chance that the core's machines are given.
+//! Time and randomness for the core's state machines.
 
 use tidings_core::Time;
 use tokio::time::Instant;
@@ -21,14 +21,13 @@ impl Clock {
     }
 }
 
-/// A number that no other program has drawn.
 pub(super) fn random() -> u64 {
     let mut bytes = [0; 8];
     bytes.copy_from_slice(&seed()[..8]);
     u64::from_ne_bytes(bytes)
 }
 
-/// Another one each time. Only pauses depend on it; if the system has no chance to give, they are the same for all.
+/// A new RNG seed. Only jitter depends on it; if the OS has no randomness, it is the same in all processes.
 pub(super) fn seed() -> [u8; 32] {
     let mut seed = [0; 32];
     let _ = getrandom::fill(&mut seed);

@@ -1,4 +1,4 @@
-//! One of several programs leads.
+//! Leader election.
 
 use std::fmt;
 use std::pin::Pin;
@@ -16,9 +16,9 @@ use super::error::Error;
 use super::leaders::Leaders;
 use super::store::agent::Lock;
 use super::store::{Elections, Lease, Store};
-use super::{PATIENCE, instance, open};
+use super::{EXIT_TIMEOUT, instance, open};
 
-/// An election by its name: whoever stands for it waits until it leads.
+/// A named leader election. Each candidate waits until it leads.
 ///
 /// ```no_run
 /// use tidings_client::discovery::Discovery;
@@ -28,7 +28,7 @@ use super::{PATIENCE, instance, open};
 /// let election = Discovery::from_env()?.election("cleaner");
 /// loop {
 ///     let leadership = election.lead().await?;
-///     // It is dropped as soon as somebody else might lead.
+///     // It is cancelled as soon as another candidate might lead.
 ///     if leadership.run(clean_up()).await.is_ok() {
 ///         break;
 ///     }
@@ -40,7 +40,7 @@ use super::{PATIENCE, instance, open};
 pub struct Election {
     store: Arc<dyn Store>,
     name: String,
-    /// Whether elections can have this name.
+    /// The result of validating the name.
     valid: Result<(), Error>,
     proposal: Vec<u8>,
     ttl: Duration,
@@ -52,11 +52,11 @@ impl Election {
         Election { store, name: name.to_owned(), valid, proposal: Vec::new(), ttl: Duration::from_secs(15) }
     }
 
-    /// The lock below a prefix at the agent that variables name, which up to `holders` may have at a time, and the name of its
-    /// session. For `tidings lock` alone.
+    /// The lock under a prefix, at the agent that the variables name, with up to `holders` holders and this session name.
+    /// Only for `tidings lock`.
     ///
     /// # Errors
-    /// What is wrong with a variable.
+    /// A variable is invalid.
     #[doc(hidden)]
     pub fn lock(
         vars: impl Fn(&str) -> Option<String>,
@@ -68,35 +68,36 @@ impl Election {
         Ok(Election { valid: Ok(()), ..Election::new(Arc::new(agent), "") })
     }
 
-    /// How long the store keeps a leader's seat without a sign of life: 2 s to an hour, at agents and Consul 10 s to 90 s. The
-    /// leader is sure for two thirds of it.
+    /// How long the store keeps a leader's lease without a renewal: 2 s to an hour, at agents and Consul 10 s to 90 s.
+    /// Leadership is valid for two thirds of it.
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// What others are told of a leader: its address, for instance.
+    /// The value that observers see while this candidate leads: its address, for instance.
     #[must_use]
     pub fn proposal(mut self, who: impl Into<Vec<u8>>) -> Self {
         self.proposal = who.into();
         self
     }
 
-    /// Stands for election, and waits until it is won. Dropping the future stands down.
+    /// Joins the election, and waits until this candidate leads. Dropping the future withdraws it.
     ///
     /// # Errors
-    /// The store refuses, or holds no elections. While it does not answer, this waits.
+    /// The store refuses, or does not support elections. While it is unavailable, this waits.
     pub async fn lead(&self) -> Result<Leadership, Error> {
         self.lead_unless(std::future::pending::<()>()).await?.ok_or(Error::Gone)
     }
 
-    /// The same, unless something else comes first. Then it has stood down when this returns `None`, where a program that
-    /// drops the future and ends at once leaves an empty seat behind for a TTL. A store that is away is told for 5 s.
+    /// Like [`lead`](Self::lead), but returns `None` if `cancel` completes first. The candidate has then withdrawn,
+    /// whereas dropping the future and exiting leaves its lease behind for a TTL. An unavailable store is retried for 5
+    /// s.
     ///
     /// # Errors
     /// As for [`lead`](Self::lead).
-    pub async fn lead_unless<T>(&self, enough: impl Future<Output = T>) -> Result<Option<Leadership>, Error> {
+    pub async fn lead_unless<T>(&self, cancel: impl Future<Output = T>) -> Result<Option<Leadership>, Error> {
         self.valid.clone()?;
         if !(Duration::from_secs(2)..=Duration::from_secs(3600)).contains(&self.ttl) {
             return Err(Error::Invalid(format!(
@@ -104,49 +105,48 @@ impl Election {
                 self.ttl
             )));
         }
-        let ttl = ballots(&*self.store)?.safe_time(self.ttl);
-        let (wanted, wants) = watch::channel(());
-        let (says, mut state) = watch::channel(State::default());
+        let ttl = elections(&*self.store)?.safe_time(self.ttl);
+        let (guard, guard_rx) = watch::channel(());
+        let (state_tx, mut state) = watch::channel(State::default());
         let clock = Clock::start();
         let candidate = Candidate::new(ttl, seed(), clock.now());
-        let task = Task { election: self.clone(), clock, candidate, seat: None, says };
-        tokio::spawn(task.run(wants));
-        let mut enough = std::pin::pin!(enough);
+        let task = Task { election: self.clone(), clock, candidate, seat: None, state_tx };
+        tokio::spawn(task.run(guard_rx));
+        let mut cancel = std::pin::pin!(cancel);
         loop {
             let now = state.borrow_and_update().clone();
             match (now.standing, now.error) {
                 (ElectionState::Leading { token, .. }, _) => {
-                    return Ok(Some(Leadership { wanted, state, clock, token, ttl: self.ttl }));
+                    return Ok(Some(Leadership { guard, state, clock, token, ttl: self.ttl }));
                 }
                 (_, Some(error)) => {
-                    stand_down(wanted, &mut state).await;
+                    withdraw(guard, &mut state).await;
                     return Err(error);
                 }
                 _ => {}
             }
             tokio::select! {
                 changed = state.changed() => changed.map_err(|_| Error::Gone)?,
-                _ = &mut enough => {
-                    stand_down(wanted, &mut state).await;
+                _ = &mut cancel => {
+                    withdraw(guard, &mut state).await;
                     return Ok(None);
                 }
             }
         }
     }
 
-    /// Waits until it is known that the store cannot hold this election now: why. For `tidings elect` and `tidings lock`
-    /// alone.
+    /// Completes with the reason if the store cannot hold this election now. Only for `tidings elect` and `tidings lock`.
     #[doc(hidden)]
     pub async fn trouble(&self) -> Error {
-        let look = async { ballots(&*self.store)?.leader(&self.name, None).await };
-        match timeout(PATIENCE, look).await {
+        let read = async { elections(&*self.store)?.leader(&self.name, None).await };
+        match timeout(EXIT_TIMEOUT, read).await {
             Err(_) => Error::unreachable("the store", "no answer in time"),
             Ok(Err(error)) if !error.is_final() => error,
             Ok(_) => std::future::pending().await,
         }
     }
 
-    /// Who leads, from now on.
+    /// Watches the leader of this election.
     #[must_use]
     pub fn observe(&self) -> Leaders {
         Leaders::of(self.store.clone(), self.name.clone())
@@ -159,19 +159,19 @@ impl fmt::Debug for Election {
     }
 }
 
-pub(super) fn ballots(store: &dyn Store) -> Result<&dyn Elections, Error> {
+pub(super) fn elections(store: &dyn Store) -> Result<&dyn Elections, Error> {
     let none = "this store holds no elections: tidings://, consul://, etcd:// and zookeeper:// do";
     store.ballots().ok_or_else(|| Error::Unsupported(none.to_owned()))
 }
 
-/// What the task says of its candidate.
+/// The candidate's state, as its task publishes it.
 #[derive(Clone, Debug)]
 struct State {
     standing: ElectionState,
-    /// By when its work as the leader has to have ended.
+    /// Deadline for the leader's work.
     end_by: Option<Time>,
     seat: Option<Lease>,
-    /// Why it never will lead.
+    /// The error that ended the candidacy.
     error: Option<Error>,
 }
 
@@ -181,22 +181,21 @@ impl Default for State {
     }
 }
 
-/// Why a program does not lead any more.
+/// The program has lost its leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("somebody else may lead now")]
+#[error("leadership lost: another candidate may lead now")]
 pub struct Lost;
 
 /// This program leads, until it is [`lost`](Self::lost) or this is dropped.
 ///
-/// Nobody else does meanwhile, as long as the store keeps what it has confirmed. What no clock can rule out is work that
-/// had begun when the process stood still: whatever is written to should refuse a smaller [`token`](Self::token) than it
-/// has seen.
+/// There is no other leader meanwhile, provided that the store keeps confirmed writes. No clock can stop work that began
+/// before the process was paused: storage should reject a [`token`](Self::token) smaller than one it has seen.
 ///
 /// Drop it when the work has ended, also after the lead was lost: the next candidate then leads at once, and otherwise when
 /// the TTL is over.
 #[must_use = "dropping it resigns"]
 pub struct Leadership {
-    wanted: watch::Sender<()>,
+    guard: watch::Sender<()>,
     state: watch::Receiver<State>,
     clock: Clock,
     token: u64,
@@ -204,13 +203,13 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Grows with every leader: to be written with all that the leader writes.
+    /// The fencing token. It grows with every leader; send it with each write.
     #[must_use]
     pub fn token(&self) -> u64 {
         self.token
     }
 
-    /// Until when nobody else leads. It moves on for as long as the store confirms the seat.
+    /// No other candidate leads before this time. Each confirmed renewal extends it.
     #[must_use]
     pub fn valid_until(&self) -> std::time::Instant {
         self.until().unwrap_or_else(Instant::now).into_std()
@@ -222,16 +221,16 @@ impl Leadership {
         self.valid_until()
     }
 
-    /// By when all work as the leader must have ended, by force if need be: between this and
-    /// [`valid_until`](Self::valid_until) there is time to stop it. It moves on like that, and still holds after the lead was
-    /// lost.
+    /// Deadline by which the leader's work must have stopped, by force if need be; the time from
+    /// [`valid_until`](Self::valid_until) on is for stopping it. Renewals extend it, and it still holds after leadership
+    /// is lost.
     #[must_use]
     pub fn end_by(&self) -> std::time::Instant {
         let end_by = self.state.borrow().end_by;
         end_by.map_or_else(Instant::now, |time| self.clock.instant(time)).into_std()
     }
 
-    /// What the store knows the seat by; for `tidings lock` alone.
+    /// The candidate's lease in the store. Only for `tidings lock`.
     #[doc(hidden)]
     #[must_use]
     pub fn seat(&self) -> Option<Lease> {
@@ -246,11 +245,11 @@ impl Leadership {
         }
     }
 
-    fn is_sure(&self) -> bool {
+    fn is_valid(&self) -> bool {
         self.until().is_some_and(|until| Instant::now() < until)
     }
 
-    /// Waits until the lead is lost, which is known before another one can have it.
+    /// Waits until leadership is lost. This returns before another candidate can lead.
     pub async fn lost(&self) -> Lost {
         let mut state = self.state.clone();
         loop {
@@ -266,12 +265,12 @@ impl Leadership {
     /// Does work for as long as this program leads.
     ///
     /// # Errors
-    /// The lead is lost, and the work was dropped where it stood.
+    /// Leadership was lost, and the work was cancelled.
     pub async fn run<T>(&self, work: impl Future<Output = T>) -> Result<T, Lost> {
         let (mut work, mut lost) = (std::pin::pin!(work), std::pin::pin!(self.lost()));
         std::future::poll_fn(|cx| {
-            // A process that stood still has to look at the clock before it does anything.
-            if !self.is_sure() || lost.as_mut().poll(cx).is_ready() {
+            // A process that was paused must check the clock before it does anything.
+            if !self.is_valid() || lost.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(Lost));
             }
             work.as_mut().poll(cx).map(Ok)
@@ -279,15 +278,15 @@ impl Leadership {
         .await
     }
 
-    /// Lets the next one lead. When this returns, it may.
+    /// Gives up leadership. When this returns, the next candidate may lead.
     ///
     /// # Errors
-    /// The store did not answer; it frees the seat at the end of its TTL.
+    /// The store did not answer; the lease expires after its TTL.
     pub async fn resign(self) -> Result<(), Error> {
-        // The work ends after four fifths of the TTL, and the seat after all of it.
+        // The work ends after four fifths of the TTL, and the lease after all of it.
         let free = Instant::from_std(self.end_by()) + self.ttl / 5;
-        let Leadership { wanted, mut state, .. } = self;
-        drop(wanted);
+        let Leadership { guard, mut state, .. } = self;
+        drop(guard);
         if timeout_at(free, over(&mut state)).await.is_err() {
             return Err(Error::unreachable("the store", "it was not reached before the end of the TTL"));
         }
@@ -307,46 +306,46 @@ struct Task {
     clock: Clock,
     candidate: Candidate,
     seat: Option<Lease>,
-    says: watch::Sender<State>,
+    state_tx: watch::Sender<State>,
 }
 
-/// The outcome of a request about a seat; the seat, if it was taken.
-type Asked = Pin<Box<dyn Future<Output = Result<Option<Lease>, Error>> + Send>>;
+/// A request in flight. It yields the lease if it created one.
+type RequestFuture = Pin<Box<dyn Future<Output = Result<Option<Lease>, Error>> + Send>>;
 type LeadFuture = Pin<Box<dyn Future<Output = Result<u64, Error>> + Send>>;
 
 impl Task {
-    async fn run(mut self, mut wants: watch::Receiver<()>) {
-        let (mut asked, mut turn): (Option<Asked>, Option<LeadFuture>) = (None, None);
-        let mut is_wanted = true;
+    async fn run(mut self, mut guard_rx: watch::Receiver<()>) {
+        let (mut in_flight, mut wait_for_lead): (Option<RequestFuture>, Option<LeadFuture>) = (None, None);
+        let mut is_active = true;
         loop {
             let now = self.clock.now();
-            while let Some(bid) = self.candidate.poll_request(now) {
-                match bid {
-                    ElectionRequest::Turn => turn = Some(self.turn()),
-                    ElectionRequest::Hold => asked = Some(self.ask(bid)),
+            while let Some(request) = self.candidate.poll_request(now) {
+                match request {
+                    ElectionRequest::Turn => wait_for_lead = Some(self.wait_for_lead()),
+                    ElectionRequest::Hold => in_flight = Some(self.send(request)),
                     ElectionRequest::Stand | ElectionRequest::Resign => {
-                        (asked, turn) = (Some(self.ask(bid)), None)
+                        (in_flight, wait_for_lead) = (Some(self.send(request)), None)
                     }
                 }
             }
-            self.tell(None);
+            self.publish(None);
             if self.candidate.is_over() {
                 return;
             }
             let next = self.candidate.poll_timeout().map(|time| self.clock.instant(time));
             tokio::select! {
-                () = gone(&mut wants), if is_wanted => {
-                    is_wanted = false;
+                () = dropped(&mut guard_rx), if is_active => {
+                    is_active = false;
                     let now = self.clock.now();
                     self.candidate.resign(now);
                     self.candidate.work_ended(now);
                 }
-                answer = maybe(&mut asked) => {
-                    asked = None;
+                answer = maybe(&mut in_flight) => {
+                    in_flight = None;
                     self.take(answer);
                 }
-                answer = maybe(&mut turn) => {
-                    turn = None;
+                answer = maybe(&mut wait_for_lead) => {
+                    wait_for_lead = None;
                     let now = self.clock.now();
                     self.candidate.handle_turn(now, answer.as_ref().copied().map_err(Error::outcome));
                     if let Err(error) = answer {
@@ -372,44 +371,44 @@ impl Task {
         }
     }
 
-    /// Ends a candidature that the store refuses. A leader goes on: it has to end its work first, and the store may change
-    /// its mind before the TTL is over.
+    /// Ends a candidacy that the store refuses. A leader continues: it must stop its work first, and the store may accept
+    /// a renewal before the TTL expires.
     fn give_up(&mut self, now: Time, error: Error) {
         if error.is_final() && self.candidate.end_by().is_none() {
-            self.tell(Some(error));
+            self.publish(Some(error));
             self.candidate.resign(now);
         }
     }
 
-    fn ask(&self, bid: ElectionRequest) -> Asked {
-        let (election, seat, patience) =
+    fn send(&self, request: ElectionRequest) -> RequestFuture {
+        let (election, seat, time_limit) =
             (self.election.clone(), self.seat.clone(), self.candidate.patience());
-        let asked = async move {
-            let ballots = ballots(&*election.store)?;
-            match (bid, &seat) {
+        let in_flight = async move {
+            let elections = elections(&*election.store)?;
+            match (request, &seat) {
                 (ElectionRequest::Stand, _) => {
-                    return ballots.stand(&election.name, &election.proposal, election.ttl).await.map(Some);
+                    return elections.stand(&election.name, &election.proposal, election.ttl).await.map(Some);
                 }
-                (ElectionRequest::Resign, Some(seat)) => ballots.resign(seat).await?,
-                (_, Some(seat)) => ballots.hold(seat).await?,
+                (ElectionRequest::Resign, Some(seat)) => elections.resign(seat).await?,
+                (_, Some(seat)) => elections.hold(seat).await?,
                 (_, None) => return Err(Error::Gone),
             }
             Ok(None)
         };
         Box::pin(async move {
             let silent = |_| Err(Error::unreachable("the store", "no answer in time"));
-            timeout(patience, asked).await.unwrap_or_else(silent)
+            timeout(time_limit, in_flight).await.unwrap_or_else(silent)
         })
     }
 
-    fn turn(&self) -> LeadFuture {
+    fn wait_for_lead(&self) -> LeadFuture {
         let (store, seat) = (self.election.store.clone(), self.seat.clone());
-        Box::pin(async move { ballots(&*store)?.turn(seat.as_ref().ok_or(Error::Gone)?).await })
+        Box::pin(async move { elections(&*store)?.turn(seat.as_ref().ok_or(Error::Gone)?).await })
     }
 
-    fn tell(&self, error: Option<Error>) {
+    fn publish(&self, error: Option<Error>) {
         let standing = self.candidate.standing(self.clock.now());
-        self.says.send_if_modified(|state| {
+        self.state_tx.send_if_modified(|state| {
             let is_new = state.standing != standing || error.is_some();
             (state.standing, state.end_by) = (standing, self.candidate.end_by());
             state.seat.clone_from(&self.seat);
@@ -419,20 +418,20 @@ impl Task {
     }
 }
 
-/// Gives a seat up that never led, and waits for the store for a while.
-async fn stand_down(wanted: watch::Sender<()>, state: &mut watch::Receiver<State>) {
-    drop(wanted);
-    let _ = timeout(PATIENCE, over(state)).await;
+/// Withdraws a candidate that never led, and waits briefly for the store.
+async fn withdraw(guard: watch::Sender<()>, state: &mut watch::Receiver<State>) {
+    drop(guard);
+    let _ = timeout(EXIT_TIMEOUT, over(state)).await;
 }
 
-/// Waits for the end of a task, which comes with that of its seat.
+/// Waits for the task, which ends with its lease.
 async fn over(state: &mut watch::Receiver<State>) {
     while state.changed().await.is_ok() {}
 }
 
 /// Completes when the other side is dropped.
-async fn gone(wants: &mut watch::Receiver<()>) {
-    while wants.changed().await.is_ok() {}
+async fn dropped(guard_rx: &mut watch::Receiver<()>) {
+    while guard_rx.changed().await.is_ok() {}
 }
 
 async fn maybe<T>(future: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>) -> T {

@@ -10,50 +10,50 @@ use futures_core::Stream;
 use tokio::time::{Sleep, sleep_until};
 use tower::discover::Change;
 
-use super::feed::{Feed, News};
+use super::feed::{Feed, Snapshot};
 use super::instance::Instance;
-use super::picker::{Ejections, Report, place};
+use super::picker::{Ejections, Report, endpoint_key};
 use super::polled::Polled;
 use super::query::Query;
 use super::view::View;
 use super::watch::{Watch, seen};
 
-/// Instances that come and go, as a `tower::discover::Discover` of whatever is made for each of them.
+/// Changes of a service's instances, as a `tower::discover::Discover` of the value built for each.
 ///
-/// It never ends and never fails, as balancers close for good on either. An instance that moves to another address is one
-/// that goes and one that comes; one that says something else of itself is left alone. One that [fails](Report::failed)
-/// goes for a while, but never more than half of all. One whose weight is 0 goes while others are there; beyond that, the
-/// balancer decides about shares.
+/// It never ends and never fails, since either closes a balancer permanently. An instance whose address changes is
+/// removed and inserted again; other changes are ignored. One that [fails](Report::failed) is ejected for a while, but
+/// never more than half of all. One of weight 0 is removed while others exist; beyond that, the balancer distributes the
+/// load.
 pub struct Endpoints<F> {
     /// Keeps what is polled alive.
     _feed: Arc<Feed>,
-    polled: Polled<News>,
+    polled: Polled<Snapshot>,
     view: View,
     make: F,
-    rests: Ejections,
+    ejections: Ejections,
     reported: Pin<Box<dyn Future<Output = ()> + Send>>,
     ejected: Option<Pin<Box<Sleep>>>,
-    /// What the balancer has.
+    /// The keys that the balancer has.
     given: BTreeSet<String>,
     queue: VecDeque<Change<String, Arc<Instance>>>,
 }
 
 impl Watch {
-    /// Hands the instances to a balancer of `tower`. `make` turns one into what is called, and reports there how that goes:
-    /// a connection that is refused is a reason to say [`Report::failed`].
+    /// Feeds the instances to a `tower` balancer. `make` builds the service for an instance, which reports its outcomes:
+    /// call [`Report::failed`] on a refused connection, for example.
     pub fn endpoints<T, F>(self, make: F) -> Endpoints<F>
     where
         F: FnMut(&Arc<Instance>, Report) -> T,
     {
         let (feed, query): (Arc<Feed>, Query) = self.into_parts();
-        let rests = Ejections::default();
+        let ejections = Ejections::default();
         Endpoints {
-            polled: Polled::new(feed.news()),
+            polled: Polled::new(feed.snapshot()),
             _feed: feed,
             view: View::empty(query),
             make,
-            reported: reported(&rests),
-            rests,
+            reported: reported(&ejections),
+            ejections,
             ejected: None,
             given: BTreeSet::new(),
             queue: VecDeque::new(),
@@ -61,19 +61,19 @@ impl Watch {
     }
 }
 
-fn reported(rests: &Ejections) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-    let rests = rests.clone();
-    Box::pin(async move { rests.changed().await })
+fn reported(ejections: &Ejections) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    let ejections = ejections.clone();
+    Box::pin(async move { ejections.changed().await })
 }
 
 impl<F> Endpoints<F> {
-    /// Finds out what the balancer has to be told.
+    /// Queues the changes for the balancer.
     fn compare(&mut self) {
-        let (usable, next) = self.rests.usable(self.view.available());
+        let (usable, next) = self.ejections.usable(self.view.available());
         self.ejected = next.map(|at| Box::pin(sleep_until(at)));
         let usable: BTreeMap<String, Arc<Instance>> =
-            usable.iter().map(|instance| (place(instance), instance.clone())).collect();
-        // New ones first, so that the balancer always has somebody.
+            usable.iter().map(|instance| (endpoint_key(instance), instance.clone())).collect();
+        // Insertions first, so that the balancer is never empty.
         for (key, instance) in &usable {
             if self.given.insert(key.clone()) {
                 self.queue.push_back(Change::Insert(key.clone(), instance.clone()));
@@ -102,21 +102,21 @@ where
             match this.queue.pop_front() {
                 Some(Change::Remove(key)) => return Poll::Ready(Some(Ok(Change::Remove(key)))),
                 Some(Change::Insert(key, instance)) => {
-                    let made = (this.make)(&instance, this.rests.report(&instance));
+                    let made = (this.make)(&instance, this.ejections.report(&instance));
                     return Poll::Ready(Some(Ok(Change::Insert(key, made))));
                 }
                 None => {}
             }
             let mut is_new = false;
-            while let Poll::Ready(news) = this.polled.poll(cx) {
-                this.view = seen(&this.view, &news);
+            while let Poll::Ready(snapshot) = this.polled.poll(cx) {
+                this.view = seen(&this.view, &snapshot);
                 is_new = true;
             }
             while this.reported.as_mut().poll(cx).is_ready() {
-                this.reported = reported(&this.rests);
+                this.reported = reported(&this.ejections);
                 is_new = true;
             }
-            if this.ejected.as_mut().is_some_and(|rested| rested.as_mut().poll(cx).is_ready()) {
+            if this.ejected.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
                 is_new = true;
             }
             if !is_new {

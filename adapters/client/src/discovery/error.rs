@@ -1,49 +1,49 @@
-//! What may go wrong with stores.
+//! Errors of service discovery.
 
 use std::time::Duration;
 
 use tidings_core::discovery::Outcome;
 
-/// Why something was not done. It never shows a password or a token.
+/// Why an operation failed. It never contains a password or a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// What was asked for makes no sense, and was not tried. Says what is wrong, and what would do.
+    /// The input is invalid, and nothing was sent. The text names the problem and the valid values.
     #[error("{0}")]
     Invalid(String),
-    /// The store does not answer, or answers that it cannot say now. It may a moment later.
-    #[error("{store} is out of reach: {reason}")]
+    /// The store does not answer, or is temporarily unavailable. A retry may succeed.
+    #[error("{store} is unavailable: {reason}")]
     Unreachable {
         /// The store, as in its URL, without secrets.
         store: String,
         /// What happened at each address.
         reason: String,
     },
-    /// The store says no, and would say so again: credentials, a quota, a value it does not take.
+    /// The store rejects the request, and would do so again: credentials, a quota, an invalid value.
     #[error("{store} refuses: {reason}")]
     Refused {
         /// The store, as in its URL, without secrets.
         store: String,
-        /// Its words.
+        /// The store's error text.
         reason: String,
     },
-    /// What a lease stands for is not in the store any more.
+    /// The lease or its record no longer exists in the store.
     #[error("the store does not have it any more")]
     Gone,
     /// Another program has registered an instance with the same ID since.
     #[error("another program has registered with the same ID since")]
     Replaced,
-    /// This store cannot do it; says which ones can.
+    /// This store does not support the operation; the text names those that do.
     #[error("{0}")]
     Unsupported(String),
-    /// [`present`](super::Watch::present) has waited in vain.
+    /// [`wait_for_instances`](super::Watch::wait_for_instances) timed out.
     #[error("wait timeout exceeded: no {}instance of {service:?} within {}", more(*wanted), DisplayDuration(*wait))]
     Timeout {
         /// The service.
         service: String,
-        /// How many were wanted.
+        /// The number of instances required.
         wanted: usize,
-        /// How long.
+        /// The time-out.
         wait: Duration,
     },
 }
@@ -55,7 +55,7 @@ impl Error {
         matches!(self, Error::Invalid(_) | Error::Refused { .. } | Error::Unsupported(_))
     }
 
-    /// The same, as the machines of the core are told.
+    /// The error as an input of the core's state machines.
     pub(super) fn outcome(&self) -> Outcome {
         match self {
             Error::Gone => Outcome::Gone,
@@ -69,7 +69,7 @@ impl Error {
         Error::Unreachable { store: store.into(), reason: reason.into() }
     }
 
-    /// The store says no.
+    /// The store rejects the request.
     pub fn refused(store: impl Into<String>, reason: impl Into<String>) -> Error {
         Error::Refused { store: store.into(), reason: reason.into() }
     }

@@ -1,4 +1,4 @@
-//! Following one service in a store: once for all who are interested.
+//! Follows one service in a store, once for all of its watches.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -16,39 +16,39 @@ use super::store::Store;
 use super::view::{Found, View, each_once};
 use super::{PACE, READ_TIME};
 
-/// Before a store is asked again that has refused.
+/// Pause before a refused read is retried.
 const REFUSED_PAUSE: Duration = Duration::from_secs(30);
 
-/// What is known of a service.
+/// The last known state of a service.
 #[derive(Clone, Debug)]
-pub(super) struct News {
-    /// `None`: nothing was heard yet.
+pub(super) struct Snapshot {
+    /// `None`: no read has succeeded yet.
     pub(super) instances: Option<Found>,
-    /// When it was heard.
+    /// When the instances last changed.
     pub(super) at: Instant,
-    /// Why nothing newer is heard, and since when.
+    /// Since when reads fail, and the last error.
     pub(super) trouble: Option<(Instant, Arc<Error>)>,
 }
 
-/// Reads a service for as long as somebody has this.
+/// Follows a service until it is dropped.
 #[derive(Debug)]
 pub(super) struct Feed {
-    news: watch::Receiver<News>,
+    snapshot: watch::Receiver<Snapshot>,
     views: Arc<Views>,
     task: JoinHandle<()>,
 }
 
-/// The views of all who watch, which remember who has gone whether or not they are looked at.
+/// The views of all watches. They record removed instances even while they are not read.
 #[derive(Debug, Default)]
 struct Views(Mutex<Vec<Weak<Mutex<View>>>>);
 
 impl Views {
-    fn update(&self, news: &News) {
-        let Some(instances) = &news.instances else { return };
+    fn update(&self, snapshot: &Snapshot) {
+        let Some(instances) = &snapshot.instances else { return };
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|view| {
             let Some(view) = view.upgrade() else { return false };
             let mut view = view.lock().unwrap_or_else(PoisonError::into_inner);
-            *view = view.next(instances, news.at).0;
+            *view = view.next(instances, snapshot.at).0;
             true
         });
     }
@@ -56,25 +56,26 @@ impl Views {
 
 impl Feed {
     pub(super) fn start(store: Arc<dyn Store>, service: String) -> Feed {
-        let nothing = News { instances: None, at: Instant::now(), trouble: None };
-        let (sender, news) = watch::channel(nothing);
+        let nothing = Snapshot { instances: None, at: Instant::now(), trouble: None };
+        let (sender, snapshot) = watch::channel(nothing);
         let views = Arc::<Views>::default();
-        Feed { news, views: views.clone(), task: tokio::spawn(follow(store, service, sender, views)) }
+        Feed { snapshot, views: views.clone(), task: tokio::spawn(follow(store, service, sender, views)) }
     }
 
-    /// A view that is kept up to date for as long as somebody has it.
+    /// A view that is updated until it is dropped.
     pub(super) fn view(&self, query: Query) -> Arc<Mutex<View>> {
         // While this is borrowed nothing changes.
-        let news = self.news.borrow();
+        let snapshot = self.snapshot.borrow();
         let view = View::empty(query);
-        let view = news.instances.as_ref().map_or(view.clone(), |instances| view.next(instances, news.at).0);
+        let view =
+            snapshot.instances.as_ref().map_or(view.clone(), |instances| view.next(instances, snapshot.at).0);
         let view = Arc::new(Mutex::new(view));
         self.views.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&view));
         view
     }
 
-    pub(super) fn news(&self) -> watch::Receiver<News> {
-        self.news.clone()
+    pub(super) fn snapshot(&self) -> watch::Receiver<Snapshot> {
+        self.snapshot.clone()
     }
 }
 
@@ -84,7 +85,12 @@ impl Drop for Feed {
     }
 }
 
-async fn follow(store: Arc<dyn Store>, service: String, news: watch::Sender<News>, views: Arc<Views>) {
+async fn follow(
+    store: Arc<dyn Store>,
+    service: String,
+    snapshot: watch::Sender<Snapshot>,
+    views: Arc<Views>,
+) {
     let (clock, mut backoff) = (Clock::start(), Backoff::new(seed()));
     let mut after = None;
     loop {
@@ -95,22 +101,22 @@ async fn follow(store: Arc<dyn Store>, service: String, news: watch::Sender<News
             Ok((found, version)) => {
                 backoff.reset();
                 after = Some(version);
-                news.send_if_modified(|news| {
-                    let is_new = is_new(news, found);
+                snapshot.send_if_modified(|snapshot| {
+                    let is_new = is_new(snapshot, found);
                     if is_new {
-                        views.update(news);
+                        views.update(snapshot);
                     }
                     is_new
                 });
                 begun + PACE
             }
             Err(error) => {
-                // What has happened meanwhile is found by reading everything.
+                // A full read finds the changes that were missed.
                 after = None;
                 let next = if error.is_final() { clock.now() + REFUSED_PAUSE } else { backoff.retry(begun) };
-                news.send_modify(|news| {
-                    let since = news.trouble.as_ref().map_or_else(Instant::now, |(since, _)| *since);
-                    news.trouble = Some((since, Arc::new(error)));
+                snapshot.send_modify(|snapshot| {
+                    let since = snapshot.trouble.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+                    snapshot.trouble = Some((since, Arc::new(error)));
                 });
                 next
             }
@@ -119,15 +125,15 @@ async fn follow(store: Arc<dyn Store>, service: String, news: watch::Sender<News
     }
 }
 
-/// Takes what was read. `false`: all of that is known.
-fn is_new(news: &mut News, found: Vec<Instance>) -> bool {
+/// Stores the result of a read. `false`: nothing changed.
+fn is_new(snapshot: &mut Snapshot, found: Vec<Instance>) -> bool {
     let found = each_once(found);
-    let known = news.instances.as_deref();
-    let was_in_doubt = news.trouble.take().is_some();
+    let known = snapshot.instances.as_deref();
+    let was_in_doubt = snapshot.trouble.take().is_some();
     if known.is_some_and(|known| known.iter().map(|instance| &**instance).eq(&found)) {
         return was_in_doubt;
     }
-    // Records that are as they were are shared with those who have them.
+    // Unchanged records keep their allocation.
     let share = |instance: Instance| {
         let known = known.unwrap_or_default();
         match known.binary_search_by(|other| other.key().cmp(&instance.key())) {
@@ -135,7 +141,7 @@ fn is_new(news: &mut News, found: Vec<Instance>) -> bool {
             _ => Arc::new(instance),
         }
     };
-    news.instances = Some(found.into_iter().map(share).collect());
-    news.at = Instant::now();
+    snapshot.instances = Some(found.into_iter().map(share).collect());
+    snapshot.at = Instant::now();
     true
 }

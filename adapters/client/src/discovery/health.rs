@@ -1,4 +1,4 @@
-//! `GET /health`, for stores that ask.
+//! `GET /health`, for stores that send health probes.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -19,15 +19,15 @@ use tokio::time::Instant;
 
 use super::error::Error;
 
-/// Who asks and says nothing is not waited for.
+/// Time-out for the head of a request.
 const HEAD_TIME: Duration = Duration::from_secs(10);
-/// Connections at once. One asker has one.
+/// Concurrent connections. Each prober uses one.
 const CONNECTIONS: usize = 16;
 
-/// Answers that this program lives. It ends when it is dropped.
+/// Answers health probes until it is dropped.
 pub(super) struct HealthServer {
     addr: SocketAddr,
-    asked: Arc<Mutex<Instant>>,
+    last_probe: Arc<Mutex<Instant>>,
     task: JoinHandle<()>,
 }
 
@@ -35,7 +35,7 @@ impl HealthServer {
     /// Serves at `listen`.
     ///
     /// # Errors
-    /// The address cannot be had.
+    /// The address cannot be bound.
     pub(super) fn start(listen: SocketAddr) -> Result<HealthServer, Error> {
         let wrong = |error: std::io::Error| {
             let reason = tidings_net::errors::reason(&error);
@@ -45,20 +45,20 @@ impl HealthServer {
         listener.set_nonblocking(true).map_err(wrong)?;
         let listener = TcpListener::from_std(listener).map_err(wrong)?;
         let addr = listener.local_addr().map_err(wrong)?;
-        let asked = Arc::new(Mutex::new(Instant::now()));
-        let task = tokio::spawn(serve(listener, asked.clone()));
-        Ok(HealthServer { addr, asked, task })
+        let last_probe = Arc::new(Mutex::new(Instant::now()));
+        let task = tokio::spawn(serve(listener, last_probe.clone()));
+        Ok(HealthServer { addr, last_probe, task })
     }
 
-    /// Where it is reached from a store that `own` leads to.
+    /// The URL for probes. `own` is the local address on the route to the store.
     pub(super) fn url(&self, own: Option<IpAddr>) -> String {
         let ip = Some(self.addr.ip()).filter(|ip| !ip.is_unspecified()).or(own);
         let ip = ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
         format!("http://{}/health", SocketAddr::new(ip, self.addr.port()))
     }
 
-    pub(super) fn unasked_for(&self) -> Duration {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+    pub(super) fn since_last_probe(&self) -> Duration {
+        self.last_probe.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
     }
 }
 
@@ -68,35 +68,35 @@ impl Drop for HealthServer {
     }
 }
 
-async fn serve(listener: TcpListener, asked: Arc<Mutex<Instant>>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+async fn serve(listener: TcpListener, last_probe: Arc<Mutex<Instant>>) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, _)) = listener.accept().await else {
             // No file descriptor is free, for instance.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let asked = asked.clone();
+        let last_probe = last_probe.clone();
         tokio::spawn(async move {
             let answer = service_fn(|request| {
-                let answer = answer(&request, &asked);
+                let answer = answer(&request, &last_probe);
                 async move { Ok::<_, Infallible>(answer) }
             });
             let mut builder = http1::Builder::new();
             // A client that has closed its side may still read (RFC 9112, section 9.6).
             builder.half_close(true).timer(TokioTimer::new()).header_read_timeout(HEAD_TIME);
             let _ = builder.serve_connection(TokioIo::new(stream), answer).await;
-            drop(place);
+            drop(permit);
         });
     }
 }
 
-fn answer(request: &Request<Incoming>, asked: &Mutex<Instant>) -> Response<Full<Bytes>> {
+fn answer(request: &Request<Incoming>, last_probe: &Mutex<Instant>) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(r#"{"alive": true}"#));
     response.headers_mut().insert("content-type", http::HeaderValue::from_static("application/json"));
     if request.uri().path() == "/health" {
-        *asked.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *last_probe.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     } else {
         *response.status_mut() = StatusCode::NOT_FOUND;
         *response.body_mut() = Full::from(r#"{"error": "there is only /health"}"#);

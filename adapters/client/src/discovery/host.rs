@@ -1,20 +1,20 @@
-//! Where this machine is reached.
+//! Finds the address of this machine.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use tokio::net::lookup_host;
 
-/// Environment variables that say it, in this order.
+/// Environment variables that name the host, by priority.
 const VARIABLES: [&str; 2] = ["EXTERNAL_IP", "HOST"];
 
 /// The host that the environment gives.
 pub(super) fn given(env: impl Fn(&str) -> Option<String>) -> Option<String> {
-    let said = VARIABLES.into_iter().filter_map(env);
-    said.map(|host| host.trim().to_owned()).find(|host| !host.is_empty())
+    let values = VARIABLES.into_iter().filter_map(env);
+    values.map(|host| host.trim().to_owned()).find(|host| !host.is_empty())
 }
 
-/// The address of this machine from which a store is reached; another one, if the store is on this machine and `outwards`
-/// ones are wanted. `None`: there is no network.
+/// The local address on the route to a store. With `outwards`, an external address replaces a loopback one. `None`: there
+/// is no network.
 pub(super) async fn towards(store: Option<String>, outwards: bool) -> Option<IpAddr> {
     let mut found = None;
     if let Some(store) = store
@@ -40,7 +40,7 @@ fn local(to: SocketAddr) -> Option<IpAddr> {
 fn outward() -> Option<IpAddr> {
     let interfaces = if_addrs::get_if_addrs().ok()?;
     let usable = interfaces.iter().filter(|it| !it.is_loopback() && !it.is_link_local()).map(|it| it.ip());
-    // Those of version 4 first: they are reached by more.
+    // IPv4 first: more clients can reach it.
     usable.min_by_key(IpAddr::is_ipv6)
 }
 
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_environment_says_where_this_machine_is() {
+    fn the_environment_names_the_host() {
         assert_eq!(
             given(|name| (name == "HOST").then(|| "web-1.example\n".into())).unwrap(),
             "web-1.example"
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_on_this_machine_says_nothing_about_where_others_are() {
+    async fn a_local_store_does_not_determine_the_external_address() {
         let store = || Some("127.0.0.1:9".to_owned());
         assert_eq!(towards(store(), false).await, Some([127, 0, 0, 1].into()));
         let outwards = towards(store(), true).await.unwrap();

@@ -1,4 +1,4 @@
-//! An instance of a service, and what a program says of itself to become one.
+//! Service instances and their registrations.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,8 +11,8 @@ use super::error::Error;
 
 /// Bytes of a name or an ID.
 const NAME_MAX: usize = 200;
-/// Bytes of all attributes and tags of an instance, so that a list of a thousand is read in no time.
-const WORDS_MAX: usize = 64 << 10;
+/// Bytes of all attributes and tags of an instance, so that a list of a thousand is read quickly.
+const METADATA_MAX: usize = 64 << 10;
 
 /// One of the programs that offer a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ const WORDS_MAX: usize = 64 << 10;
 pub struct Instance {
     /// The service's name.
     pub service: String,
-    /// Tells it from others of its service; with agents, from others of its node.
+    /// Unique within its service; with agents, per node.
     pub id: String,
     /// The node whose agent knows it, where the store has nodes. It changes if the program registers through another agent.
     pub node: Option<String>,
@@ -28,7 +28,7 @@ pub struct Instance {
     pub host: String,
     /// The port there; 0 if it has none.
     pub port: u16,
-    /// What it says of itself.
+    /// Its metadata.
     pub attributes: BTreeMap<String, String>,
     /// Labels.
     pub tags: Vec<String>,
@@ -36,11 +36,11 @@ pub struct Instance {
     pub health: Health,
     /// Its share of the calls while it is passing, and while it is warning.
     pub weights: Weights,
-    /// Grows with age's opposite: of two in one store, the one with the smaller number is older.
+    /// Creation order: of two instances in one store, the older has the smaller number.
     pub created: u64,
-    /// Where it says that it is well, for stores that ask. Not told by stores.
+    /// The URL for health probes. Stores do not return it.
     pub health_url: Option<String>,
-    /// A random number that tells its registration from others with the same ID. Not told by stores.
+    /// A random number that distinguishes registrations with the same ID. Stores do not return it.
     pub(super) registration: u64,
 }
 
@@ -68,7 +68,7 @@ impl Instance {
         }
     }
 
-    /// `host:port`, with brackets around an address of version 6.
+    /// `host:port`, with brackets around an IPv6 address.
     #[must_use]
     pub fn addr(&self) -> String {
         let host = &self.host;
@@ -91,18 +91,18 @@ impl Instance {
         )))
     }
 
-    /// Whether this is the same program, whatever it says of itself now.
+    /// The identity of the instance, independent of its metadata.
     pub(super) fn key(&self) -> (&str, Option<&str>) {
         (&self.id, self.node.as_deref())
     }
 
-    /// Whether this is the same program, whichever agent knows it.
-    pub(super) fn is_at_place_of(&self, other: &Instance) -> bool {
+    /// Whether ID and address are equal, on any node.
+    pub(super) fn is_same_endpoint(&self, other: &Instance) -> bool {
         (&self.id, &self.host, self.port) == (&other.id, &other.host, other.port)
     }
 }
 
-/// What a program says of itself to be found by others.
+/// Describes a service instance to register.
 ///
 /// ```
 /// use tidings_client::discovery::Registration;
@@ -120,33 +120,34 @@ pub struct Registration {
 impl Registration {
     /// An instance of a service that listens on `port`.
     ///
-    /// Its ID is a random one, its host is found: `$EXTERNAL_IP`, or else `$HOST`, or else the address of this machine
-    /// from which the store is reached. With an agent on this machine it is the address of its node. It is forgotten 15 s after the last sign of life, of which there is one each 5 s.
+    /// Its ID is random, and its host is: `$EXTERNAL_IP`, or else `$HOST`, or else the address of this machine from which
+    /// the store is reached. With an agent on this machine it is the address of its node. A heartbeat is sent every 5 s,
+    /// and the TTL is 15 s.
     pub fn new(service: impl Into<String>, port: u16) -> Self {
         let instance = Instance::new(service, "", "", port);
         Registration { instance, ttl: Duration::from_secs(15), health: None }
     }
 
-    /// An ID of one's own. Of several programs that register with it, others see the one that did so last. The next one
-    /// follows when that one ends; until then its [`link`](super::Registered::link) tells [`Error::Replaced`].
+    /// Sets the ID. If several programs register with it, clients see the latest. Another takes over when that one ends;
+    /// until then its [`link`](super::ServiceHandle::link) reports [`Error::Replaced`].
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.instance.id = id.into();
         self
     }
 
-    /// Where others reach it.
+    /// Sets the host at which clients reach it.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.instance.host = host.into();
         self
     }
 
-    /// Says something about it. A key has one value: the last one.
+    /// Sets an attribute. The last value of a key wins.
     pub fn attribute(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.instance.attributes.insert(key.into(), value.into());
         self
     }
 
-    /// Gives it a label more.
+    /// Adds a tag.
     pub fn tag(mut self, tag: impl Into<String>) -> Self {
         self.instance.tags.push(tag.into());
         self
@@ -159,20 +160,20 @@ impl Registration {
         self
     }
 
-    /// How long the store remembers it without a sign of life: 1 s to a day. There are three signs in this time.
+    /// How long the store keeps it without a heartbeat: 1 s to a day. Three heartbeats are sent per TTL.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// Serves `GET /health` at this address: 200 with `{"alive": true}`. Agents and Consul ask there instead of waiting
-    /// for signs of life.
+    /// Serves `GET /health` at this address: 200 with `{"alive": true}`. Agents and Consul probe it instead of waiting
+    /// for heartbeats.
     pub fn health(mut self, listen: SocketAddr) -> Self {
         self.health = Some(listen);
         self
     }
 
-    /// Whether all stores could keep it.
+    /// Checks the limits that apply in all stores.
     pub(super) fn check(&self) -> Result<(), Error> {
         let Instance { service, id, host, attributes, tags, .. } = &self.instance;
         name("the name of a service", service)?;
@@ -190,9 +191,9 @@ impl Registration {
         }
         let words = attributes.iter().flat_map(|(key, value)| [key, value]).chain(tags);
         let bytes: usize = words.map(String::len).sum();
-        if bytes > WORDS_MAX {
+        if bytes > METADATA_MAX {
             return Err(Error::Invalid(format!(
-                "attributes and tags of {id:?} take {bytes} bytes, at most {WORDS_MAX} are allowed"
+                "attributes and tags of {id:?} take {bytes} bytes, at most {METADATA_MAX} are allowed"
             )));
         }
         if attributes.contains_key("") {

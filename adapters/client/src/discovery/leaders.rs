@@ -1,4 +1,4 @@
-//! Watching who leads.
+//! Watches the leader of an election.
 
 use std::fmt;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep_until, timeout};
 
 use super::clock::{Clock, seed};
-use super::election::ballots;
+use super::election::elections;
 use super::error::Error;
 use super::polled::Polled;
 use super::store::{Boxed, Leader, Store};
@@ -20,7 +20,7 @@ use super::{PACE, READ_TIME};
 
 type Observed = Option<Result<Option<Leader>, Error>>;
 
-/// Who leads: the newest state each time. It ends only after an error that is final.
+/// A stream of leaders that always yields the latest state. It ends only after a final error.
 pub struct Leaders {
     polled: Polled<Observed>,
     latest: watch::Receiver<Observed>,
@@ -30,9 +30,9 @@ pub struct Leaders {
 
 impl Leaders {
     pub(super) fn of(store: Arc<dyn Store>, election: String) -> Leaders {
-        let (says, news) = watch::channel(None);
-        let task = tokio::spawn(follow(store, election, says));
-        Leaders { polled: Polled::new(news.clone()), latest: news, task, is_over: false }
+        let (sender, receiver) = watch::channel(None);
+        let task = tokio::spawn(follow(store, election, sender));
+        Leaders { polled: Polled::new(receiver.clone()), latest: receiver, task, is_over: false }
     }
 
     /// The leader as the store last reported it, without waiting and whether or not [`next`](Self::next) is called.
@@ -45,10 +45,10 @@ impl Leaders {
         self.latest.borrow().clone()?.ok()?
     }
 
-    /// The next leader; `Ok(None)`: nobody leads.
+    /// The next leader; `Ok(None)`: there is none.
     ///
     /// # Errors
-    /// The store refuses. Nothing will come any more.
+    /// The store refuses; the stream ends.
     pub async fn next(&mut self) -> Option<Result<Option<Leader>, Error>> {
         std::future::poll_fn(|cx| self.poll(cx)).await
     }
@@ -84,14 +84,14 @@ impl fmt::Debug for Leaders {
     }
 }
 
-async fn follow(store: Arc<dyn Store>, election: String, says: watch::Sender<Observed>) {
+async fn follow(store: Arc<dyn Store>, election: String, sender: watch::Sender<Observed>) {
     let (clock, mut backoff, mut after) = (Clock::start(), Backoff::new(seed()), None);
     loop {
         let begun = clock.now();
         let read = async {
-            let ballots = ballots(&*store)?;
-            let asked: Boxed<'_, _> = ballots.leader(&election, after);
-            timeout(READ_TIME, asked)
+            let elections = elections(&*store)?;
+            let request: Boxed<'_, _> = elections.leader(&election, after);
+            timeout(READ_TIME, request)
                 .await
                 .unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer in time")))
         };
@@ -99,7 +99,7 @@ async fn follow(store: Arc<dyn Store>, election: String, says: watch::Sender<Obs
             Ok((leader, version)) => {
                 backoff.reset();
                 after = Some(version);
-                says.send_if_modified(|observed| {
+                sender.send_if_modified(|observed| {
                     let is_new = !matches!(observed, Some(Ok(known)) if *known == leader);
                     *observed = Some(Ok(leader));
                     is_new
@@ -107,7 +107,7 @@ async fn follow(store: Arc<dyn Store>, election: String, says: watch::Sender<Obs
                 sleep_until(clock.instant(begun + PACE)).await;
             }
             Err(error) if error.is_final() => {
-                says.send_replace(Some(Err(error)));
+                sender.send_replace(Some(Err(error)));
                 return;
             }
             Err(_) => {

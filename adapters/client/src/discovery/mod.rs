@@ -1,7 +1,7 @@
-//! Services that find each other: registering, watching, balancing, electing, over any store.
+//! Service discovery over any store: registration, watches, load balancing and leader election.
 //!
-//! A program says once that it offers a service, and is found by others for as long as it runs. Others hold a living list
-//! of the instances, spread their requests over them, and elect one among themselves. Where all this is kept is up to a URL:
+//! A program registers a service once, and stays registered while it runs. Clients watch the instances, balance their
+//! requests over them, and elect leaders. A URL selects the store:
 //!
 //! | URL | store |
 //! |---|---|
@@ -18,34 +18,34 @@
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let discovery = Discovery::open("tidings://127.0.0.1:8500")?;
 //!
-//! // The one that serves:
+//! // The server:
 //! let web = discovery.register(Registration::new("web", 8080).attribute("version", "2"))?;
 //!
-//! // The one that calls:
+//! // The client:
 //! let mut others = discovery.watch("web");
-//! others.present(1, Duration::from_secs(10)).await?;
+//! others.wait_for_instances(1, Duration::from_secs(10)).await?;
 //! let picker = others.picker();
 //! if let Some((instance, report)) = picker.pick() {
 //!     println!("calling {}", instance.addr());
-//!     report.worked(); // or `failed`: others are picked for a while
+//!     report.succeeded(); // or `failed`: others are picked for a while
 //! }
 //! web.leave().await?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! # When things break
+//! # Failures
 //!
 //! | event | a [`ServiceHandle`] service | a [`Watch`] | a [`Leadership`] |
 //! |---|---|---|---|
-//! | the store does not answer | is [doubtful](RegistrationStatus), and put there again once it does | is [stale](Event::Stale), and keeps its view | goes on until [`sure_until`](Leadership::sure_until) |
-//! | the store has lost its memory | is registered again within 5 s | tells the differences | is lost |
-//! | another program registers with the same ID | is told that it is [replaced](Error::Replaced), and follows when that one ends | tells the change | |
-//! | the store refuses | says so in [`accepted`](ServiceHandle::accepted), and is offered again each 30 s | ends with the error | `lead` returns the error |
-//! | the process stands still | is registered again at once | tells the differences | is lost if that took too long |
+//! | the store does not answer | is [doubtful](RegistrationStatus), and registered again once it does | is [stale](Event::Stale), and keeps its view | goes on until [`valid_until`](Leadership::valid_until) |
+//! | the store has lost its data | is registered again within 5 s | reports the differences | is lost |
+//! | another program registers with the same ID | reports that it is [replaced](Error::Replaced), and follows when that one ends | reports the change | |
+//! | the store refuses | reports that in [`accepted`](ServiceHandle::accepted), and is retried every 30 s | ends with the error | `lead` returns the error |
+//! | the process is paused | is registered again at once | reports the differences | is lost if that took too long |
 //!
-//! What is tried when is decided by `tidings_core::discovery`, the same for all stores, which are mechanical. A store of
-//! one's own implements [`store::Store`].
+//! `tidings_core::discovery` decides on renewals and retries for all stores; a store only reads and writes. To add one,
+//! implement [`store::Store`].
 
 mod address;
 mod clock;
@@ -98,28 +98,27 @@ use self::view::Found;
 pub use self::view::View;
 pub use self::watch::{Event, Watch};
 
-/// How long a program that ends waits for the store.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// An answer that is asked for once takes so long at most: longer than any store needs to say why there is none.
+/// How long an exiting program waits for the store.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time-out of a single read: longer than any store needs to report its own error.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
-/// Stores wait a minute at most for a change, and some take a little longer.
+/// Time-out of a blocking read. Stores wait up to a minute for a change, some a little longer.
 const READ_TIME: Duration = Duration::from_secs(75);
-/// Two reads begin no sooner after each other. What changes meanwhile comes with the next one.
+/// Minimum time between the starts of two reads. The next read returns the changes in between.
 const PACE: Duration = Duration::from_millis(20);
 
-/// One store, and all that is done with it. Clones are the same; watches of one service share what is read.
+/// A client of one store. Clones share their state, and watches of one service share their reads.
 #[derive(Clone)]
 pub struct Discovery(Arc<Inner>);
 
 struct Inner {
     store: Arc<dyn Store>,
-    /// What is followed already.
     feeds: Mutex<HashMap<Followed, Weak<Feed>>>,
     /// What this process has registered.
     own: Mutex<Vec<WeakRegistration>>,
 }
 
-/// A service, and its data centre if that is another one.
+/// A service, and its data centre unless that is the local one.
 type Followed = (String, Option<String>);
 
 impl fmt::Debug for Discovery {
@@ -129,10 +128,10 @@ impl fmt::Debug for Discovery {
 }
 
 impl Discovery {
-    /// The store behind a URL. Nothing is connected to until there is something to ask.
+    /// Opens the store at a URL. It connects at the first request.
     ///
     /// # Errors
-    /// What is wrong with the URL, without the secrets in it.
+    /// The URL is invalid. The error contains no secrets.
     pub fn open(url: &str) -> Result<Self, Error> {
         open::url(url).map(Self::of)
     }
@@ -146,7 +145,7 @@ impl Discovery {
         Self::from_vars(|name| std::env::var(name).ok())
     }
 
-    /// The same with variables from elsewhere.
+    /// Like [`from_env`](Self::from_env), with a custom source of variables.
     ///
     /// # Errors
     /// As for [`from_env`](Self::from_env).
@@ -154,7 +153,7 @@ impl Discovery {
         open::vars(vars).map(Self::of)
     }
 
-    /// A store of one's own.
+    /// Uses a custom store.
     pub fn with_store(store: impl Store) -> Self {
         Self::of(Arc::new(store))
     }
@@ -163,11 +162,11 @@ impl Discovery {
         Discovery(Arc::new(Inner { store, feeds: Mutex::default(), own: Mutex::default() }))
     }
 
-    /// Makes a service known, and keeps it known. It goes on in the background until it is dropped: see
-    /// [`ServiceHandle::accepted`] for the store's answer.
+    /// Registers a service, and renews it in the background until the handle is dropped. See [`ServiceHandle::accepted`]
+    /// for the store's answer.
     ///
     /// # Errors
-    /// The registration makes no sense, or its health cannot be served where it says. There is no tokio runtime here.
+    /// The registration is invalid, its health address cannot be bound, or there is no tokio runtime.
     pub fn register(&self, service: Registration) -> Result<ServiceHandle, Error> {
         runtime()?;
         let mut service = service;
@@ -184,12 +183,12 @@ impl Discovery {
         let health = service.health.map(HealthServer::start).transpose()?;
         let registered = ServiceHandle::start(store.clone(), service.instance, service.ttl, health);
         let mut own = self.0.own.lock().unwrap_or_else(PoisonError::into_inner);
-        own.retain(|glimpse| glimpse.instance().is_some());
-        own.push(registered.glimpse());
+        own.retain(|weak| weak.instance().is_some());
+        own.push(registered.downgrade());
         Ok(registered)
     }
 
-    /// The instances of a service now. That there are none is no error.
+    /// The current instances of a service; there may be none.
     ///
     /// # Errors
     /// The store does not answer within 10 s, or refuses.
@@ -201,7 +200,7 @@ impl Discovery {
         Ok(View::empty(query).next(&found, Instant::now()).0)
     }
 
-    /// Waits until the instances are others than in a view, for as long as that takes.
+    /// Waits, without a time-out, until the instances differ from those of a view.
     ///
     /// # Errors
     /// The store refuses. While it does not answer, this waits.
@@ -213,7 +212,7 @@ impl Discovery {
                 Some(Ok(_)) => continue,
                 Some(Err(error)) => return Err(error),
             }
-            // All that there is now was seen, and from here on each event is a change.
+            // The initial state is complete; each further event is a change.
             while watch.view().is_same(than) {
                 match watch.next().await {
                     Some(Err(error)) => return Err(error),
@@ -239,7 +238,7 @@ impl Discovery {
         within(self.0.store.services()).await
     }
 
-    /// What the agent behind this has registered, whoever did it; with other stores, what this program has.
+    /// All instances registered at the agent, by any program; with other stores, those of this program.
     ///
     /// # Errors
     /// As for [`list`](Self::list).
@@ -272,7 +271,7 @@ impl Discovery {
         Watch::new(feed, query)
     }
 
-    /// An election by its name, which is in no one's way unless somebody [leads](Election::lead).
+    /// The election with this name. Nothing is written until a candidate [joins](Election::lead).
     #[must_use]
     pub fn election(&self, name: &str) -> Election {
         Election::new(self.0.store.clone(), name)
@@ -290,8 +289,8 @@ impl Discovery {
     }
 }
 
-async fn within<T>(asked: store::Boxed<'_, T>) -> Result<T, Error> {
-    timeout(ANSWER_TIME, asked)
+async fn within<T>(request: store::Boxed<'_, T>) -> Result<T, Error> {
+    timeout(ANSWER_TIME, request)
         .await
         .unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer within 10 s")))
 }
@@ -302,7 +301,7 @@ fn runtime() -> Result<(), Error> {
     tokio::runtime::Handle::try_current().map(drop).map_err(missing)
 }
 
-/// A random one, of version 4.
+/// A random UUID (version 4).
 fn uuid() -> String {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&clock::seed()[..16]);

@@ -14,7 +14,6 @@ use crate::socket_path;
 /// Where the agent on this machine serves HTTP.
 const AGENT: &str = "127.0.0.1:8500";
 
-/// The store behind a URL.
 pub(super) fn url(url: &str) -> Result<Arc<dyn Store>, Error> {
     address(Address::parse(url)?)
 }
@@ -47,7 +46,7 @@ pub(super) fn vars(vars: impl Fn(&str) -> Option<String>) -> Result<Arc<dyn Stor
     let (name, agent) =
         named.into_iter().find_map(|name| Some((name, var(name)?))).unwrap_or(("", AGENT.to_owned()));
     let scheme = agent.split_once("://").map(|(scheme, _)| scheme);
-    // Whatever else is named is an agent, which the variables below are about.
+    // Any other scheme names an agent, to which the variables below apply.
     let others = ["etcd", "etcds", "zookeeper", "exhibitor"];
     if scheme.is_some_and(|scheme| others.contains(&&*scheme.to_ascii_lowercase())) {
         return url(&agent).map_err(|error| of(name, error));
@@ -65,7 +64,7 @@ pub(super) fn agent(vars: impl Fn(&str) -> Option<String>) -> Result<Agent, Erro
     Agent::open(agent_address(&agent, var)?)
 }
 
-/// An agent with what the environment has for it: a token, and how to speak to it.
+/// The address of an agent, with the token and TLS settings of the environment.
 fn agent_address(addr: &str, var: impl Fn(&str) -> Option<String>) -> Result<Address, Error> {
     let (scheme, mut agent) = match (socket_path(addr), addr.split_once("://")) {
         (Some(path), _) => {
@@ -76,7 +75,7 @@ fn agent_address(addr: &str, var: impl Fn(&str) -> Option<String>) -> Result<Add
         (None, None) => (None, Address::parse(&format!("tidings://{addr}"))?),
     };
     let is_true = |value: String| matches!(&*value.to_lowercase(), "1" | "t" | "true");
-    // Said in any case: a file of authorities alone would mean TLS.
+    // Always explicit: a CA file alone would enable TLS.
     let tls = match scheme {
         Some(scheme) => scheme.eq_ignore_ascii_case("https"),
         None => var("CONSUL_HTTP_SSL").is_some_and(is_true),

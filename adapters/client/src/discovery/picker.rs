@@ -1,4 +1,4 @@
-//! Picking one of several instances, and going round those that fail.
+//! Load balancing with outlier ejection.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,23 +15,23 @@ use super::rotation::Rotation;
 use super::view::View;
 use super::watch::seen;
 
-/// So long an instance is left out that has failed, and twice as long each time it fails again.
-const FIRST_REST: Duration = Duration::from_secs(1);
-const LONGEST_REST: Duration = Duration::from_secs(30);
+/// Length of the first ejection. It doubles with each further failure.
+const EJECTION_MIN: Duration = Duration::from_secs(1);
+const EJECTION_MAX: Duration = Duration::from_secs(30);
 
-/// Picks instances of a service in turns, each as often as it weighs. Clones take turns with each other.
+/// Picks instances of a service by weighted round robin. Clones share the rotation.
 #[derive(Clone)]
 pub struct Picker(Arc<Inner>);
 
 struct Inner {
     feed: Arc<Feed>,
     state: Mutex<State>,
-    rests: Ejections,
+    ejections: Ejections,
 }
 
 struct State {
     view: View,
-    /// The instances to pick from. It holds for this view, until this moment, and after so many reports.
+    /// The instances to pick from, cached for `view` and `reports` until `until`.
     usable: Vec<Arc<Instance>>,
     rotation: Rotation,
     until: Option<Instant>,
@@ -45,30 +45,30 @@ impl Picker {
         let view = View::empty(query);
         let (usable, rotation) = Default::default();
         let state = Mutex::new(State { view, usable, rotation, until: None, reports: 0, next: 0 });
-        Picker(Arc::new(Inner { feed, state, rests: Ejections::default() }))
+        Picker(Arc::new(Inner { feed, state, ejections: Ejections::default() }))
     }
 
-    /// The next instance, and where to say how it went. `None`: there is none.
+    /// The next instance, and a [`Report`] for the outcome of the call. `None`: there is no instance.
     ///
     /// Instances are picked in proportion to the [weight](Instance::weights) for their health. One whose weight is 0
     /// is picked only if no other is left.
     ///
-    /// An instance that has failed is left out for a second, then for twice as long each time, up to 30 s; but never
-    /// more than half of all.
+    /// An instance that has failed is ejected for a second, then for twice as long each time, up to 30 s; but never more
+    /// than half of all.
     #[must_use]
     pub fn pick(&self) -> Option<(Arc<Instance>, Report)> {
         let mut state = lock(&self.0.state);
-        let view = seen(&state.view, &self.0.feed.news().borrow());
-        let reports = self.0.rests.reports();
+        let view = seen(&state.view, &self.0.feed.snapshot().borrow());
+        let reports = self.0.ejections.reports();
         let is_over = state.until.is_some_and(|until| until <= Instant::now());
         if is_over || reports != state.reports || !view.is(&state.view) {
-            (state.usable, state.until) = self.0.rests.usable(view.available());
+            (state.usable, state.until) = self.0.ejections.usable(view.available());
             state.rotation = Rotation::new(state.usable.iter().map(|instance| instance.weight()));
             (state.view, state.reports) = (view, reports);
         }
         let instance = state.usable[state.rotation.index(state.next)?].clone();
         state.next = state.next.wrapping_add(1);
-        let report = self.0.rests.report(&instance);
+        let report = self.0.ejections.report(&instance);
         Some((instance, report))
     }
 }
@@ -79,14 +79,14 @@ impl std::fmt::Debug for Picker {
     }
 }
 
-/// Which instances are left out for now. Clones are the same.
+/// The ejected instances. Clones share them.
 #[derive(Clone, Default)]
 pub(super) struct Ejections(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    resting: Mutex<HashMap<String, Rest>>,
-    /// Reports that have changed who is usable.
+    by_key: Mutex<HashMap<String, Ejection>>,
+    /// Counts the reports that changed the set of usable instances.
     reports: AtomicU64,
     changed: Notify,
 }
@@ -99,16 +99,16 @@ impl Shared {
 }
 
 #[derive(Clone, Copy)]
-struct Rest {
+struct Ejection {
     until: Instant,
     length: Duration,
 }
 
-/// Where to say whether an instance did its work.
+/// Reports the outcome of a call to an instance.
 #[derive(Clone)]
 pub struct Report {
     key: Arc<str>,
-    rests: Ejections,
+    ejections: Ejections,
 }
 
 impl std::fmt::Debug for Report {
@@ -118,23 +118,24 @@ impl std::fmt::Debug for Report {
 }
 
 impl Report {
-    /// It did not answer, or refused the connection: others are picked for a while. Several reports about one failure,
-    /// from calls that went side by side, count as one.
+    /// The instance did not answer, or refused the connection: it is ejected for a while. Reports of one failure from
+    /// concurrent calls count once.
     pub fn failed(&self) {
         let now = Instant::now();
-        let mut resting = lock(&self.rests.0.resting);
-        let rest = resting.entry(self.key.to_string()).or_insert(Rest { until: now, length: FIRST_REST / 2 });
-        if rest.until <= now {
-            let length = LONGEST_REST.min(rest.length * 2);
-            *rest = Rest { until: now + length, length };
-            self.rests.0.change();
+        let mut by_key = lock(&self.ejections.0.by_key);
+        let ejection =
+            by_key.entry(self.key.to_string()).or_insert(Ejection { until: now, length: EJECTION_MIN / 2 });
+        if ejection.until <= now {
+            let length = EJECTION_MAX.min(ejection.length * 2);
+            *ejection = Ejection { until: now + length, length };
+            self.ejections.0.change();
         }
     }
 
-    /// It did its work: earlier failures are forgotten.
+    /// The call succeeded: earlier failures are forgotten.
     pub fn succeeded(&self) {
-        if lock(&self.rests.0.resting).remove(&*self.key).is_some() {
-            self.rests.0.change();
+        if lock(&self.ejections.0.by_key).remove(&*self.key).is_some() {
+            self.ejections.0.change();
         }
     }
 
@@ -145,54 +146,59 @@ impl Report {
     }
 }
 
-/// Names an instance at its place: one that has moved is another one, whichever agent knows it.
-pub(super) fn place(instance: &Instance) -> String {
+/// Identifies an instance by ID and address, on any node.
+pub(super) fn endpoint_key(instance: &Instance) -> String {
     format!("{}@{}", instance.id, instance.addr())
 }
 
 impl Ejections {
     pub(super) fn report(&self, instance: &Instance) -> Report {
-        Report { key: place(instance).into(), rests: self.clone() }
+        Report { key: endpoint_key(instance).into(), ejections: self.clone() }
     }
 
     fn reports(&self) -> u64 {
         self.0.reports.load(Ordering::Relaxed)
     }
 
-    /// Completes when something was reported that changes who is usable.
+    /// Completes when a report changes the set of usable instances.
     #[cfg(feature = "tower")]
     pub(super) async fn changed(&self) {
         self.0.changed.notified().await;
     }
 
-    /// The instances that get calls, and when that changes by itself.
-    pub(super) fn usable(&self, online: &[Arc<Instance>]) -> (Vec<Arc<Instance>>, Option<Instant>) {
-        let (mut usable, until) = self.without_ejected(online);
+    /// The instances that get calls, and when the next ejection ends.
+    pub(super) fn usable(&self, available: &[Arc<Instance>]) -> (Vec<Arc<Instance>>, Option<Instant>) {
+        let (mut usable, until) = self.without_ejected(available);
         if usable.iter().any(|instance| instance.weight() > 0) {
             usable.retain(|instance| instance.weight() > 0);
         }
         (usable, until)
     }
 
-    fn without_ejected(&self, online: &[Arc<Instance>]) -> (Vec<Arc<Instance>>, Option<Instant>) {
+    fn without_ejected(&self, available: &[Arc<Instance>]) -> (Vec<Arc<Instance>>, Option<Instant>) {
         let now = Instant::now();
-        let mut resting = lock(&self.0.resting);
-        if resting.is_empty() {
-            return (online.to_vec(), None);
+        let mut by_key = lock(&self.0.by_key);
+        if by_key.is_empty() {
+            return (available.to_vec(), None);
         }
-        let places: Vec<String> = online.iter().map(|instance| place(instance)).collect();
-        // Those that are gone need no rest.
-        resting.retain(|key, rest| rest.until > now || places.contains(key));
-        let mut tired: Vec<(Instant, &String)> = places
+        let keys: Vec<String> = available.iter().map(|instance| endpoint_key(instance)).collect();
+        // Forget expired ejections of removed instances.
+        by_key.retain(|key, ejection| ejection.until > now || keys.contains(key));
+        let mut ejected: Vec<(Instant, &String)> = keys
             .iter()
-            .filter_map(|place| resting.get(place).map(|rest| (rest.until, place)))
+            .filter_map(|endpoint_key| {
+                by_key.get(endpoint_key).map(|ejection| (ejection.until, endpoint_key))
+            })
             .filter(|(until, _)| *until > now)
             .collect();
-        // If too many fail, those that have rested longest are tried again.
-        tired.sort_by(|a, b| b.cmp(a));
-        tired.truncate(online.len() / 2);
-        let usable = online.iter().zip(&places).filter(|(_, place)| !tired.iter().any(|(_, it)| it == place));
-        let next = tired.iter().map(|(until, _)| *until).min();
+        // If too many fail, those that were ejected longest are tried again.
+        ejected.sort_by(|a, b| b.cmp(a));
+        ejected.truncate(available.len() / 2);
+        let usable = available
+            .iter()
+            .zip(&keys)
+            .filter(|(_, endpoint_key)| !ejected.iter().any(|(_, it)| it == endpoint_key));
+        let next = ejected.iter().map(|(until, _)| *until).min();
         (usable.map(|(instance, _)| instance.clone()).collect(), next)
     }
 }

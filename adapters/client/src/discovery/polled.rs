@@ -1,4 +1,4 @@
-//! Polling for changes of a value that others write.
+//! A `watch::Receiver` that can be polled.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -7,19 +7,18 @@ use tokio::sync::watch;
 
 type ReceiverFuture<T> = Pin<Box<dyn Future<Output = watch::Receiver<T>> + Send + Sync>>;
 
-/// Says when there is something new.
 pub(super) struct Polled<T> {
     waiting: ReceiverFuture<T>,
 }
 
 impl<T: Clone + Send + Sync + 'static> Polled<T> {
-    /// The first value is new.
+    /// The initial value counts as a change.
     pub(super) fn new(mut receiver: watch::Receiver<T>) -> Self {
         receiver.mark_changed();
         Polled { waiting: wait(receiver) }
     }
 
-    /// The newest value, if it was not seen yet. One that nobody writes any more never changes.
+    /// The latest value, if it is unseen. Stays pending once the sender is dropped.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<T> {
         let mut receiver = match self.waiting.as_mut().poll(cx) {
             Poll::Ready(receiver) => receiver,

@@ -1,8 +1,8 @@
-//! Which instances somebody is interested in.
+//! Filters for instances.
 
 use super::instance::{Health, Instance};
 
-/// Which instances of a service are wanted. A name is a query for all that can be used.
+/// Selects instances of a service. A plain name selects all that are available.
 ///
 /// ```
 /// use tidings_client::discovery::Query;
@@ -37,28 +37,28 @@ impl From<&String> for Query {
 }
 
 impl Query {
-    /// Only those that say this of themselves.
+    /// Only instances with this attribute.
     #[must_use]
     pub fn attribute(mut self, key: &str, value: &str) -> Self {
         self.attributes.push((key.to_owned(), value.to_owned()));
         self
     }
 
-    /// Only those with this label.
+    /// Only instances with this tag.
     #[must_use]
     pub fn tag(mut self, tag: &str) -> Self {
         self.tags.push(tag.to_owned());
         self
     }
 
-    /// Only those that are no worse. Unless this is said, critical ones count as offline.
+    /// Only instances with this health or better. By default, critical ones count as offline.
     #[must_use]
     pub fn health(mut self, worst: Health) -> Self {
         self.worst = worst;
         self
     }
 
-    /// Those of another data centre, where the store knows some.
+    /// Queries another data centre, if the store supports that.
     #[must_use]
     pub fn datacenter(mut self, name: &str) -> Self {
         self.datacenter = Some(name.to_owned());

@@ -1,4 +1,4 @@
-//! A registration that stays.
+//! A registration that is renewed in the background.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,32 +15,30 @@ use super::host;
 use super::instance::{Instance, Registration};
 use super::store::{Lease, Store};
 
-/// How a registration stands, as far as can be said here.
+/// The status of a registration, as far as this process knows.
 #[derive(Clone, Debug)]
 pub enum RegistrationStatus {
     /// The store has not accepted it yet.
     Starting,
     /// The store has it.
     Up,
-    /// The last request failed, or nobody has asked for its health for a while. The store has it still, unless it has lost
-    /// its memory; or another program has [replaced](Error::Replaced) it.
+    /// The last request failed, or health probes have stopped. The store still has it, unless the store lost its data or
+    /// another program [replaced](Error::Replaced) it.
     Doubtful(Arc<Error>),
-    /// The store has accepted nothing for a whole TTL, and has forgotten it by now. It is put there again once that is
-    /// possible.
+    /// No request has succeeded for a full TTL, so it has expired. It is registered again as soon as possible.
     Gone(Arc<Error>),
 }
 
 #[doc(hidden)]
 pub use self::RegistrationStatus as Link;
 
-/// A service that is known to others for as long as this is kept: signs of life are given, and it is registered again
-/// whenever the store has lost it.
+/// Keeps a service registered: sends heartbeats, and registers it again if the store loses it.
 ///
-/// Dropping it withdraws the service in the background. A process that ends right then does not wait for that, so use
-/// [`leave`](Self::leave) there; without, the store forgets it after its TTL.
+/// Dropping it deregisters the service in the background. An exiting process does not wait for that, so call
+/// [`leave`](Self::leave); otherwise the service expires after its TTL.
 #[must_use = "dropping it withdraws the service"]
 pub struct ServiceHandle {
-    wanted: watch::Sender<DesiredState>,
+    desired: watch::Sender<DesiredState>,
     link: watch::Receiver<RegistrationStatus>,
     progress: watch::Receiver<Progress>,
     store: Arc<dyn Store>,
@@ -50,20 +48,18 @@ pub struct ServiceHandle {
 #[deprecated(note = "renamed to `ServiceHandle`")]
 pub type Registered = ServiceHandle;
 
-/// What the program wants.
 struct DesiredState {
     instance: Arc<Instance>,
     is_leaving: bool,
 }
 
-/// What has come of it.
 #[derive(Clone, Debug, Default)]
 struct Progress {
-    /// Where this machine is, if the program did not say it.
+    /// The detected host, if the program gave none.
     host: String,
-    /// The store's first yes; before that its last refusal.
+    /// The first success; until then the last refusal.
     accepted: Option<Result<(), Error>>,
-    /// How it was withdrawn.
+    /// The result of deregistration.
     withdrawn: Option<Result<(), Error>>,
 }
 
@@ -74,52 +70,52 @@ impl ServiceHandle {
         ttl: Duration,
         health: Option<HealthServer>,
     ) -> ServiceHandle {
-        let (wanted, wants) =
+        let (desired, desired_rx) =
             watch::channel(DesiredState { instance: Arc::new(instance), is_leaving: false });
-        let (says_link, link) = watch::channel(RegistrationStatus::Starting);
-        let (says_progress, progress) = watch::channel(Progress::default());
+        let (link_tx, link) = watch::channel(RegistrationStatus::Starting);
+        let (progress_tx, progress) = watch::channel(Progress::default());
         let clock = Clock::start();
         let task = Task {
             store: store.clone(),
             clock,
-            keeper: Registrar::new(ttl, seed(), clock.now()),
+            registrar: Registrar::new(ttl, seed(), clock.now()),
             ttl,
             lease: None,
             error: Arc::new(Error::Gone),
             health,
-            link: says_link,
-            progress: says_progress,
+            link: link_tx,
+            progress: progress_tx,
         };
-        tokio::spawn(task.run(wants));
-        ServiceHandle { wanted, link, progress, store }
+        tokio::spawn(task.run(desired_rx));
+        ServiceHandle { desired, link, progress, store }
     }
 
-    /// Waits until the store has it.
+    /// Waits until the store has accepted the registration.
     ///
     /// # Errors
-    /// The store refuses it. It is offered again each 30 s.
+    /// The store refuses it. It is retried every 30 s.
     pub async fn accepted(&self) -> Result<(), Error> {
         let mut progress = self.progress.clone();
         let answered = progress.wait_for(|progress| progress.accepted.is_some()).await;
         answered.map_err(|_| Error::Gone)?.accepted.clone().unwrap_or(Ok(()))
     }
 
-    /// What others see, or will see. A host that has to be found is missing until then.
+    /// The instance as clients see it, or will. A host that must be detected is empty until then.
     #[must_use]
     pub fn instance(&self) -> Arc<Instance> {
-        located(&self.wanted.borrow(), &self.progress.borrow())
+        located(&self.desired.borrow(), &self.progress.borrow())
     }
 
-    pub(super) fn glimpse(&self) -> WeakRegistration {
-        WeakRegistration { wants: self.wanted.subscribe(), progress: self.progress.clone() }
+    pub(super) fn downgrade(&self) -> WeakRegistration {
+        WeakRegistration { desired_rx: self.desired.subscribe(), progress: self.progress.clone() }
     }
 
-    /// Says something else of the same service. ID, TTL and health stay as they are. Others see one change.
+    /// Updates the registration. ID, TTL and health check stay the same. Clients see one change.
     ///
     /// # Errors
-    /// It makes no sense, or is about another service. Nothing has changed.
+    /// The registration is invalid, or names another service. Nothing has changed.
     pub fn replace(&self, mut service: Registration) -> Result<(), Error> {
-        let (old, new) = (self.wanted.borrow().instance.clone(), &mut service.instance);
+        let (old, new) = (self.desired.borrow().instance.clone(), &mut service.instance);
         if new.service != old.service {
             let (new, old) = (&new.service, &old.service);
             return Err(Error::Invalid(format!("this is the service {old:?}: register {new:?} beside it")));
@@ -131,26 +127,26 @@ impl ServiceHandle {
         }
         service.check()?;
         self.store.check(&service.instance)?;
-        self.wanted.send_if_modified(|wanted| {
-            let is_new = *wanted.instance != service.instance;
-            wanted.instance = Arc::new(service.instance);
+        self.desired.send_if_modified(|desired| {
+            let is_new = *desired.instance != service.instance;
+            desired.instance = Arc::new(service.instance);
             is_new
         });
         Ok(())
     }
 
-    /// How it stands: a state to read or to wait for, which no reader can hold up.
+    /// The status, to read or to wait for. A slow reader blocks nothing.
     #[must_use]
     pub fn link(&self) -> watch::Receiver<RegistrationStatus> {
         self.link.clone()
     }
 
-    /// Withdraws the service. When this returns, the store does not have it any more.
+    /// Deregisters the service, and waits until the store has removed it.
     ///
     /// # Errors
-    /// The store did not do it until the end of the TTL, when it forgets the service by itself.
+    /// The store did not confirm before the TTL ended, at which point the service expires.
     pub async fn leave(self) -> Result<(), Error> {
-        self.wanted.send_modify(|wanted| wanted.is_leaving = true);
+        self.desired.send_modify(|desired| desired.is_leaving = true);
         let mut progress = self.progress.clone();
         let withdrawn = progress.wait_for(|progress| progress.withdrawn.is_some()).await;
         withdrawn.map_err(|_| Error::Gone)?.withdrawn.clone().unwrap_or(Ok(()))
@@ -164,23 +160,23 @@ impl fmt::Debug for ServiceHandle {
     }
 }
 
-/// Sees a registration without keeping it.
+/// Observes a registration without keeping it alive.
 pub(super) struct WeakRegistration {
-    wants: watch::Receiver<DesiredState>,
+    desired_rx: watch::Receiver<DesiredState>,
     progress: watch::Receiver<Progress>,
 }
 
 impl WeakRegistration {
     /// `None`: it was withdrawn.
     pub(super) fn instance(&self) -> Option<Arc<Instance>> {
-        let is_kept = self.wants.has_changed().is_ok() && !self.wants.borrow().is_leaving;
-        is_kept.then(|| located(&self.wants.borrow(), &self.progress.borrow()))
+        let is_kept = self.desired_rx.has_changed().is_ok() && !self.desired_rx.borrow().is_leaving;
+        is_kept.then(|| located(&self.desired_rx.borrow(), &self.progress.borrow()))
     }
 }
 
 /// The instance with the host that was found, if the program gave none.
-fn located(wanted: &DesiredState, progress: &Progress) -> Arc<Instance> {
-    let mut instance = wanted.instance.clone();
+fn located(desired: &DesiredState, progress: &Progress) -> Arc<Instance> {
+    let mut instance = desired.instance.clone();
     if instance.host.is_empty() {
         Arc::make_mut(&mut instance).host.clone_from(&progress.host);
     }
@@ -190,10 +186,10 @@ fn located(wanted: &DesiredState, progress: &Progress) -> Arc<Instance> {
 struct Task {
     store: Arc<dyn Store>,
     clock: Clock,
-    keeper: Registrar,
+    registrar: Registrar,
     ttl: Duration,
     lease: Option<Lease>,
-    /// Why the last request that failed did.
+    /// The error of the last failed request.
     error: Arc<Error>,
     health: Option<HealthServer>,
     link: watch::Sender<RegistrationStatus>,
@@ -201,19 +197,19 @@ struct Task {
 }
 
 impl Task {
-    async fn run(mut self, mut wants: watch::Receiver<DesiredState>) {
+    async fn run(mut self, mut desired_rx: watch::Receiver<DesiredState>) {
         let mut is_leaving = false;
         let mut last = Ok(());
-        while !self.keeper.is_over() {
-            if let Some(request) = self.keeper.poll_request(self.clock.now()) {
-                let instance = wants.borrow().instance.clone();
-                last = self.ask(request, &instance).await;
+        while !self.registrar.is_over() {
+            if let Some(request) = self.registrar.poll_request(self.clock.now()) {
+                let instance = desired_rx.borrow().instance.clone();
+                last = self.send(request, &instance).await;
                 let outcome = last.as_ref().map_or_else(Error::outcome, |()| Outcome::Done);
-                self.keeper.handle_outcome(self.clock.now(), outcome);
-                self.tell(&last);
+                self.registrar.handle_outcome(self.clock.now(), outcome);
+                self.publish(&last);
                 continue;
             }
-            let next = self.keeper.poll_timeout().map(|time| self.clock.instant(time));
+            let next = self.registrar.poll_timeout().map(|time| self.clock.instant(time));
             let timer = async {
                 match next {
                     Some(next) => sleep_until(next).await,
@@ -221,12 +217,12 @@ impl Task {
                 }
             };
             tokio::select! {
-                changed = wants.changed(), if !is_leaving => {
-                    is_leaving = changed.is_err() || wants.borrow().is_leaving;
+                changed = desired_rx.changed(), if !is_leaving => {
+                    is_leaving = changed.is_err() || desired_rx.borrow().is_leaving;
                     let now = self.clock.now();
-                    if is_leaving { self.keeper.leave(now) } else { self.keeper.replace(now) }
+                    if is_leaving { self.registrar.leave(now) } else { self.registrar.replace(now) }
                 }
-                () = timer => self.tell(&Ok(())),
+                () = timer => self.publish(&Ok(())),
             }
         }
         let withdrawn = match last {
@@ -236,13 +232,13 @@ impl Task {
         self.progress.send_modify(|progress| progress.withdrawn = Some(withdrawn));
     }
 
-    async fn ask(&mut self, request: RegistrationRequest, instance: &Instance) -> Result<(), Error> {
+    async fn send(&mut self, request: RegistrationRequest, instance: &Instance) -> Result<(), Error> {
         let (store, lease) = (self.store.clone(), self.lease.clone());
-        let patience = self.keeper.patience();
-        let asked = async {
+        let time_limit = self.registrar.patience();
+        let response = async {
             match (request, &lease) {
                 (RegistrationRequest::Put, _) => {
-                    // Whoever has registered with the same ID meanwhile keeps it.
+                    // A program that has registered with the same ID meanwhile keeps it.
                     if let Some(lease) = &lease
                         && let Err(error) = store.keep(lease).await
                         && error != Error::Gone
@@ -259,14 +255,14 @@ impl Task {
             }
         };
         let silent = |_| Err(Error::unreachable("the store", "no answer in time"));
-        let outcome = timeout(patience, asked).await.unwrap_or_else(silent);
+        let outcome = timeout(time_limit, response).await.unwrap_or_else(silent);
         if outcome == Err(Error::Gone) {
             self.lease = None;
         }
         outcome
     }
 
-    /// The instance with what depends on where this machine is now.
+    /// Fills in host and health URL from the current address of this machine.
     async fn located(&self, instance: &Instance) -> Instance {
         let mut instance = instance.clone();
         let is_agent = self.store.is_agent();
@@ -281,14 +277,14 @@ impl Task {
         instance
     }
 
-    /// Says how it stands, after an answer or the time that changes it.
-    fn tell(&mut self, last: &Result<(), Error>) {
+    /// Publishes the status after a response or a timer.
+    fn publish(&mut self, last: &Result<(), Error>) {
         if let Err(error) = last {
             self.error = Arc::new(error.clone());
         }
-        let link = match self.keeper.link(self.clock.now()) {
+        let link = match self.registrar.link(self.clock.now()) {
             machine::RegistrationStatus::Starting => RegistrationStatus::Starting,
-            machine::RegistrationStatus::Up => match self.unasked() {
+            machine::RegistrationStatus::Up => match self.probes_overdue() {
                 Some(error) => RegistrationStatus::Doubtful(Arc::new(error)),
                 None => RegistrationStatus::Up,
             },
@@ -311,12 +307,12 @@ impl Task {
         });
     }
 
-    /// The store is to ask for its health, and has not done so for three intervals.
-    fn unasked(&self) -> Option<Error> {
+    /// An error if the agent has sent no health probe for three intervals.
+    fn probes_overdue(&self) -> Option<Error> {
         let server = self.health.as_ref().filter(|_| self.store.is_agent())?;
-        let silence = server.unasked_for();
+        let silence = server.since_last_probe();
         (silence > self.ttl).then(|| {
-            let reason = format!("it has not asked for this program's health for {} s", silence.as_secs());
+            let reason = format!("it has sent no health probe for {} s", silence.as_secs());
             Error::unreachable("the agent", reason)
         })
     }

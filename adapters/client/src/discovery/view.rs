@@ -1,4 +1,4 @@
-//! The instances of a service as they stand, and how one state becomes the next.
+//! Snapshots of a service's instances, and the differences between them.
 
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
@@ -9,36 +9,36 @@ use tokio::time::Instant;
 use super::instance::{Health, Instance};
 use super::query::Query;
 
-/// Instances that are gone are remembered so long, and so many of them.
+/// How long removed instances are remembered, and how many.
 const OFFLINE_TIME: Duration = Duration::from_secs(600);
 const OFFLINE_MAX: usize = 1000;
 
-/// The instances that a query asks for. It never changes, and is copied in no time.
+/// An immutable snapshot of the instances that match a query. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct View(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     query: Query,
-    /// What the store has, of which this was made.
+    /// The unfiltered instances.
     found: Found,
     /// By age, then by ID.
     online: Vec<Arc<Instance>>,
     /// The same, by ID and node.
     by_key: Vec<Arc<Instance>>,
     offline: Vec<Arc<Instance>>,
-    /// When each of those has gone.
-    gone: Vec<Instant>,
+    /// When each entry of `offline` was removed.
+    removed_at: Vec<Instant>,
     stale_since: Option<Instant>,
 }
 
 /// All instances that a store has of a service.
 pub(super) type Found = Arc<[Arc<Instance>]>;
 
-/// The instances that a store has told, each once, ordered by ID and node.
+/// Deduplicates the instances from a store, and orders them by ID and node.
 ///
-/// One that has registered through another agent, since its own one was away, stands there under both nodes until the first
-/// one is forgotten. It has one ID and one address: the healthier record counts, and then the newer one.
+/// After a failover to another agent, an instance appears under both nodes, with the same ID and address, until the first
+/// record expires. The healthier record wins, then the newer one.
 pub(super) fn each_once(mut found: Vec<Instance>) -> Vec<Instance> {
     found.sort_by(|a, b| a.key().cmp(&b.key()));
     found.dedup_by(|a, b| a.key() == b.key());
@@ -47,7 +47,7 @@ pub(super) fn each_once(mut found: Vec<Instance>) -> Vec<Instance> {
             (&it.id, &it.host, it.port, it.health, Reverse(it.created))
         }
         found.sort_by(|a, b| rank(a).cmp(&rank(b)));
-        found.dedup_by(|a, b| a.is_at_place_of(b));
+        found.dedup_by(|a, b| a.is_same_endpoint(b));
         found.sort_by(|a, b| a.key().cmp(&b.key()));
     }
     found
@@ -56,17 +56,24 @@ pub(super) fn each_once(mut found: Vec<Instance>) -> Vec<Instance> {
 /// What differs between two views.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// It is new, or says something else of itself.
+    /// Added or changed.
     Up(Arc<Instance>),
-    /// It is gone: its last known record.
+    /// Removed: the last known record.
     Down(Arc<Instance>),
 }
 
 impl View {
-    /// Nobody is there.
     pub(super) fn empty(query: Query) -> View {
-        let (online, by_key, offline, gone) = Default::default();
-        View(Arc::new(Inner { query, found: Arc::new([]), online, by_key, offline, gone, stale_since: None }))
+        let (online, by_key, offline, removed_at) = Default::default();
+        View(Arc::new(Inner {
+            query,
+            found: Arc::new([]),
+            online,
+            by_key,
+            offline,
+            removed_at,
+            stale_since: None,
+        }))
     }
 
     /// The instances that can be used, the oldest first.
@@ -81,14 +88,14 @@ impl View {
         self.available()
     }
 
-    /// Those that were seen earlier and are gone, or do not fit the query any more, by their last known record: at most
-    /// 1,000, for ten minutes. The one that has gone last comes last.
+    /// The last known records of instances that were removed or no longer match the query, in order of removal: at most
+    /// 1,000, for ten minutes.
     #[must_use]
     pub fn offline(&self) -> &[Arc<Instance>] {
         &self.0.offline
     }
 
-    /// The instance that is online with this ID; with agents, one of several nodes may have.
+    /// An available instance with this ID; with agents, several nodes may have one.
     #[must_use]
     pub fn get(&self, id: &str) -> Option<&Arc<Instance>> {
         let by_key = &self.0.by_key;
@@ -96,7 +103,7 @@ impl View {
         by_key.get(at).filter(|instance| instance.id == id)
     }
 
-    /// Only those that say all this of themselves.
+    /// Only the instances that have all these attributes.
     #[must_use]
     pub fn select(&self, attributes: &[(&str, &str)]) -> View {
         let has = |instance: &Instance, (key, value): &(&str, &str)| {
@@ -104,8 +111,9 @@ impl View {
         };
         let fits = |instance: &&Arc<Instance>| attributes.iter().all(|pair| has(instance, pair));
         let pick = |list: &[Arc<Instance>]| list.iter().filter(fits).cloned().collect();
-        let pairs = self.0.offline.iter().zip(&self.0.gone).filter(|(instance, _)| fits(instance));
-        let (offline, gone) = pairs.map(|(instance, gone)| (instance.clone(), *gone)).unzip();
+        let pairs = self.0.offline.iter().zip(&self.0.removed_at).filter(|(instance, _)| fits(instance));
+        let (offline, removed_at) =
+            pairs.map(|(instance, removed_at)| (instance.clone(), *removed_at)).unzip();
         View(Arc::new(Inner {
             query: attributes
                 .iter()
@@ -114,21 +122,21 @@ impl View {
             online: pick(&self.0.online),
             by_key: pick(&self.0.by_key),
             offline,
-            gone,
+            removed_at,
             stale_since: self.0.stale_since,
         }))
     }
 
     /// The oldest one, which is the same for all clients that see the same instances.
     ///
-    /// That is a hint, never a lock: each side of a cut network has one. An
-    /// [election](super::Discovery::election) is more than that.
+    /// That is a hint, never a lock: each side of a partition has one. An [election](super::Discovery::election)
+    /// guarantees a single leader.
     #[must_use]
     pub fn oldest(&self) -> Option<&Arc<Instance>> {
         self.0.online.first()
     }
 
-    /// Since when nothing is heard from the store. `None`: this is how it stands.
+    /// Since when the store has been unavailable. `None`: the view is current.
     #[must_use]
     pub fn stale_since(&self) -> Option<std::time::Instant> {
         self.0.stale_since.map(Instant::into_std)
@@ -143,10 +151,12 @@ impl View {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// What this view becomes with other instances, and what that changes.
+    /// The view for a new list of instances, and the changes from this one.
     pub(super) fn next(&self, found: &Found, now: Instant) -> (View, Vec<Change>) {
-        let Inner { query, by_key: before, offline, gone, .. } = &*self.0;
-        if Arc::ptr_eq(found, &self.0.found) && gone.first().is_none_or(|gone| now - *gone < OFFLINE_TIME) {
+        let Inner { query, by_key: before, offline, removed_at, .. } = &*self.0;
+        if Arc::ptr_eq(found, &self.0.found)
+            && removed_at.first().is_none_or(|removed_at| now - *removed_at < OFFLINE_TIME)
+        {
             return (self.clone(), Vec::new());
         }
         let mut online: Vec<_> = found.iter().filter(|instance| query.takes(instance)).cloned().collect();
@@ -154,40 +164,44 @@ impl View {
         let mut by_key = online.clone();
         by_key.sort_by(|a, b| a.key().cmp(&b.key()));
         let changes = differences(before, &by_key);
-        // Who is back is not offline any more.
+        // An instance that has returned is no longer offline.
         let is_back = |instance: &Instance| holds(&by_key, instance);
         let left = changes.iter().filter_map(|change| match change {
             Change::Down(instance) => Some((instance.clone(), now)),
             Change::Up(_) => None,
         });
-        let remembered = offline.iter().cloned().zip(gone.iter().copied());
-        let is_remembered =
-            |(instance, gone): &(Arc<Instance>, Instant)| now - *gone < OFFLINE_TIME && !is_back(instance);
+        let remembered = offline.iter().cloned().zip(removed_at.iter().copied());
+        let is_remembered = |(instance, removed_at): &(Arc<Instance>, Instant)| {
+            now - *removed_at < OFFLINE_TIME && !is_back(instance)
+        };
         let mut remembered: Vec<_> = remembered.filter(is_remembered).chain(left).collect();
         remembered.drain(..remembered.len().saturating_sub(OFFLINE_MAX));
-        let (offline, gone) = remembered.into_iter().unzip();
+        let (offline, removed_at) = remembered.into_iter().unzip();
         let (query, found) = (query.clone(), found.clone());
-        (View(Arc::new(Inner { query, found, online, by_key, offline, gone, stale_since: None })), changes)
+        (
+            View(Arc::new(Inner { query, found, online, by_key, offline, removed_at, stale_since: None })),
+            changes,
+        )
     }
 
-    /// The same view, of which it is not known whether it still holds.
+    /// The same view with another `stale_since`.
     pub(super) fn stale(&self, since: Option<Instant>) -> View {
         if self.0.stale_since == since {
             return self.clone();
         }
-        let Inner { query, found, online, by_key, offline, gone, .. } = &*self.0;
+        let Inner { query, found, online, by_key, offline, removed_at, .. } = &*self.0;
         View(Arc::new(Inner {
             query: query.clone(),
             found: found.clone(),
             online: online.clone(),
             by_key: by_key.clone(),
             offline: offline.clone(),
-            gone: gone.clone(),
+            removed_at: removed_at.clone(),
             stale_since: since,
         }))
     }
 
-    /// Whether the same instances say the same of themselves in both.
+    /// Whether both have equal instances.
     pub(super) fn is_same(&self, other: &View) -> bool {
         self.0.online == other.0.online
     }
@@ -197,10 +211,10 @@ impl View {
 fn holds(by_key: &[Arc<Instance>], instance: &Instance) -> bool {
     let from = by_key.partition_point(|other| other.id < instance.id);
     let mut of_id = by_key[from..].iter().take_while(|other| other.id == instance.id);
-    of_id.any(|other| other.key() == instance.key() || other.is_at_place_of(instance))
+    of_id.any(|other| other.key() == instance.key() || other.is_same_endpoint(instance))
 }
 
-/// What has to be told to whoever knows one list to have them know the other; both are ordered by key.
+/// The changes from one list to the other; both are ordered by key.
 fn differences(before: &[Arc<Instance>], after: &[Arc<Instance>]) -> Vec<Change> {
     let (mut ups, mut downs) = (Vec::new(), Vec::new());
     let (mut old, mut new) = (before.iter().peekable(), after.iter().peekable());
@@ -223,9 +237,9 @@ fn differences(before: &[Arc<Instance>], after: &[Arc<Instance>]) -> Vec<Change>
             }
         }
     }
-    // The oldest first, and nobody goes before another one has come.
+    // The oldest first, and additions before removals.
     ups.sort_by(|a, b| a.created.cmp(&b.created).then_with(|| a.key().cmp(&b.key())));
-    // One that is known by another agent now has not gone.
+    // An instance that moved to another agent is not removed.
     downs.retain(|old| !holds(after, old));
     ups.into_iter().map(Change::Up).chain(downs.into_iter().map(Change::Down)).collect()
 }
@@ -236,7 +250,7 @@ mod tests {
 
     use super::*;
 
-    /// Instances `0..16` of which some are there, with what they say of themselves.
+    /// A subset of the instances `0..16`, with attributes.
     fn found(states: &[(u8, u8)]) -> Found {
         let mut found: Vec<Arc<Instance>> = Vec::new();
         for (id, port) in states {
@@ -250,7 +264,7 @@ mod tests {
     }
 
     quickcheck! {
-        fn whoever_follows_the_changes_knows_the_view(states: Vec<Vec<(u8, u8)>>) -> bool {
+        fn the_changes_reproduce_the_view(states: Vec<Vec<(u8, u8)>>) -> bool {
             let (mut view, mut known) = (View::empty("web".into()), Vec::<Arc<Instance>>::new());
             states.iter().all(|state| {
                 let (next, changes) = view.next(&found(state), Instant::now());
@@ -273,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_gone_is_remembered_for_some_time() {
+    fn removed_instances_are_remembered_for_some_time() {
         let start = Instant::now();
         let (view, _) = View::empty("web".into()).next(&found(&[(1, 0), (2, 0)]), start);
         let (view, _) = view.next(&found(&[(1, 0)]), start);
@@ -283,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_no_longer_fits_is_gone() {
+    fn an_instance_that_no_longer_matches_is_removed() {
         let query = Query::from("web").attribute("version", "1");
         let one = |version: &str| {
             let mut instance = Instance::new("web", "a", "h", 1);

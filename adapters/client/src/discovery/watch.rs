@@ -1,4 +1,4 @@
-//! A living list of the instances of a service.
+//! Watches the instances of a service.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -10,32 +10,31 @@ use futures_core::Stream;
 use tokio::time::timeout;
 
 use super::error::Error;
-use super::feed::{Feed, News};
+use super::feed::{Feed, Snapshot};
 use super::instance::Instance;
 use super::picker::Picker;
 use super::polled::Polled;
 use super::query::Query;
 use super::view::{Change, View};
 
-/// What a [`Watch`] tells.
+/// An event of a [`Watch`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Event {
-    /// An instance is there, or says something else of itself than before.
+    /// An instance was added or has changed.
     Up(Arc<Instance>),
-    /// An instance is gone, or does not fit the query any more: its last known record.
+    /// An instance was removed, or no longer matches the query: its last known record.
     Down(Arc<Instance>),
-    /// All that is known was told: after the first instances, and after each [`Stale`](Event::Stale).
+    /// The watch has caught up: after the initial instances, and after each [`Stale`](Event::Stale).
     Current,
-    /// The store does not answer. What was told is kept, and it is tried again until it does.
+    /// The store is unavailable. The watch keeps its view and retries.
     Stale(Arc<Error>),
 }
 
-/// Tells which instances of a service come and go, and has the list of those that are there.
+/// Reports changes to the instances of a service, and holds their current list.
 ///
-/// It is a stream, and has [`next`](Self::next) for those who have no use for one. It ends only after an error that is
-/// final. A reader that does not read costs nothing: there is no queue, and what it is told when it reads again is the
-/// difference between what it knows and what is.
+/// Use it as a stream, or call [`next`](Self::next). It ends only after a final error. A slow reader costs nothing: there
+/// is no queue, and it gets the difference between its last state and the current one.
 ///
 /// ```no_run
 /// use tidings_client::discovery::{Discovery, Event};
@@ -45,23 +44,23 @@ pub enum Event {
 /// while let Some(event) = web.next().await {
 ///     match event? {
 ///         Event::Up(instance) => println!("{} is at {}", instance.id, instance.addr()),
-///         Event::Down(instance) => println!("{} is gone", instance.id),
+///         Event::Down(instance) => println!("{} is down", instance.id),
 ///         _ => {}
 ///     }
 /// }
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "it tells nothing unless it is asked"]
+#[must_use = "a watch reports nothing unless it is polled"]
 pub struct Watch {
     feed: Arc<Feed>,
-    polled: Polled<News>,
-    /// What was told, or waits in `queue`.
-    told: View,
-    /// What there is.
+    polled: Polled<Snapshot>,
+    /// The state that was delivered, or waits in `queue`.
+    delivered: View,
+    /// The current state.
     now: Arc<Mutex<View>>,
     queue: VecDeque<Event>,
-    /// [`Event::Current`] was told, and nothing has happened since that would take another one.
+    /// [`Event::Current`] was delivered, and the watch has not been stale since.
     is_current: bool,
     is_stale: bool,
     is_over: bool,
@@ -69,51 +68,51 @@ pub struct Watch {
 
 impl Watch {
     pub(super) fn new(feed: Arc<Feed>, query: Query) -> Watch {
-        let (polled, queue) = (Polled::new(feed.news()), VecDeque::new());
-        let (now, told) = (feed.view(query.clone()), View::empty(query));
-        Watch { feed, polled, told, now, queue, is_current: false, is_stale: false, is_over: false }
+        let (polled, queue) = (Polled::new(feed.snapshot()), VecDeque::new());
+        let (now, delivered) = (feed.view(query.clone()), View::empty(query));
+        Watch { feed, polled, delivered, now, queue, is_current: false, is_stale: false, is_over: false }
     }
 
-    /// The next thing to tell. `None`: the error before was the end.
+    /// The next event. `None`: the watch has ended with an error.
     ///
     /// # Errors
-    /// The store refuses. Nothing will come any more.
+    /// The store refuses; the watch ends.
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
         std::future::poll_fn(|cx| self.poll(cx)).await
     }
 
-    /// The instances as they stand now, whatever was told.
+    /// The current instances, including changes not yet delivered.
     #[must_use]
     pub fn view(&self) -> View {
-        let news = self.feed.news();
+        let snapshot = self.feed.snapshot();
         // While this is borrowed nothing changes.
-        let news = news.borrow();
+        let snapshot = snapshot.borrow();
         let now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
-        seen(&now, &news)
+        seen(&now, &snapshot)
     }
 
-    /// Waits until so many instances are there at least.
+    /// Waits until at least this many instances are available.
     ///
     /// # Errors
-    /// [`Error::Timeout`] if they are not within this time, or what the store says that refuses.
+    /// [`Error::Timeout`] after `wait`, or the store's refusal.
     pub async fn wait_for_instances(&mut self, at_least: usize, wait: Duration) -> Result<View, Error> {
-        let mut news = self.feed.news();
+        let mut snapshot = self.feed.snapshot();
         let found = timeout(wait, async {
             loop {
-                let now = news.borrow_and_update().clone();
+                let now = snapshot.borrow_and_update().clone();
                 let view = self.view();
                 match now.trouble {
                     _ if now.instances.is_some() && view.available().len() >= at_least => return Ok(view),
                     Some((_, error)) if error.is_final() => return Err((*error).clone()),
                     _ => {}
                 }
-                if news.changed().await.is_err() {
+                if snapshot.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }
         });
         found.await.unwrap_or_else(|_| {
-            let service = self.told.query().service.clone();
+            let service = self.delivered.query().service.clone();
             Err(Error::Timeout { service, wanted: at_least, wait })
         })
     }
@@ -124,15 +123,15 @@ impl Watch {
         self.wait_for_instances(at_least, wait).await
     }
 
-    /// Picks instances to use, in turns. It stays up to date on its own.
+    /// A load balancer over the instances. It updates itself.
     #[must_use]
     pub fn picker(&self) -> Picker {
-        Picker::new(self.feed.clone(), self.told.query().clone())
+        Picker::new(self.feed.clone(), self.delivered.query().clone())
     }
 
     #[cfg(feature = "tower")]
     pub(super) fn into_parts(self) -> (Arc<Feed>, Query) {
-        (self.feed, self.told.query().clone())
+        (self.feed, self.delivered.query().clone())
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Event, Error>>> {
@@ -143,31 +142,31 @@ impl Watch {
             if self.is_over {
                 return Poll::Ready(None);
             }
-            let news = ready!(self.polled.poll(cx));
-            if let Err(error) = self.take(&news) {
+            let snapshot = ready!(self.polled.poll(cx));
+            if let Err(error) = self.take(&snapshot) {
                 self.is_over = true;
                 return Poll::Ready(Some(Err(error)));
             }
         }
     }
 
-    /// Finds out what there is to tell.
-    fn take(&mut self, news: &News) -> Result<(), Error> {
-        if let Some(instances) = &news.instances {
-            let (view, changes) = self.told.next(instances, news.at);
-            self.told = view;
+    /// Queues the events for a new state.
+    fn take(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
+        if let Some(instances) = &snapshot.instances {
+            let (view, changes) = self.delivered.next(instances, snapshot.at);
+            self.delivered = view;
             self.queue.extend(changes.into_iter().map(|change| match change {
                 Change::Up(instance) => Event::Up(instance),
                 Change::Down(instance) => Event::Down(instance),
             }));
         }
-        match &news.trouble {
+        match &snapshot.trouble {
             Some((_, error)) if error.is_final() => return Err((**error).clone()),
             Some((_, error)) if !self.is_stale => {
                 (self.is_stale, self.is_current) = (true, false);
                 self.queue.push_back(Event::Stale(error.clone()));
             }
-            None if !self.is_current && news.instances.is_some() => {
+            None if !self.is_current && snapshot.instances.is_some() => {
                 (self.is_stale, self.is_current) = (false, true);
                 self.queue.push_back(Event::Current);
             }
@@ -177,13 +176,13 @@ impl Watch {
     }
 }
 
-/// What is known now, for whoever knew `before`.
-pub(super) fn seen(before: &View, news: &News) -> View {
-    let view = match &news.instances {
-        Some(instances) => before.next(instances, news.at).0,
+/// Brings `before` up to date.
+pub(super) fn seen(before: &View, snapshot: &Snapshot) -> View {
+    let view = match &snapshot.instances {
+        Some(instances) => before.next(instances, snapshot.at).0,
         None => before.clone(),
     };
-    view.stale(news.trouble.as_ref().map(|(since, _)| *since))
+    view.stale(snapshot.trouble.as_ref().map(|(since, _)| *since))
 }
 
 impl Stream for Watch {

@@ -1,4 +1,4 @@
-//! The commands, and requests as a whole.
+//! Commands and requests.
 
 use super::discovery::Router;
 use super::request::{
@@ -10,7 +10,7 @@ use super::{Malformed, Message};
 /// Lists each command once: its word, its name, and the body it has, if any.
 macro_rules! commands {
     ($($(#[$attr:meta])* $word:literal $name:ident $(($body:ty))?,)*) => {
-        /// What a request asks for.
+        /// The type of a request.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Command {
@@ -57,7 +57,7 @@ macro_rules! commands {
         }
 
         impl Request {
-            /// What it asks for.
+            /// The command of this request.
             #[must_use]
             pub const fn command(&self) -> Command {
                 match self {
@@ -85,13 +85,13 @@ macro_rules! commands {
 commands! {
     /// Agree on the version; first of all.
     "handshake" Handshake(Handshake),
-    /// Show the key of the agent.
+    /// Authenticate with the agent's key.
     "auth" Auth(Auth),
     /// Send a user event.
     "event" Event(Event),
-    /// Make a failed member one that left.
+    /// Mark a failed member as left.
     "force-leave" ForceLeave(ForceLeave),
-    /// Enter a cluster.
+    /// Join a cluster.
     "join" Join(Join),
     /// List the members.
     "members" Members,
@@ -107,29 +107,29 @@ commands! {
     "leave" Leave,
     /// Change the agent's tags.
     "tags" Tags(Tags),
-    /// Ask the cluster.
+    /// Send a query.
     "query" Query(Query),
     /// Answer a query.
     "respond" Respond(Respond),
-    /// Give every member a further key.
+    /// Install a key on all members.
     "install-key" InstallKey(KeyRequest),
-    /// Make every member encrypt with a key.
+    /// Change the primary key on all members.
     "use-key" UseKey(KeyRequest),
-    /// Take a key from every member.
+    /// Remove a key from all members.
     "remove-key" RemoveKey(KeyRequest),
-    /// Ask every member for its keys.
+    /// List the keys of all members.
     "list-keys" ListKeys,
     /// Describe the agent.
     "stats" Stats,
-    /// Where a member is in the network.
+    /// Get a member's network coordinate.
     "get-coordinate" GetCoordinate(GetCoordinate),
     /// List the apps registered at the agent.
     "list-microapps" ListMicroApps,
-    /// List where each service is.
+    /// List the addresses of each service.
     "list-routers" ListRouters,
-    /// Take over what another agent knows of where services are.
+    /// Import the service addresses that another agent knows.
     "update-routers" UpdateRouters(Vec<Router>),
-    /// Read the configuration again.
+    /// Reload the configuration.
     "reload" Reload,
     /// Carry out one of the operations that are written in JSON.
     "call" Call(Call),

@@ -19,7 +19,7 @@ messages! {
         providers: Vec<String> = "Providers" @ 1,
     }
 
-    /// Where a service is.
+    /// A service and its addresses.
     pub struct Router {
         /// The addresses it is at.
         addrs: Vec<RouterAddr> = "Addrs" @ 1,

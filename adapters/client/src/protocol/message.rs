@@ -1,4 +1,4 @@
-//! What every object of the protocol can do, and the macro that says how one is laid out.
+//! The trait of all protocol objects, and the macro that defines their layout.
 
 use tidings_core::wire::msgpack::{Dialect, Reader, Writer};
 
@@ -7,9 +7,8 @@ use crate::protocol::Malformed;
 
 /// An object of the protocol: a header, a body or a record.
 pub trait Message: Sized {
-    /// Appends the object's encoding to `out`, byte for byte as the reference agent and client
-    /// write it (maps with more than one free key excepted: theirs come in random order, ours
-    /// sorted).
+    /// Appends the object's encoding to `out`, byte for byte as Serf's agent and client write it (maps with more than one
+    /// free key excepted: theirs come in random order, ours sorted).
     fn encode(&self, out: &mut Vec<u8>);
 
     /// Decodes one object. Unknown keys are ignored, missing ones and nil are the zero value, and a
@@ -34,14 +33,13 @@ impl<T: Value> Message for T {
 
 /// Defines structs of the protocol.
 ///
-/// Fields stand in the order they are written in: sorted by key. The number behind a key is the
-/// field's place when the struct comes as an array: the reference declares some structs in another
-/// order than it writes them.
+/// Fields are listed in the order they are written in: sorted by key. The number behind a key is the field's index when
+/// the struct comes as an array: Serf declares some structs in another order than it writes them.
 macro_rules! messages {
     ($(
         $(#[$attr:meta])*
         $vis:vis struct $name:ident {
-            $($(#[$field_attr:meta])* $field:ident: $type:ty = $key:literal @ $place:literal,)*
+            $($(#[$field_attr:meta])* $field:ident: $type:ty = $key:literal @ $position:literal,)*
         }
     )*) => {$(
         $(#[$attr])*
@@ -51,10 +49,10 @@ macro_rules! messages {
         }
 
         impl $name {
-            /// The keys, each at its place in an array.
-            const KEYS: [&'static str; [$($place),*].len()] = {
-                let mut keys = [""; [$($place),*].len()];
-                $(keys[$place] = $key;)*
+            /// The keys in array order.
+            const KEYS: [&'static str; [$($position),*].len()] = {
+                let mut keys = [""; [$($position),*].len()];
+                $(keys[$position] = $key;)*
                 keys
             };
         }
@@ -84,10 +82,10 @@ macro_rules! messages {
                 let mut message = Self::default();
                 reader.fields(&Self::KEYS, |index, reader| {
                     match index {
-                        $($place => {
+                        $($position => {
                             message.$field = $crate::protocol::value::Value::read(reader)?;
                         })*
-                        _ => unreachable!("KEYS has no such place"),
+                        _ => unreachable!("KEYS has no such index"),
                     }
                     Ok(())
                 })?;

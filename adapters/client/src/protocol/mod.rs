@@ -45,11 +45,11 @@ pub mod error_text {
     pub const HANDSHAKE_REQUIRED: &str = "Handshake required";
     /// The second handshake of a connection.
     pub const HANDSHAKE_ALREADY_PERFORMED: &str = "Handshake already performed";
-    /// The handshake asks for a version that is not [`VERSION`](super::VERSION).
+    /// The handshake requests a version that is not [`VERSION`](super::VERSION).
     pub const UNSUPPORTED_IPC_VERSION: &str = "Unsupported IPC version";
     /// No such command; the agent closes the connection.
     pub const UNSUPPORTED_COMMAND: &str = "Unsupported command";
-    /// A stream asks for an event nobody knows.
+    /// A stream requests an unknown event type.
     pub const INVALID_EVENT_FILTER: &str = "Invalid event filter";
     /// A stream reuses the sequence number of a running one.
     pub const STREAM_EXISTS: &str = "Stream with given sequence exists";

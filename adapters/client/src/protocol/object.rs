@@ -40,7 +40,7 @@ impl ObjectBuffer {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The place to read into; whatever is appended counts as arrived.
+    /// The buffer to read into; appended bytes count as received.
     pub fn spare(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }

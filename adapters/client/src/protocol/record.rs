@@ -34,32 +34,32 @@ messages! {
     }
 }
 
-/// What a stream tells.
+/// An event on a stream.
 #[derive(Clone, Debug, PartialEq)]
 pub enum StreamRecord {
     /// Members joined, left, failed, changed or were reaped.
     Members {
         /// `member-join`, `member-leave`, `member-failed`, `member-update` or `member-reap`.
         event: String,
-        /// Whom it befell.
+        /// The affected members.
         members: Vec<Member>,
     },
-    /// Somebody sent a user event.
+    /// A user event.
     User {
-        /// Receivers may fold events of this name into the newest.
+        /// Receivers may coalesce events of this name into the newest.
         coalesce: bool,
-        /// When, on the event clock.
+        /// Its Lamport time.
         ltime: u64,
         /// Its name.
         name: String,
-        /// What goes with it.
+        /// Its payload.
         payload: Bytes,
     },
-    /// Somebody asks.
+    /// A query.
     Query {
         /// To be given in [`Respond`](super::Respond); counts on this connection only.
         id: u64,
-        /// When, on the query clock.
+        /// Its Lamport time.
         ltime: u64,
         /// The query's name.
         name: String,
@@ -120,7 +120,7 @@ fn write_clocked(ltime: u64, name: &str, payload: &Bytes, writer: &mut RpcWriter
 /// What comes back for a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryRecord {
-    /// Who sent it; empty at the end.
+    /// The sending member; empty in the final record.
     pub from: String,
     /// What it is.
     pub kind: QueryRecordKind,
@@ -131,11 +131,11 @@ pub struct QueryRecord {
 /// What a [`QueryRecord`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryRecordKind {
-    /// Somebody received the query.
+    /// A member received the query.
     Ack,
-    /// Somebody answers.
+    /// A member responds.
     Response,
-    /// The time is over; nothing follows.
+    /// The query has ended; nothing follows.
     Done,
 }
 

@@ -29,15 +29,15 @@ messages! {
 
     /// Body of `event`: send a user event.
     pub struct Event {
-        /// Receivers may fold events of this name into the newest.
+        /// Receivers may coalesce events of this name into the newest.
         coalesce: bool = "Coalesce" @ 2,
         /// Name of the event.
         name: String = "Name" @ 0,
-        /// What goes with it; name and payload may have 512 bytes by default.
+        /// The payload; name and payload may have 512 bytes by default.
         payload: Bytes = "Payload" @ 1,
     }
 
-    /// Body of `force-leave`: make a failed member one that left.
+    /// Body of `force-leave`: mark a failed member as left.
     pub struct ForceLeave {
         /// Name of the member.
         node: String = "Node" @ 0,
@@ -90,7 +90,7 @@ messages! {
         tags: BTreeMap<String, String> = "Tags" @ 0,
     }
 
-    /// Body of `query`: ask the cluster.
+    /// Body of `query`: send a query to the cluster.
     pub struct Query {
         /// Only these nodes answer; none: all.
         filter_nodes: Vec<String> = "FilterNodes" @ 0,
@@ -101,9 +101,9 @@ messages! {
         name: String = "Name" @ 5,
         /// The question.
         payload: Bytes = "Payload" @ 6,
-        /// Members that pass each answer on, so that it arrives by several ways.
+        /// Number of members that also relay each response.
         relay_factor: u8 = "RelayFactor" @ 3,
-        /// Ask every receiver for an acknowledgement.
+        /// Request an ack from every receiver.
         request_ack: bool = "RequestAck" @ 2,
         /// Nanoseconds to collect answers; 0: the agent's default.
         timeout: i64 = "Timeout" @ 4,

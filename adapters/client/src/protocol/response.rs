@@ -35,13 +35,13 @@ messages! {
 
     /// Answer to the key commands, also when they failed.
     pub struct KeyResponse {
-        /// Nodes that hold each key; `None` unless keys were asked for.
+        /// Nodes that hold each key; `None` unless keys were requested.
         keys: Option<BTreeMap<String, i64>> = "Keys" @ 1,
-        /// What nodes have to say, mostly why they failed.
+        /// Messages by node, mostly errors.
         messages: BTreeMap<String, String> = "Messages" @ 0,
         /// Nodes that failed.
         num_err: i64 = "NumErr" @ 3,
-        /// Nodes asked.
+        /// Nodes queried.
         num_nodes: i64 = "NumNodes" @ 2,
         /// Nodes that answered.
         num_resp: i64 = "NumResp" @ 4,
@@ -49,7 +49,7 @@ messages! {
 
     /// Answer to `call`.
     pub struct CallResponse {
-        /// What came of it, in JSON.
+        /// The result, in JSON.
         body: Bytes = "Body" @ 0,
     }
 
@@ -61,7 +61,7 @@ messages! {
         ok: bool = "Ok" @ 1,
     }
 
-    /// A place in the network's coordinate space; all in seconds, the error excepted.
+    /// A network coordinate; all in seconds, the error excepted.
     pub struct Coordinate {
         /// Correction learnt from recent measurements.
         adjustment: f64 = "Adjustment" @ 2,

@@ -49,7 +49,7 @@ values! {
     i64: int(|v: &i64| *v), Reader::i64;
     f64: f64(|v: &f64| *v), Reader::f64;
     String: str(String::as_str), read_text;
-    // A payload; an empty one is nil, as in a Go slice nobody set.
+    // A payload; an empty one is nil, like an unset Go slice.
     Bytes: bytes_or_nil(|v| v), read_payload;
 }
 
@@ -127,7 +127,7 @@ impl<V: Value> Value for BTreeMap<String, V> {
     }
 }
 
-/// `None` is nil: the reference tells a map nobody made from an empty one.
+/// `None` is nil: Serf distinguishes a nil map from an empty one.
 impl<V: Value> Value for Option<BTreeMap<String, V>> {
     fn zero() -> Self {
         None
@@ -145,7 +145,7 @@ impl<V: Value> Value for Option<BTreeMap<String, V>> {
     }
 }
 
-/// An empty list is nil, as in a Go slice nobody set.
+/// An empty list is nil, like an unset Go slice.
 impl Value for Vec<String> {
     fn zero() -> Self {
         Vec::new()

@@ -13,7 +13,7 @@ pub(crate) enum Step {
     Expect(Vec<u8>),
     /// The agent sends these.
     Send(Vec<u8>),
-    /// The agent says no more.
+    /// The agent sends no more.
     End,
 }
 
@@ -36,8 +36,8 @@ pub(crate) fn handshake() -> Vec<Step> {
     recorded("serf-0.9.4", "cli-event").into_iter().take(2).collect()
 }
 
-/// Serves one connection by `steps`, then closes it once the client has. Returns its address; the
-/// task panics when the client says something else.
+/// Serves one connection by `steps`, then closes it once the client has. Returns its address; the task panics when the
+/// client sends something else.
 pub(crate) async fn agent(steps: Vec<Step>) -> (String, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
@@ -48,7 +48,7 @@ pub(crate) async fn agent(steps: Vec<Step>) -> (String, JoinHandle<()>) {
         }
         let mut rest = Vec::new();
         let _ = socket.read_to_end(&mut rest).await;
-        assert_eq!(rest, b"", "the client says more than it should");
+        assert_eq!(rest, b"", "the client sends more than it should");
     };
     (addr, tokio::spawn(play))
 }

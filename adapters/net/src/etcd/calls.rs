@@ -1,4 +1,4 @@
-//! What is asked of etcd: ranges, transactions, leases and watches.
+//! Requests to etcd: ranges, transactions, leases and watches.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -18,9 +18,9 @@ const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 
-/// Operations of one transaction, and conditions of one, that etcd takes unless it is told otherwise.
+/// etcd's default limit on the operations, and on the conditions, of a transaction.
 pub const TXN_MAX: usize = 128;
-/// Bytes that go into one request if they can be split: etcd takes 1.5 MiB unless it is told otherwise.
+/// Size at which requests are split: etcd's default limit is 1.5 MiB.
 pub const REQUEST_BYTES: usize = 1 << 20;
 
 /// What was found at one revision: for each range its records.
@@ -30,8 +30,8 @@ pub struct Found {
 }
 
 impl Client {
-    /// Reads ranges as they stand at one moment, unless they name a revision.
-    pub async fn ranges(&self, ranges: Vec<RangeRequest>, manner: RetryPolicy) -> Result<Found, EtcdError> {
+    /// Reads ranges at one revision, unless they name their own.
+    pub async fn ranges(&self, ranges: Vec<RangeRequest>, retry: RetryPolicy) -> Result<Found, EtcdError> {
         let mut found = Found { revision: 0, ranges: Vec::with_capacity(ranges.len()) };
         let mut rest = &ranges[..];
         while !rest.is_empty() {
@@ -39,12 +39,12 @@ impl Client {
             (some, rest) = rest.split_at(fitting(rest));
             let at = |range: &RangeRequest| RangeRequest {
                 revision: if range.revision == 0 { found.revision } else { range.revision },
-                serializable: manner == RetryPolicy::Stale,
+                serializable: retry == RetryPolicy::Stale,
                 ..range.clone()
             };
             let success = some.iter().map(|range| Request::Range(at(range)).into()).collect();
-            let answer = self.txn(&TxnRequest { compare: Vec::new(), success }, manner).await?;
-            // Those that did not fit are read as they stood then.
+            let answer = self.txn(&TxnRequest { compare: Vec::new(), success }, retry).await?;
+            // Later batches are read at the revision of the first.
             if found.revision == 0 {
                 found.revision = answer.revision();
             }
@@ -55,13 +55,13 @@ impl Client {
         Ok(found)
     }
 
-    pub async fn txn(&self, txn: &TxnRequest, manner: RetryPolicy) -> Result<TxnResponse, EtcdError> {
-        self.unary(TXN, txn, manner).await
+    pub async fn txn(&self, txn: &TxnRequest, retry: RetryPolicy) -> Result<TxnResponse, EtcdError> {
+        self.unary(TXN, txn, retry).await
     }
 
     /// A new lease of so many seconds.
     pub async fn grant(&self, ttl: i64) -> Result<i64, EtcdError> {
-        // One that nobody knows of ends by itself.
+        // Safe to retry: an orphaned lease expires.
         self.grant_as(0, ttl).await
     }
 
@@ -76,14 +76,14 @@ impl Client {
         }
     }
 
-    /// A lease lasts for its time once more. `false`: there is no such lease.
+    /// Renews a lease. `false`: it does not exist.
     pub async fn keep_alive(&self, id: i64) -> Result<bool, EtcdError> {
         let (answer, _): (LeaseResponse, _) =
             self.call(KEEP_ALIVE, &LeaseRequest { id }, RetryPolicy::Repeatable).await?;
         Ok(answer.ttl > 0)
     }
 
-    /// Ends a lease, and what is on it.
+    /// Revokes a lease, which deletes its keys.
     pub async fn revoke(&self, id: i64) -> Result<(), EtcdError> {
         let answer: Result<LeaseRevokeResponse, _> =
             self.unary(REVOKE, &LeaseRequest { id }, RetryPolicy::Repeatable).await;
@@ -102,7 +102,7 @@ impl Client {
         if !opened.0.is_refused() {
             return Ok(opened);
         }
-        // A token that is over looks like a missing permission here; a plain read renews it.
+        // An expired token looks like a missing permission here; a plain read renews it.
         self.ranges(vec![range], RetryPolicy::Repeatable).await?;
         let opened: (WatchResponse, _) = self.call(WATCH, &request, RetryPolicy::Repeatable).await?;
         if opened.0.is_refused() {
@@ -128,7 +128,7 @@ fn fitting(ranges: &[RangeRequest]) -> usize {
     ranges.iter().take(TXN_MAX).take_while(fits).count().max(1)
 }
 
-/// The end of the range of all that begins so.
+/// The range end for all keys with this prefix.
 pub fn end_of(prefix: &[u8]) -> Bytes {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -137,7 +137,7 @@ pub fn end_of(prefix: &[u8]) -> Bytes {
             return end.into();
         }
     }
-    // All that there is.
+    // No upper bound.
     Bytes::from_static(&[0])
 }
 
@@ -146,7 +146,7 @@ pub fn one(key: Bytes) -> RangeRequest {
     RangeRequest { key, ..RangeRequest::default() }
 }
 
-/// All records that begin so.
+/// All records with this prefix.
 pub fn prefix(prefix: Bytes) -> RangeRequest {
     RangeRequest { range_end: end_of(&prefix), key: prefix, ..RangeRequest::default() }
 }
@@ -154,12 +154,12 @@ pub fn prefix(prefix: Bytes) -> RangeRequest {
 #[doc(hidden)]
 pub use self::prefix as below;
 
-/// It was last written at this revision; 0: it is not there.
+/// The key was last written at this revision; 0: it does not exist.
 pub fn unchanged(key: Bytes, revision: i64) -> Compare {
     Compare { result: EQUAL, target: MOD, key, mod_revision: Some(revision), ..Compare::default() }
 }
 
-/// It was made at this revision; 0: it is not there.
+/// The key was created at this revision; 0: it does not exist.
 pub fn created_at(key: Bytes, revision: i64) -> Compare {
     Compare { result: EQUAL, target: CREATE, key, create_revision: Some(revision), ..Compare::default() }
 }
@@ -171,7 +171,7 @@ pub fn there(key: Bytes) -> Compare {
     Compare { result: GREATER, target: CREATE, key, create_revision: Some(0), ..Compare::default() }
 }
 
-/// None of those that begin so was written after this revision.
+/// No key with this prefix was written after this revision.
 pub fn nothing_newer(prefix: Bytes, revision: i64) -> Compare {
     let (range_end, mod_revision) = (end_of(&prefix), Some(revision + 1));
     Compare { result: LESS, target: MOD, key: prefix, mod_revision, range_end, ..Compare::default() }

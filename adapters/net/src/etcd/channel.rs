@@ -20,8 +20,7 @@ use crate::dial;
 use crate::grpc::{self, framed, unframed};
 use crate::tls::{Connection, Security};
 
-/// While something is awaited, the other side is asked so often whether it is still there. etcd takes offence at less
-/// than 5 s.
+/// Keep-alive interval while a call is open. etcd rejects less than 5 s.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -30,16 +29,16 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum CallError {
     /// It was never sent.
     NotSent(String),
-    /// It was sent, and what became of it is not known.
+    /// It was sent, and its outcome is unknown.
     Lost(String),
-    /// etcd says why.
+    /// etcd returned an error.
     Status(Status),
 }
 
-/// What etcd says of a call that failed.
+/// The gRPC status of a failed call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// gRPC's number.
+    /// The status code.
     pub code: u16,
     /// `etcdserver: permission denied`
     pub words: String,
@@ -50,21 +49,21 @@ pub struct Status {
 pub(super) enum Requests {
     /// One.
     Single,
-    /// A stream of them. It stays open as long as its [`ResponseStream`] are read: etcd itself answers a stream that has ended,
-    /// its gRPC proxy does not.
+    /// A stream of them. It stays open as long as its [`ResponseStream`] is read: etcd itself answers a stream that has
+    /// ended, its gRPC proxy does not.
     Stream,
 }
 
-/// What goes with a call.
+/// The metadata of a call.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct Metadata {
     /// What [`Authenticate`](super::messages::AuthenticateRequest) gave.
     pub(super) token: Option<String>,
     /// A member that knows no leader is to refuse it at once.
     pub(super) needs_leader: bool,
 }
 
-/// A connection. It ends when this and all [`ResponseStream`] are dropped.
+/// A connection. It ends when this and every [`ResponseStream`] are dropped.
 pub(super) struct Channel {
     sender: SendRequest<RequestBody>,
     base: String,
@@ -108,22 +107,22 @@ impl Channel {
     /// Sends the first message of a call, and returns as soon as the answer begins.
     ///
     /// # Errors
-    /// It has none.
+    /// The call failed.
     pub(super) async fn call(
         &self,
         method: &str,
         message: &impl Message,
         requests: Requests,
-        terms: &Terms,
+        metadata: &Metadata,
     ) -> Result<ResponseStream, CallError> {
         let mut request = Request::post(format!("{}{method}", self.base))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .header("user-agent", concat!("tidings/", env!("CARGO_PKG_VERSION")));
-        if let Some(token) = &terms.token {
+        if let Some(token) = &metadata.token {
             request = request.header("token", token);
         }
-        if terms.needs_leader {
+        if metadata.needs_leader {
             request = request.header("hasleader", "true");
         }
         let (body, open) = RequestBody::new(framed(message), requests);
@@ -138,13 +137,13 @@ impl Channel {
         })?;
         let (head, body) = response.into_parts();
         if head.status != StatusCode::OK {
-            // A proxy's: etcd itself says 200 whatever has happened.
+            // From a proxy: etcd itself always returns 200.
             return Err(CallError::Lost(format!(
-                "HTTP status {} in place of an answer",
+                "HTTP status {} instead of a gRPC response",
                 head.status.as_u16()
             )));
         }
-        // Without a message the status stands in the head.
+        // Without a message the status is in the headers.
         refused(&head.headers)?;
         Ok(ResponseStream { body, received: BytesMut::new(), _sender: sender, _open: open })
     }
@@ -152,14 +151,14 @@ impl Channel {
     /// A call with one answer.
     ///
     /// # Errors
-    /// There is none.
-    pub(super) async fn ask<A: Message + Default>(
+    /// The call failed.
+    pub(super) async fn unary<A: Message + Default>(
         &self,
         method: &str,
         message: &impl Message,
-        terms: &Terms,
+        metadata: &Metadata,
     ) -> Result<A, CallError> {
-        let mut answers = self.call(method, message, Requests::Single, terms).await?;
+        let mut answers = self.call(method, message, Requests::Single, metadata).await?;
         answers.next().await?.ok_or_else(|| CallError::Lost("an answer without a message".to_owned()))
     }
 }
@@ -168,7 +167,7 @@ impl Channel {
 pub struct ResponseStream {
     body: Incoming,
     received: BytesMut,
-    /// hyper asks whether the other side is still there only for as long as somebody could send more.
+    /// hyper sends keep-alives only while a sender exists.
     _sender: SendRequest<RequestBody>,
     /// Ends the stream of requests when it is dropped.
     _open: Option<oneshot::Sender<Infallible>>,
@@ -232,7 +231,7 @@ impl ResponseStream {
     /// The next message; `None`: that was the last one.
     ///
     /// # Errors
-    /// The call ended otherwise than in order.
+    /// The call failed.
     pub async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, CallError> {
         // gRPC's `ResourceExhausted`. It is final: another attempt would get the same message.
         let exhausted = |words| CallError::Status(Status { code: 8, words });
@@ -261,7 +260,7 @@ fn refused(trailers: &HeaderMap) -> Result<(), CallError> {
     }
 }
 
-/// What is behind an error of HTTP: its own words say only where it turned up.
+/// The root cause of an HTTP error, whose own text only names the failed step.
 fn cause(error: &hyper::Error) -> String {
     let mut innermost: &dyn Error = error;
     while let Some(source) = innermost.source() {

@@ -1,4 +1,4 @@
-//! A client of several members of one etcd: whichever answers, until it does not.
+//! A client of an etcd cluster, with retries and failover between members.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -8,7 +8,7 @@ use prost::Message;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::channel::{CallError, Channel, Requests, ResponseStream, Terms};
+use super::channel::{CallError, Channel, Metadata, Requests, ResponseStream};
 use super::error::{EtcdError, Recovery};
 use super::messages::{AuthenticateRequest, AuthenticateResponse, StatusRequest, StatusResponse};
 use super::settings::EtcdConfig;
@@ -17,39 +17,39 @@ use crate::tls::Security;
 const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
-/// Who gives a request up within this time does not do so because the member is silent.
-const SOON: Duration = Duration::from_millis(400);
-/// How long it may take to answer what cannot be sent again. etcd itself gives up after 7 s.
+/// A request that is cancelled sooner causes no failover.
+const FAILOVER_AFTER: Duration = Duration::from_millis(400);
+/// Time-out of a request that cannot be retried. etcd itself gives up after 7 s.
 const WRITE_TIME: Duration = Duration::from_secs(10);
 /// Pauses between attempts, from the first to the longest.
 const PAUSE: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// What may be done with a request whose answer was lost.
+/// Whether a request is retried if its response is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryPolicy {
     /// Send it again; a member without a leader may answer, too.
     Stale,
-    /// Send it again: to do it twice is as good as once.
+    /// Send it again: it is idempotent.
     Repeatable,
-    /// Nothing: it may have been done.
+    /// Never: it may have been applied.
     Once,
 }
 
 #[doc(hidden)]
 pub use self::RetryPolicy as Manner;
 
-/// What changes between a client and its etcd, for a log.
+/// A change of the connection to etcd, for logging.
 #[derive(Debug)]
 pub enum ConnectionEvent<'a> {
-    /// This member answers from now on.
+    /// The client has connected to this member.
     Found {
         /// etcd's version.
         version: &'a str,
         /// The member's `host:port`.
         endpoint: &'a str,
     },
-    /// Nobody answers. Told once until somebody does.
+    /// No member is available. Reported once per outage.
     Away(&'a EtcdError),
 }
 
@@ -64,17 +64,17 @@ pub struct Client(Arc<Inner>);
 
 struct Inner {
     config: EtcdConfig,
-    told: EventListener,
+    listener: EventListener,
     state: Mutex<State>,
 }
 
 impl Inner {
-    /// How long one member may take to let us in.
+    /// Time-out for connecting to one member.
     fn open_time(&self) -> Duration {
         self.config.patience * 2 / 7
     }
 
-    /// How long one member may take to answer what another one could be asked as well.
+    /// Time-out of a retryable request at one member.
     fn answer_time(&self) -> Duration {
         self.config.patience * 3 / 7
     }
@@ -82,20 +82,19 @@ impl Inner {
 
 struct State {
     link: Option<Arc<ServerConnection>>,
-    /// Whose turn it is to be asked, in the list of endpoints.
+    /// Index of the next endpoint to try.
     next: usize,
-    /// All were asked in vain: for so long nobody is asked again, and this is why.
-    away: Option<(Instant, EtcdError)>,
+    /// All endpoints failed: the end of the back-off, and the error.
+    unavailable: Option<(Instant, EtcdError)>,
     pause: Duration,
-    /// The log says that nobody answers.
-    is_away_told: bool,
+    is_outage_reported: bool,
 }
 
-/// A connection to one member that has let us in.
+/// An authenticated connection to one member.
 struct ServerConnection {
     channel: Channel,
     token: Mutex<Option<String>>,
-    /// The next request goes to another member. What is under way here may end here.
+    /// New requests go to another member. Those in flight may finish here.
     is_left: AtomicBool,
 }
 
@@ -109,7 +108,7 @@ impl ServerConnection {
     }
 }
 
-/// An answer that is awaited. Whoever drops this before there is one has lost patience with the member.
+/// Fails over to another member if a slow request is cancelled.
 struct ResponseGuard<'a> {
     link: Option<&'a ServerConnection>,
     since: Instant,
@@ -117,30 +116,30 @@ struct ResponseGuard<'a> {
 
 impl Drop for ResponseGuard<'_> {
     fn drop(&mut self) {
-        if let Some(link) = self.link.filter(|_| self.since.elapsed() > SOON) {
+        if let Some(link) = self.link.filter(|_| self.since.elapsed() > FAILOVER_AFTER) {
             link.leave();
         }
     }
 }
 
 impl Client {
-    /// A client that connects when it is asked for something. `told` hears how that goes.
-    pub fn new(config: EtcdConfig, told: impl Fn(ConnectionEvent<'_>) + Send + Sync + 'static) -> Client {
-        let state = State { link: None, next: 0, away: None, pause: PAUSE, is_away_told: false };
-        Client(Arc::new(Inner { config, told: Box::new(told), state: Mutex::new(state) }))
+    /// A client that connects at the first request, and reports connection events to `listener`.
+    pub fn new(config: EtcdConfig, listener: impl Fn(ConnectionEvent<'_>) + Send + Sync + 'static) -> Client {
+        let state = State { link: None, next: 0, unavailable: None, pause: PAUSE, is_outage_reported: false };
+        Client(Arc::new(Inner { config, listener: Box::new(listener), state: Mutex::new(state) }))
     }
 
     /// A call with one answer.
     ///
     /// # Errors
-    /// There is none, after some seconds at most.
+    /// The call failed, or timed out after a few seconds.
     pub async fn unary<A: Message + Default>(
         &self,
         method: &str,
         message: &impl Message,
-        manner: RetryPolicy,
+        retry: RetryPolicy,
     ) -> Result<A, EtcdError> {
-        self.within_time(method, message, Requests::Single, manner).await.map(|(answer, _)| answer)
+        self.within_time(method, message, Requests::Single, retry).await.map(|(answer, _)| answer)
     }
 
     #[doc(hidden)]
@@ -149,23 +148,23 @@ impl Client {
         &self,
         method: &str,
         message: &impl Message,
-        manner: RetryPolicy,
+        retry: RetryPolicy,
     ) -> Result<A, EtcdError> {
-        self.unary(method, message, manner).await
+        self.unary(method, message, retry).await
     }
 
-    /// A call of a method that takes and answers a stream of messages: sends one, and returns the first answer. The stream
-    /// ends when the [`ResponseStream`] are dropped.
+    /// A call of a method that takes and answers a stream of messages: sends one, and returns the first answer. The
+    /// stream ends when the [`ResponseStream`] is dropped.
     ///
     /// # Errors
-    /// There is none, after some seconds at most.
+    /// The call failed, or timed out after a few seconds.
     pub async fn call<A: Message + Default>(
         &self,
         method: &str,
         message: &impl Message,
-        manner: RetryPolicy,
+        retry: RetryPolicy,
     ) -> Result<(A, ResponseStream), EtcdError> {
-        self.within_time(method, message, Requests::Stream, manner).await
+        self.within_time(method, message, Requests::Stream, retry).await
     }
 
     async fn within_time<A: Message + Default>(
@@ -173,12 +172,12 @@ impl Client {
         method: &str,
         message: &impl Message,
         requests: Requests,
-        manner: RetryPolicy,
+        retry: RetryPolicy,
     ) -> Result<(A, ResponseStream), EtcdError> {
         let deadline = Instant::now() + self.0.config.patience;
         let mut pause = PAUSE;
         loop {
-            let error = match self.attempt(method, message, requests, manner, deadline).await {
+            let error = match self.attempt(method, message, requests, retry, deadline).await {
                 Ok(answered) => return Ok(answered),
                 Err(Attempt::Last(error)) => return Err(error),
                 Err(Attempt::Again(error)) => error,
@@ -196,24 +195,25 @@ impl Client {
         method: &str,
         message: &impl Message,
         requests: Requests,
-        manner: RetryPolicy,
+        retry: RetryPolicy,
         deadline: Instant,
     ) -> Result<(A, ResponseStream), Attempt> {
-        let away = |_| Attempt::Last(EtcdError::Away("no answer in time".to_owned()));
-        let link = timeout_at(deadline, self.link()).await.map_err(away)?.map_err(|error| match error {
-            EtcdError::Away(_) => Attempt::Again(error),
-            _ => Attempt::Last(error),
-        })?;
+        let unavailable = |_| Attempt::Last(EtcdError::Away("no answer in time".to_owned()));
+        let link =
+            timeout_at(deadline, self.link()).await.map_err(unavailable)?.map_err(|error| match error {
+                EtcdError::Away(_) => Attempt::Again(error),
+                _ => Attempt::Last(error),
+            })?;
         let token = link.token.lock().await.clone();
-        let terms = Terms { token, needs_leader: manner != RetryPolicy::Stale };
+        let metadata = Metadata { token, needs_leader: retry != RetryPolicy::Stale };
         let start = Instant::now();
-        let end = match manner {
+        let end = match retry {
             RetryPolicy::Once => start + WRITE_TIME,
             RetryPolicy::Stale | RetryPolicy::Repeatable => deadline.min(start + self.0.answer_time()),
         };
-        let mut awaited = ResponseGuard { link: Some(&link), since: start };
+        let mut guard = ResponseGuard { link: Some(&link), since: start };
         let answered = timeout_at(end, async {
-            let mut answers = link.channel.call(method, message, requests, &terms).await?;
+            let mut answers = link.channel.call(method, message, requests, &metadata).await?;
             let first = answers.next().await?;
             let none = || CallError::Lost("an answer without a message".to_owned());
             Ok((first.ok_or_else(none)?, answers))
@@ -221,7 +221,7 @@ impl Client {
         let silent =
             |_| Err(CallError::Lost(format!("no answer within {:.1} s", (end - start).as_secs_f64())));
         let answered = answered.await.unwrap_or_else(silent);
-        awaited.link = None;
+        guard.link = None;
         let error = match answered {
             Ok(answered) => return Ok(answered),
             Err(error) => error,
@@ -231,27 +231,27 @@ impl Client {
             CallError::Lost(words) => (words, true),
             CallError::Status(status) => match status.remedy() {
                 Recovery::None => return Err(Attempt::Last(status.error())),
-                Recovery::Token => return Err(self.renew_token(&link, terms.token, status.words).await),
+                Recovery::Token => return Err(self.renew_token(&link, metadata.token, status.words).await),
                 Recovery::Again => (status.words, false),
                 Recovery::Unclear => (status.words, true),
             },
         };
         link.leave();
-        if was_done && manner == RetryPolicy::Once {
+        if was_done && retry == RetryPolicy::Once {
             return Err(Attempt::Last(EtcdError::Unknown(words)));
         }
         Err(Attempt::Again(EtcdError::Away(words)))
     }
 
-    /// The connection there is, or a new one to the first member that lets us in.
+    /// The current connection, or a new one to the first member that accepts it.
     async fn link(&self) -> Result<Arc<ServerConnection>, EtcdError> {
-        let Inner { config, told, state } = &*self.0;
+        let Inner { config, listener, state } = &*self.0;
         let mut state = state.lock().await;
         if let Some(link) = state.link.as_ref().filter(|link| link.is_good()) {
             return Ok(link.clone());
         }
         state.link = None;
-        if let Some((until, error)) = &state.away
+        if let Some((until, error)) = &state.unavailable
             && Instant::now() < *until
         {
             return Err(error.clone());
@@ -259,14 +259,14 @@ impl Client {
         let (mut silent, mut refused) = (Vec::new(), None);
         for _ in &config.endpoints {
             let endpoint = &config.endpoints[state.next % config.endpoints.len()];
-            // Whoever loses patience meanwhile comes back for the next one.
+            // Advance first, so that a caller that cancels tries the next endpoint.
             state.next += 1;
             match self.open(endpoint).await {
                 Ok((link, version)) => {
-                    told(ConnectionEvent::Found { version: &version, endpoint });
+                    listener(ConnectionEvent::Found { version: &version, endpoint });
                     let link = Arc::new(link);
-                    (state.link, state.away) = (Some(link.clone()), None);
-                    (state.pause, state.is_away_told) = (PAUSE, false);
+                    (state.link, state.unavailable) = (Some(link.clone()), None);
+                    (state.pause, state.is_outage_reported) = (PAUSE, false);
                     return Ok(link);
                 }
                 Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
@@ -279,54 +279,55 @@ impl Client {
             }
         }
         let error = refused.unwrap_or_else(|| EtcdError::Away(silent.join("; ")));
-        if !state.is_away_told {
-            told(ConnectionEvent::Away(&error));
-            state.is_away_told = true;
+        if !state.is_outage_reported {
+            listener(ConnectionEvent::Away(&error));
+            state.is_outage_reported = true;
         }
-        state.away = Some((Instant::now() + state.pause, error.clone()));
+        state.unavailable = Some((Instant::now() + state.pause, error.clone()));
         state.pause = (state.pause * 2).min(PAUSE_MAX);
         Err(error)
     }
 
-    /// Connects to a member, and finds out whether it is one.
+    /// Connects to an endpoint, and checks that it is etcd.
     async fn open(&self, endpoint: &str) -> Result<(ServerConnection, String), CallError> {
         let deadline = Instant::now() + self.0.open_time();
         let security = self.0.config.security.as_ref();
         let channel = Channel::open(endpoint, security, deadline).await.map_err(CallError::NotSent)?;
         let no_answer = |words: &str| {
             let hint = match security {
-                None => "; if it wants TLS, write etcds://",
-                Some(Security { identity: None, .. }) => "; if it wants to see a certificate, name one",
+                None => "; if it requires TLS, write etcds://",
+                Some(Security { identity: None, .. }) => "; if it requires a client certificate, name one",
                 Some(_) => "",
             };
             CallError::NotSent(format!("it does not answer as etcd does: {words}{hint}"))
         };
-        let terms = Terms::default();
-        let asked = channel.ask(STATUS, &StatusRequest {}, &terms);
+        let metadata = Metadata::default();
+        let response = channel.unary(STATUS, &StatusRequest {}, &metadata);
         let status: Result<StatusResponse, _> =
-            timeout_at(deadline, asked).await.map_err(|_| no_answer("no answer in time"))?;
+            timeout_at(deadline, response).await.map_err(|_| no_answer("no answer in time"))?;
         let version = match status {
             Ok(status) => status.version,
             Err(CallError::NotSent(words) | CallError::Lost(words)) => return Err(no_answer(&words)),
-            // It need not tell everybody how it is.
+            // The status may require authentication.
             Err(CallError::Status(_)) => "of an unknown version".to_owned(),
         };
         let token = Mutex::new(self.authenticate(&channel).await?);
         Ok((ServerConnection { channel, token, is_left: AtomicBool::new(false) }, version))
     }
 
-    /// Shows name and password, if there are any.
+    /// Gets a token, if credentials are configured.
     async fn authenticate(&self, channel: &Channel) -> Result<Option<String>, CallError> {
         let Some(login) = &self.0.config.login else { return Ok(None) };
         let request = AuthenticateRequest { name: login.user.clone(), password: login.password.clone() };
-        let terms = Terms::default();
-        // It takes its time over passwords on purpose, and it has answered already.
-        let asked = timeout(self.0.config.patience, channel.ask(AUTHENTICATE, &request, &terms)).await;
-        let asked =
-            asked.map_err(|_| CallError::NotSent("no answer to name and password in time".to_owned()))?;
-        match asked {
+        let metadata = Metadata::default();
+        // Password hashing is slow on purpose, and the member is known to answer.
+        let response =
+            timeout(self.0.config.patience, channel.unary(AUTHENTICATE, &request, &metadata)).await;
+        let response =
+            response.map_err(|_| CallError::NotSent("no answer to name and password in time".to_owned()))?;
+        match response {
             Ok(AuthenticateResponse { token }) => Ok(Some(token)),
-            // Then everybody may do everything.
+            // No token is needed.
             Err(CallError::Status(status)) if status.words.contains("authentication is not enabled") => {
                 Ok(None)
             }
@@ -334,7 +335,7 @@ impl Client {
         }
     }
 
-    /// Gets a new token in place of the one that was refused, unless somebody else has.
+    /// Replaces a refused token, unless another request has already done so.
     async fn renew_token(
         &self,
         link: &Arc<ServerConnection>,
@@ -342,15 +343,15 @@ impl Client {
         words: String,
     ) -> Attempt {
         if self.0.config.login.is_none() {
-            return Attempt::Last(EtcdError::Refused(format!("{words}: it wants a user and a password")));
+            return Attempt::Last(EtcdError::Refused(format!("{words}: it requires a user and a password")));
         }
         let mut token = link.token.lock().await;
         if *token != refused {
             return Attempt::Again(EtcdError::Refused(words));
         }
         match self.authenticate(&link.channel).await {
-            Ok(fresh) => {
-                *token = fresh;
+            Ok(renewed) => {
+                *token = renewed;
                 Attempt::Again(EtcdError::Refused(words))
             }
             Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
@@ -367,7 +368,7 @@ impl Client {
 
 /// Why an attempt failed.
 enum Attempt {
-    /// There may be another one.
+    /// Retryable.
     Again(EtcdError),
     Last(EtcdError),
 }

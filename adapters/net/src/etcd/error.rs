@@ -1,4 +1,4 @@
-//! Why etcd did not do what was asked.
+//! Errors of etcd requests.
 
 use thiserror::Error;
 
@@ -7,19 +7,19 @@ use super::channel::Status;
 /// Why there is no answer from etcd.
 #[derive(Clone, Debug, Error)]
 pub enum EtcdError {
-    /// No member can be asked, or none knows a leader. Nothing was done.
+    /// No member is available, or none knows a leader. Nothing was done.
     #[error("no etcd answers: {0}")]
     Away(String),
-    /// etcd says no, and why. Nothing was done.
+    /// etcd rejected the request. Nothing was done.
     #[error("etcd refuses: {0}")]
     Refused(String),
-    /// More at once than etcd takes. Nothing was done.
+    /// The request exceeds etcd's limits. Nothing was done.
     #[error("too much for one transaction of etcd: {0}")]
     TooLarge(String),
     /// A write was sent, and whether it was done is not known.
     #[error("whether etcd made the change is not known: {0}")]
     Unknown(String),
-    /// Others were faster every time. Nothing was done.
+    /// Every attempt conflicted with another writer. Nothing was done.
     #[error("others change the same keys so often that this change could not be made")]
     Contended,
     /// A record cannot be read.
@@ -36,7 +36,7 @@ pub enum Recovery {
     Again,
     /// It may have been done; to be repeated only if that does no harm.
     Unclear,
-    /// There is none.
+    /// The error is final.
     None,
 }
 
@@ -47,10 +47,10 @@ impl Status {
     pub fn remedy(&self) -> Recovery {
         /// `Canceled`, `Unknown`, `DeadlineExceeded`, `Internal`, `Unavailable`
         const UNCLEAR: [u16; 5] = [1, 2, 4, 13, 14];
-        let says = |words: &[&str]| words.iter().any(|words| self.words.contains(words));
-        if says(&["invalid auth token", "user name is empty", "revision of auth store is old"]) {
+        let mentions = |words: &[&str]| words.iter().any(|words| self.words.contains(words));
+        if mentions(&["invalid auth token", "user name is empty", "revision of auth store is old"]) {
             Recovery::Token
-        } else if says(&["etcdserver: no leader", "too many requests", "not supported for learner"]) {
+        } else if mentions(&["etcdserver: no leader", "too many requests", "not supported for learner"]) {
             Recovery::Again
         } else if UNCLEAR.contains(&self.code) {
             Recovery::Unclear
@@ -59,12 +59,12 @@ impl Status {
         }
     }
 
-    /// For whoever asked.
+    /// The error for the caller.
     pub fn error(self) -> EtcdError {
         // The last ones are gRPC's, for what is larger still, and ours for a response.
-        let says =
+        let texts =
             ["too many operations", "request is too large", "message larger than max", "an answer has"];
-        if says.iter().any(|words| self.words.contains(words)) {
+        if texts.iter().any(|words| self.words.contains(words)) {
             return EtcdError::TooLarge(self.words);
         }
         EtcdError::Refused(self.words)

@@ -161,7 +161,7 @@ pub struct WatchRequest {
     pub create: Option<WatchCreate>,
 }
 
-/// The value of [`Event::kind`] where a key is gone.
+/// The value of [`Event::kind`] for a deleted key.
 pub const DELETED: i32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
@@ -178,7 +178,7 @@ pub struct WatchResponse {
     pub header: Option<Header>,
     #[prost(bool, tag = "4")]
     pub canceled: bool,
-    /// Above 0: what came before it is not known any more.
+    /// Above 0: earlier revisions were compacted.
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
     #[prost(string, tag = "6")]
@@ -197,7 +197,7 @@ pub struct LeaseGrantRequest {
     pub id: i64,
 }
 
-/// The answer to a grant, and to each sign of life.
+/// The answer to a grant, and to each keep-alive.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct LeaseResponse {
     #[prost(int64, tag = "2")]

@@ -1,8 +1,8 @@
-//! A client of etcd: several members, of which one is asked until it does not answer.
+//! An etcd client that uses one member until it fails, then the next.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `settings` | which etcd, and how to be let in |
+//! | `settings` | endpoints and credentials |
 //! | [`messages`], `channel` | etcd's messages; gRPC over one connection |
 //! | `client`, `error` | several members, tokens, and what may be sent again |
 //! | [`calls`] | ranges, transactions, leases and watches |

@@ -1,4 +1,4 @@
-//! Which etcd, and how to be let in: from `etcd://user:password@host:2379,host2:2379/prefix` and the keys of a
+//! Endpoints and credentials of etcd, from `etcd://user:password@host:2379,host2:2379/prefix` and the keys of a
 //! configuration file.
 //!
 //! No error shows any part of what may be a password.
@@ -11,16 +11,15 @@ use percent_encoding::percent_decode_str;
 
 use crate::tls::Security;
 
-/// Where etcd listens if no port is given.
 const PORT: u16 = 2379;
-/// How long it is tried to have a request answered; the original gives up after as long.
-const PATIENCE: Duration = Duration::from_secs(7);
-/// What stands before all records if nothing else is given.
+/// Time-out of a request, including retries; the same as Consul's.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
+/// The default key prefix.
 const PREFIX: &str = "tidings";
 /// `etcds` is the same over TLS.
 const SCHEMES: [&str; 2] = ["etcd://", "etcds://"];
 
-/// What was given besides an address, which counts before it; empty: nothing.
+/// Settings besides the address, which takes precedence. An empty field is unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EtcdSettings {
     /// `host`, `host:port`, or a URL of one.
@@ -29,27 +28,27 @@ pub struct EtcdSettings {
     pub user: String,
     /// The user's password.
     pub password: String,
-    /// PEM file of the authorities that vouch for etcd.
+    /// PEM file of the CAs that verify etcd.
     pub ca_file: String,
-    /// PEM file with the certificate to show to etcd.
+    /// PEM file with the client certificate.
     pub cert_file: String,
     /// PEM file with that certificate's key.
     pub key_file: String,
-    /// What stands before all records.
+    /// The prefix of all keys.
     pub prefix: String,
 }
 
-/// An etcd, and how to be let in.
+/// Endpoints and credentials of an etcd cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdConfig {
-    /// `host:port` of each member that may be asked; one at least.
+    /// `host:port` of each member; at least one.
     pub endpoints: Vec<String>,
     pub login: Option<Login>,
     /// `None`: without TLS.
     pub security: Option<Security>,
     /// Neither begins nor ends with a slash.
     pub prefix: String,
-    /// How long it is tried to have a request answered: 7 s. One member may take three sevenths of it.
+    /// Time-out of a request, including retries: 7 s. One member may take three sevenths of it.
     pub patience: Duration,
 }
 
@@ -72,13 +71,13 @@ impl EtcdConfig {
         SCHEMES.iter().any(|scheme| text.starts_with(scheme))
     }
 
-    /// What stands before all records; neither begins nor ends with a slash.
+    /// The prefix of all keys, without a leading or trailing slash.
     #[must_use]
     pub fn prefix(&self) -> &str {
         &self.prefix
     }
 
-    /// Checks an address, which may be empty, and what was given besides.
+    /// Validates and merges an address, which may be empty, and the other settings.
     ///
     /// # Errors
     /// The first thing that is wrong, without any password.
@@ -121,7 +120,7 @@ impl EtcdConfig {
             login,
             security: secure.then_some(Security { ca, identity }),
             prefix: or(prefix, PREFIX),
-            patience: PATIENCE,
+            patience: REQUEST_TIMEOUT,
         })
     }
 }
@@ -174,7 +173,7 @@ impl Address {
     }
 }
 
-/// `host:port`, and whether it is for TLS, if that was said.
+/// `host:port`, and whether its scheme, if any, selects TLS.
 fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
     let (rest, secure) = match text.split_once("://") {
         Some(("http", rest)) => (rest, Some(false)),
@@ -189,7 +188,7 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
         return Err("an endpoint of etcd has no user: set 'user' and 'password'".to_owned());
     }
     let wrong = |what: &str| Err(format!("{what} in the endpoint {rest:?} of etcd"));
-    // An address of version 6 has colons of its own, and brackets around it.
+    // An IPv6 address has colons of its own, and brackets around it.
     let (host, port) = match rest.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (rest, None),
@@ -245,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_a_file_say_what_the_address_does_not() {
+    fn settings_supply_what_the_address_omits() {
         let settings = EtcdSettings {
             endpoints: vec!["https://two:1".to_owned()],
             user: "other".to_owned(),

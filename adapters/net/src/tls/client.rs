@@ -1,4 +1,4 @@
-//! The client's side: whom to trust, and a connection over TLS.
+//! TLS clients: certificate verification and the handshake.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 
 use super::{Connection, certificates, private_key, provider};
 
-/// Where systems keep the authorities they trust.
+/// Usual paths of the system's CA bundle.
 const SYSTEM_FILES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -26,40 +26,39 @@ const SYSTEM_FILES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// Whose certificates are good.
+/// Which server certificates are accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust<'a> {
-    /// Those that the system's authorities vouch for: of the file in `SSL_CERT_FILE`, or of one of the
-    /// usual files.
+    /// Those signed by a CA of the system: from `SSL_CERT_FILE`, or from one of the usual bundles.
     System,
     /// The same, where the certificate must be for this name and not for that of the address.
     Named(&'a str),
-    /// Those that the authorities in this PEM file vouch for.
+    /// Those signed by a CA in this PEM file.
     File(&'a Path),
-    /// Any certificate is good.
+    /// Any certificate, without verification.
     Anybody,
 }
 
-/// What a client shows to servers that want to know who it is.
+/// A client certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct Identity<'a> {
-    /// PEM file with its certificate, and those that vouch for it behind it.
+    /// PEM file with the certificate, followed by its chain.
     pub cert: &'a Path,
     /// PEM file with the certificate's key.
     pub key: &'a Path,
 }
 
-/// Whom to trust, and what to show, as a configuration says it.
+/// The TLS settings of a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Security {
     /// PEM file of the authorities to trust; `None`: the system's.
     pub ca: Option<PathBuf>,
-    /// PEM files with a certificate to show, and its key.
+    /// PEM files with the client certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
 }
 
 impl Security {
-    /// Speaks TLS on a connection to `host`; `protocol` is what is to be spoken inside.
+    /// Performs the TLS handshake with `host`; `protocol` is offered by ALPN.
     ///
     /// # Errors
     /// As for [`connect_as`].
@@ -75,10 +74,10 @@ impl Security {
     }
 }
 
-/// Speaks TLS on a connection to `host`; `protocol` is what is to be spoken inside.
+/// Performs the TLS handshake with `host`; `protocol` is offered by ALPN.
 ///
 /// # Errors
-/// There are no authorities to trust, or the other side's certificate is not good.
+/// No CA can be loaded, or the server's certificate is rejected.
 pub async fn connect(
     stream: TcpStream,
     host: &str,
@@ -88,10 +87,10 @@ pub async fn connect(
     connect_as(stream, host, trust, None, protocol).await
 }
 
-/// The same with a certificate of one's own.
+/// Like [`connect`], with a client certificate.
 ///
 /// # Errors
-/// As for [`connect`]; or the own certificate cannot be used.
+/// As for [`connect`]; or the client certificate cannot be used.
 pub async fn connect_as(
     stream: TcpStream,
     host: &str,
@@ -105,7 +104,7 @@ pub async fn connect_as(
     let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.');
     let name = match (ServerName::try_from(host.to_owned()), trust) {
         (Ok(name), _) => name,
-        // The name does not matter; this is the one that is not sent.
+        // The name does not matter, and an IP address is not sent as SNI.
         (Err(_), Trust::Anybody) => ServerName::IpAddress(Ipv4Addr::UNSPECIFIED.into()),
         (Err(_), _) => return Err(format!("tls: {host:?} is no host name")),
     };
@@ -113,7 +112,7 @@ pub async fn connect_as(
     Ok(Box::new(stream.map_err(|error| failure(&error))?))
 }
 
-/// Why TLS cannot be spoken.
+/// Describes a failed handshake.
 fn failure(error: &io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
     match inner {
@@ -129,7 +128,7 @@ fn failure(error: &io::Error) -> String {
     }
 }
 
-/// Why a certificate is not good, where the library has no words for it.
+/// Explains certificate errors for which rustls has no readable text.
 fn distrust(error: &CertificateError) -> Option<&'static str> {
     match error {
         CertificateError::UnknownIssuer => {
@@ -168,7 +167,7 @@ fn config(trust: Trust<'_>, identity: Option<Identity<'_>>) -> Result<ClientConf
     })
 }
 
-/// The system's authorities, read once: probes are many.
+/// The system's CAs, read once because health probes are frequent.
 fn system_roots() -> Result<Arc<RootCertStore>, String> {
     static ROOTS: OnceLock<Result<Arc<RootCertStore>, String>> = OnceLock::new();
     let find = || {
@@ -201,8 +200,8 @@ fn roots(path: &Path) -> Result<RootCertStore, String> {
     }
 }
 
-/// Takes what authorities vouch for, and certificates that are trusted themselves: `openssl req -x509` makes those
-/// that a server shows and its clients trust, and marks them as an authority's.
+/// Accepts certificates that a trusted CA signed, and those that are themselves trusted: `openssl req -x509` marks
+/// self-signed server certificates as CAs.
 #[derive(Debug)]
 struct Verifier {
     roots: Arc<RootCertStore>,
@@ -215,7 +214,7 @@ impl Verifier {
         Ok(Verifier { roots, usual: usual.map_err(|error| error.to_string())? })
     }
 
-    /// Whether this is one of the trusted certificates, by its key and whose it is.
+    /// Whether this is one of the trusted certificates, by key and subject.
     fn trusts(&self, cert: &CertificateDer<'_>) -> bool {
         let mut own = RootCertStore::empty();
         own.add(cert.clone().into_owned()).is_ok() && own.roots.iter().all(|it| self.roots.roots.contains(it))
@@ -232,7 +231,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let verified = self.usual.verify_server_cert(cert, others, name, ocsp, now);
-        // Whoever vouches for it, and for what use: its times were looked at before that.
+        // Errors about issuer or usage; the validity period was checked before them.
         let is_about_issuer = match &verified {
             Err(rustls::Error::InvalidCertificate(error)) => {
                 use CertificateError::{BadSignature, Other, UnknownIssuer};
@@ -270,7 +269,7 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Takes anything for a certificate, old kinds and weak keys included, and looks at nothing.
+/// Accepts any certificate, including old versions and weak keys.
 #[derive(Debug)]
 struct NoVerifier;
 
@@ -334,7 +333,7 @@ mod tests {
 
     use super::*;
 
-    /// What comes of a connection to `localhost` where this certificate is shown.
+    /// Connects to a server on `localhost` that presents this certificate.
     async fn met(cert: &rcgen::Certificate, key: &KeyPair, trust: Trust<'_>) -> Result<(), String> {
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
         let config =
@@ -378,7 +377,7 @@ mod tests {
         let path = trusted(&elsewhere);
         let error = met(&elsewhere, &key, Trust::File(&path)).await.unwrap_err();
         assert!(error.contains("not valid for name"), "{error}");
-        // One that an authority signed which nobody here knows.
+        // Signed by an unknown CA.
         let issuer = Issuer::new(params("ca", true), other_key);
         let signed = params("localhost", false).signed_by(&key, &issuer).unwrap();
         let path = trusted(&signed);

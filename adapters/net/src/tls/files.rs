@@ -1,4 +1,4 @@
-//! Certificates and keys in files, as people keep them.
+//! Reads certificates and keys from PEM or DER files.
 
 use std::path::{Path, PathBuf};
 
@@ -146,12 +146,12 @@ mod tests {
         std::fs::create_dir_all(&dir).unwrap();
         let path = dir.join("both.pem");
         let key = "MIGHAgEAMBMGByqGSM49AgEG";
-        let whole = format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
+        let complete = format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
         for (text, expected) in [
-            (whole.replace('\n', ""), "line ends are lost"),
-            (whole.replace('\n', " "), "line ends are lost"),
-            (whole.replace("-----END PRIVATE KEY-----", "x\ny"), "END is missing"),
-            (whole.replace(key, "****"), "no base64"),
+            (complete.replace('\n', ""), "line ends are lost"),
+            (complete.replace('\n', " "), "line ends are lost"),
+            (complete.replace("-----END PRIVATE KEY-----", "x\ny"), "END is missing"),
+            (complete.replace(key, "****"), "no base64"),
         ] {
             std::fs::write(&path, &text).unwrap();
             for error in [certificates(&path).unwrap_err(), private_key(&path).unwrap_err()] {

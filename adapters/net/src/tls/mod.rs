@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 pub use self::client::{Identity, Security, Trust, connect, connect_as};
 pub use self::files::{PemError, certificates, private_key};
 
-/// Bytes both ways, encrypted or not.
+/// A byte stream, encrypted or not.
 pub trait Bytes: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Bytes for T {}
@@ -19,7 +19,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Bytes for T {}
 /// A connection, encrypted or not.
 pub type Connection = Box<dyn Bytes>;
 
-/// What does the arithmetic.
+/// The cryptography provider.
 #[must_use]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())

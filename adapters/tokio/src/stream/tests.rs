@@ -29,12 +29,12 @@ async fn accepted(streams: &mut Streams<Tokio>) -> (StreamId, TcpStream) {
     let (listener, addr) = listen().await;
     let peer = TcpStream::connect(addr).await.unwrap();
     let (stream, from) = listener.accept().await.unwrap();
-    let place = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-    (streams.accept(Incoming { stream, from, permit: place }), peer)
+    let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+    (streams.accept(Incoming { stream, from, permit }), peer)
 }
 
-async fn news(streams: &mut Streams<Tokio>) -> StreamNotice {
-    streams.reports.recv().await.unwrap().news
+async fn notice(streams: &mut Streams<Tokio>) -> StreamNotice {
+    streams.reports.recv().await.unwrap().notice
 }
 
 /// Any number will do: the worker does not look at it.
@@ -43,14 +43,14 @@ fn some_id() -> StreamId {
 }
 
 #[tokio::test]
-async fn a_refused_connection_fails_in_the_words_of_the_original() {
-    // Nobody listens there, and nobody else can.
+async fn a_refused_connection_fails_in_the_words_of_serf() {
+    // No process listens there, or can.
     let taken = TcpSocket::new_v4().unwrap();
     taken.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let addr = taken.local_addr().unwrap();
     let mut streams = streams();
     streams.connect(some_id(), addr).unwrap();
-    match news(&mut streams).await {
+    match notice(&mut streams).await {
         StreamNotice::Failed(text) => {
             assert_eq!(text, format!("dial tcp {addr}: connect: connection refused"))
         }
@@ -67,7 +67,7 @@ async fn a_dialled_stream_carries_bytes_both_ways_and_reports_its_end() {
     // Bytes given before the connection stands are kept.
     streams.send(id, Bytes::from_static(b"ping")).unwrap();
     let (mut peer, _) = listener.accept().await.unwrap();
-    assert!(matches!(news(&mut streams).await, StreamNotice::Connected));
+    assert!(matches!(notice(&mut streams).await, StreamNotice::Connected));
 
     let mut received = [0; 4];
     peer.read_exact(&mut received).await.unwrap();
@@ -78,7 +78,7 @@ async fn a_dialled_stream_carries_bytes_both_ways_and_reports_its_end() {
     let writer = tokio::spawn(async move { peer.write_all(&sent).await });
     let mut read = Vec::new();
     loop {
-        match news(&mut streams).await {
+        match notice(&mut streams).await {
             StreamNotice::Data(bytes) => read.extend_from_slice(&bytes),
             StreamNotice::Closed => break,
             other => panic!("unexpected {other:?}"),
@@ -107,7 +107,7 @@ async fn an_answer_survives_bytes_that_were_never_read() {
     let mut streams = streams();
     let (id, mut peer) = accepted(&mut streams).await;
     peer.write_all(&[1; 50_000]).await.unwrap();
-    assert!(matches!(news(&mut streams).await, StreamNotice::Data(_)));
+    assert!(matches!(notice(&mut streams).await, StreamNotice::Data(_)));
     streams.send(id, Bytes::from_static(b"no")).unwrap();
     streams.close(id);
     peer.write_all(&[1; 50_000]).await.unwrap();
@@ -161,7 +161,7 @@ async fn too_many_dialled_streams_are_refused() {
     for n in 0..4 {
         streams.close(StreamId::accepted(n));
     }
-    while streams.places.available_permits() < 4 {
+    while streams.slots.available_permits() < 4 {
         tokio::task::yield_now().await;
     }
 }
@@ -179,7 +179,7 @@ async fn a_reader_that_is_behind_makes_peers_wait() {
     assert!(!writer.is_finished());
     let mut read = 0;
     while read < sent {
-        match news(&mut streams).await {
+        match notice(&mut streams).await {
             StreamNotice::Data(bytes) => {
                 assert!(bytes.len() <= 2 * SLICE, "a slice of {}", bytes.len());
                 read += bytes.len();
@@ -191,7 +191,7 @@ async fn a_reader_that_is_behind_makes_peers_wait() {
 }
 
 #[tokio::test]
-async fn peers_see_the_end_when_the_node_is_gone() {
+async fn peers_see_the_end_when_the_node_stops() {
     let mut streams = streams();
     let (_, mut peer) = accepted(&mut streams).await;
     drop(streams);
@@ -203,6 +203,6 @@ async fn many_small_writes_count_for_what_they_take() {
     let mut streams = streams();
     let (id, _peer) = accepted(&mut streams).await;
     let sent = (0..).take_while(|_| streams.send(id, Bytes::from_static(b"go")).is_ok());
-    // Nobody writes them: the task has no chance to run.
-    assert_eq!(sent.count(), LIMITS.backlog_each_max / ORDER_COST);
+    // They stay queued: the task has no chance to run.
+    assert_eq!(sent.count(), LIMITS.backlog_each_max / WRITE_COST);
 }

@@ -13,7 +13,7 @@ use crate::conformance::{News, Peer};
 pub(crate) trait Host {
     /// Starts a node on it.
     fn start(config: Config, options: Options) -> (Handle, Events);
-    /// Runs something to its end, at most for the tests' patience.
+    /// Runs a future to completion, within the tests' time-out.
     fn wait<T>(future: impl Future<Output = T>) -> T;
 }
 

@@ -1,15 +1,14 @@
-//! Taking back what could not be kept.
+//! Rolls back commits that could not be persisted.
 
 use crate::store::{Change, Commit, Entry, Session, Store};
 
 impl Store {
-    /// Takes back these commits, the last that this store has made, at a cost that follows them. `kept` is as this
-    /// store was before them.
+    /// Rolls back the store's latest commits, in time proportional to their size. `kept` is the store before them.
     pub fn roll_back(&mut self, kept: &Store, commits: &[Commit]) {
         for change in commits.iter().flat_map(|commit| &commit.changes) {
             match change {
                 Change::Put(Entry { key, .. }) | Change::Delete { key, .. } => {
-                    self.keys.take_back(&kept.keys, key);
+                    self.keys.roll_back(&kept.keys, key);
                 }
                 Change::Begin(Session { id, .. }) | Change::End(id) => {
                     match kept.sessions.get(id) {

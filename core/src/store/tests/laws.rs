@@ -1,4 +1,4 @@
-//! What holds whatever is asked, and that the store is one with the model.
+//! Properties for any requests, and agreement with the model.
 
 use std::collections::BTreeMap;
 use std::vec::Vec;
@@ -12,7 +12,7 @@ use super::steps::{KEYS, SESSIONS, Step, aim};
 use crate::store::{Commit, Entry, Operation, SessionId, Store};
 use crate::time::Time;
 
-/// A store, the model, and a copy that is told of commits alone.
+/// A store, the model, and a copy that only applies commits.
 #[derive(Default)]
 struct Three {
     now: Time,
@@ -85,11 +85,11 @@ fn commits_make_the_same_store(steps: Vec<Step>) {
     let mut three = Three::default();
     for step in steps {
         three.step(step);
-        let whole = three.store.to_commit(three.now);
-        assert_eq!(three.copy.to_commit(three.now), whole, "commit by commit");
+        let dump = three.store.to_commit(three.now);
+        assert_eq!(three.copy.to_commit(three.now), dump, "commit by commit");
         let mut copy = Store::new();
-        copy.apply(three.now, whole.clone());
-        assert_eq!(copy.to_commit(three.now), whole, "at once");
+        copy.apply(three.now, dump.clone());
+        assert_eq!(copy.to_commit(three.now), dump, "at once");
     }
 }
 
@@ -99,7 +99,7 @@ fn entries(store: &Store) -> BTreeMap<Bytes, Entry> {
 }
 
 #[quickcheck]
-fn who_waits_for_a_change_sees_it(steps: Vec<Step>) {
+fn a_blocking_query_sees_each_change(steps: Vec<Step>) {
     let mut three = Three::default();
     for step in steps {
         let before = three.store.clone();
@@ -121,7 +121,7 @@ fn who_waits_for_a_change_sees_it(steps: Vec<Step>) {
 #[quickcheck]
 fn locks_change_hands_by_the_rules(steps: Vec<Step>) {
     let mut three = Three::default();
-    // Until when nobody may get a key, by what was seen from outside.
+    // The end of each lock-delay, as seen from outside.
     let mut delays: BTreeMap<Bytes, Time> = BTreeMap::new();
     for step in steps {
         // Of a transaction's single steps only the last is seen.
@@ -134,9 +134,9 @@ fn locks_change_hands_by_the_rules(steps: Vec<Step>) {
             let old = before.get(key);
             let (holder, locks) = old.map_or((None, 0), |old| (old.session, old.lock_index));
             let Some(session) = entry.session.filter(|session| holder != Some(*session)) else { continue };
-            assert!(three.store.session(session).is_some(), "{key:?} went to a session that has ended");
+            assert!(three.store.session(session).is_some(), "{key:?} was locked by a session that has ended");
             assert!(delays.get(key).is_none_or(|until| *until <= now), "{key:?} within the lock-delay");
-            assert!(!single || holder.is_none(), "{key:?} was taken away");
+            assert!(!single || holder.is_none(), "{key:?} was taken from its holder");
             assert!(!single || entry.lock_index == locks + 1, "{key:?} has {} locks", entry.lock_index);
         }
         for (key, old) in before.iter().filter(|_| !is_write) {

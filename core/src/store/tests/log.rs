@@ -1,4 +1,4 @@
-//! What a log gives back, whatever happened to it.
+//! Recovery of the store's log after any damage.
 
 use core::time::Duration;
 use std::vec::Vec;
@@ -12,7 +12,7 @@ use crate::log::{Defect, Entry as Raw, Fault};
 use crate::store::{Behavior, Change, Commit, Condition, Entry, Operation, Session, Store, log};
 use crate::time::Time;
 
-/// A log, and the whole store after each commit with the length that the log had then.
+/// A log, and a dump of the store after each commit with the length that the log had then.
 struct Written {
     bytes: Vec<u8>,
     states: Vec<(usize, Commit)>,
@@ -54,13 +54,13 @@ impl Written {
         written
     }
 
-    /// Whether these bytes give back the last commit that ends before this place, and nothing of the next.
+    /// Whether these bytes give back the last commit that ends before this offset, and nothing of the next.
     fn gives_back(&self, bytes: &[u8], damage: usize) -> bool {
         let read = log::read(bytes, Time::ZERO);
         let none = (0, Store::new().to_commit(Time::ZERO));
-        let (len, whole) = self.states.iter().rfind(|(len, _)| *len <= damage).unwrap_or(&none);
+        let (len, dump) = self.states.iter().rfind(|(len, _)| *len <= damage).unwrap_or(&none);
         read.good_len == *len
-            && read.store.to_commit(Time::ZERO) == *whole
+            && read.store.to_commit(Time::ZERO) == *dump
             && read.fault.is_some() == (*len < bytes.len())
     }
 }
@@ -106,7 +106,7 @@ fn all_kinds() -> Written {
 }
 
 #[test]
-fn every_cut_gives_back_whole_commits_alone() {
+fn every_cut_gives_back_only_complete_commits() {
     let written = all_kinds();
     for at in 0..=written.bytes.len() {
         assert!(written.gives_back(&written.bytes[..at], at), "cut at {at}");
@@ -151,7 +151,7 @@ fn a_log_goes_on_after_a_cut(steps: Vec<Step>, cut: usize) {
 }
 
 #[test]
-fn whoever_got_a_key_has_waited_for_its_lock_delay() {
+fn a_replayed_lock_ends_the_lock_delay() {
     let mut store = Store::new();
     let mut bytes = Vec::new();
     log::start(&mut bytes, &store.to_commit(Time::ZERO));

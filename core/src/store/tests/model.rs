@@ -1,5 +1,4 @@
-//! The rules once more, as simply as they can be said: lists that are searched from end to end, and a copy of
-//! everything to go back to.
+//! A naive model of the rules: linear searches, and a full copy for rollback.
 
 use core::time::Duration;
 use std::string::{String, ToString as _};
@@ -17,7 +16,7 @@ pub(super) struct Model {
     entries: Vec<Entry>,
     /// Sessions with their ends.
     sessions: Vec<(Session, Option<Time>)>,
-    /// Keys that nobody gets until then.
+    /// Keys in lock-delay, and until when.
     delays: Vec<(Bytes, Time)>,
     /// Each change of a key, ever.
     changes: Vec<(Bytes, u64)>,

@@ -14,7 +14,7 @@ use crate::store::{Behavior, Commit, Condition, Entry, Failure, Operation, Sessi
 use crate::time::Time;
 
 #[derive(Clone, Copy, Debug)]
-enum Ask {
+enum Request {
     Put(&'static str),
     Flags(u64, &'static str),
     Cas(u64, &'static str),
@@ -22,14 +22,14 @@ enum Ask {
     Release(u8, &'static str),
     Delete,
     DeleteCas(u64),
-    /// All keys that begin so.
+    /// All keys with this prefix.
     DeleteTree,
     /// The end of a session, for whatever reason.
     End(u8),
     /// Milliseconds pass.
     Wait(u64),
 }
-use Ask::{Acquire, Cas, Delete, DeleteCas, DeleteTree, End, Flags, Put, Release, Wait};
+use Request::{Acquire, Cas, Delete, DeleteCas, DeleteTree, End, Flags, Put, Release, Wait};
 
 /// LockIndex, the number of the session or 0, flags, value, CreateIndex, ModifyIndex.
 type Left = Option<(u64, u8, u64, &'static str, u64, u64)>;
@@ -54,7 +54,7 @@ impl Recorded {
         self.store.apply(self.now, Commit { index: index - 1, changes: vec![] });
     }
 
-    fn ask(&mut self, key: &'static str, ask: Ask) -> String {
+    fn request(&mut self, key: &'static str, request: Request) -> String {
         let key = Bytes::from(key);
         let put = |value: &'static str, flags, condition| Operation::Put {
             key: key.clone(),
@@ -62,7 +62,7 @@ impl Recorded {
             flags,
             condition,
         };
-        let operation = match ask {
+        let operation = match request {
             Put(value) => put(value, 0, Condition::Always),
             Flags(flags, value) => put(value, flags, Condition::Always),
             Cas(index, value) => put(value, 0, Condition::Index(index)),
@@ -89,12 +89,12 @@ impl Recorded {
         }
     }
 
-    fn follow(&mut self, lines: &[(&str, &'static str, Ask, &str, Left)]) {
-        for (name, key, ask, answer, left) in lines {
+    fn follow(&mut self, lines: &[(&str, &'static str, Request, &str, Left)]) {
+        for (name, key, request, answer, left) in lines {
             if let Some((.., modify_index)) = left {
                 self.next_index(*modify_index);
             }
-            assert_eq!(self.ask(key, *ask), *answer, "{name}");
+            assert_eq!(self.request(key, *request), *answer, "{name}");
             let entry = left.map(|(lock_index, holder, flags, value, create_index, modify_index)| Entry {
                 key: (*key).into(),
                 value: value.into(),
@@ -256,9 +256,9 @@ fn what_readers_wait_for() {
         ("bl-nowake-equal", Some((51, "ix/a", Put("new"))), "ix/a", 50),
         ("bl-wake-delete", Some((57, "ix/a", Delete)), "ix/a", 57),
     ] {
-        if let Some((index, key, ask)) = write {
+        if let Some((index, key, request)) = write {
             it.next_index(index);
-            assert_eq!(it.ask(key, ask), "true", "{name}");
+            assert_eq!(it.request(key, request), "true", "{name}");
         }
         let found = match read.strip_suffix('*') {
             Some(prefix) => it.store.prefix_index(prefix.as_bytes()),
@@ -269,12 +269,12 @@ fn what_readers_wait_for() {
 }
 
 #[test]
-fn who_waits_for_sessions_hears_of_begins_and_ends_alone() {
+fn the_session_index_grows_only_with_creation_and_destruction() {
     let mut it = Recorded::with(&[session(1)]);
     let mut before = it.store.sessions_index();
     let mut moves =
         |store: &Store| core::mem::replace(&mut before, store.sessions_index()) < store.sessions_index();
-    it.ask("k", Acquire(1, "v"));
+    it.request("k", Acquire(1, "v"));
     assert!(!moves(&it.store), "sess-block-other");
     it.store.create_session(it.now, session(2)).expect("it is new");
     assert!(moves(&it.store), "sess-block-create");

@@ -1,4 +1,4 @@
-//! Random days of a store: few keys and sessions, so that they meet.
+//! Random histories of a store, with few keys and sessions so that they conflict.
 
 use core::time::Duration;
 use std::boxed::Box;
@@ -85,7 +85,7 @@ impl Arbitrary for Operation {
     }
 }
 
-/// Puts the index that a key has now in place of 1, in most cases.
+/// Replaces 1 with the key's current index, in most cases.
 pub(super) fn aim(store: &Store, operations: &mut [Operation]) {
     for operation in operations {
         let (key, index) = match operation {

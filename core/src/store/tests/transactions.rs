@@ -57,13 +57,13 @@ fn held(key: &'static str, session: u8) -> Operation {
 
 /// Key, value, LockIndex, number of the session or 0, CreateIndex, ModifyIndex.
 type Result = (&'static str, &'static str, u64, u8, u64, u64);
-/// The place of an operation, and why it failed.
+/// The position of an operation, and why it failed.
 type Error = (usize, &'static str);
 
-/// A recorded line: its name, its index if it changes something, what was asked, and the answer.
+/// A recorded line: its name, its index if it changes something, the operations, and the answer.
 type Line<'a> = (&'a str, u64, Vec<Operation>, core::result::Result<&'a [Result], &'a [Error]>);
 
-/// Has the transactions done in turn.
+/// Runs the transactions in order.
 fn follow(store: &mut Store, lines: Vec<Line<'_>>) {
     for (name, index, operations, expected) in lines {
         store.apply(Time::ZERO, Commit { index: index - 1, changes: vec![] });
@@ -103,7 +103,7 @@ fn follow(store: &mut Store, lines: Vec<Line<'_>>) {
     }
 }
 
-/// The names of the two sessions in place of their numbers.
+/// Replaces the numbers of the two sessions with their IDs.
 fn named(words: &str) -> String {
     [1, 2, 9].into_iter().fold(words.into(), |words: String, number| {
         words.replace(&format!("\"{number}\""), &format!("\"{}\"", id(number)))
@@ -297,7 +297,7 @@ fn what_is_made_and_deleted_at_once_takes_an_index() {
     let mut store = Store::new();
     let (results, commit) = store.transact(Time::ZERO, &[set("k", "v"), delete("k", None)]);
     assert_eq!(results.map(|results| results[0].modify_index), Ok(1));
-    assert!(commit.is_some(), "the next key would have the index that this client was told of");
+    assert!(commit.is_some(), "the next key would have the index that this client received");
     let (results, _) = store.transact(Time::ZERO, &[set("k", "v")]);
     assert_eq!(results.map(|results| results[0].modify_index), Ok(2));
 }

@@ -1,4 +1,4 @@
-//! What decodes is encoded to something that decodes, and that is encoded to the same.
+//! Round trips: a decoded message encodes to bytes that decode and encode to themselves.
 
 use alloc::vec::Vec;
 
@@ -62,7 +62,7 @@ pub fn encoded(kind: SerfType, body: &[u8]) -> Result<Option<Vec<u8>>, Malformed
         }
         SerfType::Query => {
             let query = Query::decode(body)?;
-            // Bounded, whatever it says: there is one for every few bytes at most.
+            // Bounded, whatever it claims: there is one for every few bytes at most.
             assert!(query.filters.iter().count() <= body.len());
             query.encode(&mut out);
         }
@@ -75,7 +75,7 @@ pub fn encoded(kind: SerfType, body: &[u8]) -> Result<Option<Vec<u8>>, Malformed
             KeyResponse::encode(r.result, r.message, r.keys, r.primary_key, &mut out);
         }
         SerfType::Relay => Relay::decode(body)?.encode(&mut out),
-        // Decoded only by a registry: the target of the whole node reaches it.
+        // Decoded only by a registry: the target `node` reaches it.
         SerfType::Registry => return Ok(None),
     }
     Ok(Some(out))

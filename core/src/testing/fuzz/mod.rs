@@ -1,8 +1,7 @@
-//! What fuzz targets do with the bytes they are given, and plain tests with bytes kept from earlier:
-//! no input may panic, hang, or take more than the configuration allows, and what was understood
-//! once is understood the same way again.
+//! Fuzz targets, which plain tests also run on a corpus: no input may panic, hang or exceed the configured limits, and
+//! decoded messages survive a round trip.
 //!
-//! Outside of the promises about versions: for this project's own `fuzz/` and tests.
+//! Not a stable API: only for this project's `fuzz/` and tests.
 
 mod again;
 mod script;
@@ -31,7 +30,7 @@ use crate::wire::limits::{LABEL_MAX, SEAL_V0_OVERHEAD_MAX, STREAM_SEAL_HEADER};
 use crate::wire::message::MessageType;
 use crate::wire::packet::{Closer, Opener};
 
-/// The same where streams alone are tried: so small that a fuzzer goes beyond it.
+/// Message size limit of the stream target, small enough for a fuzzer to exceed.
 const STREAMED_MAX: usize = 1 << 10;
 /// Members taken from a snapshot.
 const RESTORED_MAX: usize = 64;
@@ -64,9 +63,8 @@ pub fn datagram_plain(bytes: &[u8]) {
     }
 }
 
-/// A datagram of a cluster that encrypts. By the first byte: as it came from the network; or the
-/// bytes as a message that somebody who has the key sealed, opened, and refused with any bit of it
-/// turned.
+/// A datagram of an encrypted cluster. The first byte selects: raw network input; or a message that is sealed with the
+/// key, opened, and must be rejected once a bit is flipped.
 pub fn datagram_encrypted(bytes: &[u8]) {
     let (mode, bytes) = choice(bytes);
     let (mut config, keyring) = (config(), keyring());
@@ -87,16 +85,16 @@ pub fn datagram_encrypted(bytes: &[u8]) {
     let opened = open(&sealed, &config, &keyring);
     // Compression counts as one more message around it.
     if !config.packet.compression {
-        assert_eq!(opened, open_plainly(bytes, &config), "sealing changed what a message says");
+        assert_eq!(opened, open_plainly(bytes, &config), "sealing changed a message");
     }
     opened.iter().for_each(|message| again::message(message));
-    // Any bit but the one that tells the two ways of sealing apart: nothing vouches for that.
+    // Any bit but that of the encryption version, which is not authenticated.
     let version = 8 * label::overhead(&config.security.label);
     let drawn = bytes.iter().fold(usize::from(mode), |sum, byte| sum.wrapping_mul(31) + usize::from(*byte));
     let bit = drawn % (8 * sealed.len());
     let bit = if bit == version { bit + 1 } else { bit };
     sealed[bit / 8] ^= 1 << (bit % 8);
-    assert!(open(&sealed, &config, &keyring).is_empty(), "bit {bit} was turned and nobody noticed");
+    assert!(open(&sealed, &config, &keyring).is_empty(), "bit {bit} was flipped unnoticed");
 }
 
 /// What is in a message that needs no opening.
@@ -108,8 +106,8 @@ fn open_plainly(message: &[u8], config: &Config) -> Vec<Vec<u8>> {
     messages
 }
 
-/// A stream, fed whole and in slices. The first byte says which end it is, whether it is encrypted,
-/// and how the slices are cut; however that is, the same comes out.
+/// A stream, fed in one piece and in slices, with equal results. The first byte selects the side, the encryption and the
+/// slice sizes.
 pub fn stream(bytes: &[u8]) {
     let (mode, bytes) = choice(bytes);
     let side = if mode & 1 == 0 { Side::Accepted } else { Side::Dialled };
@@ -118,8 +116,8 @@ pub fn stream(bytes: &[u8]) {
     config.stream.decompressed_max = 2 * STREAMED_MAX;
     config.security.verify_incoming = mode & 4 == 0;
     let keyring = if mode & 2 == 0 { Keyring::default() } else { keyring() };
-    let whole = feed(side, &config, &keyring, &[bytes]);
-    // Slices of 1 to 32 bytes, of all lengths in turn for some.
+    let unsliced = feed(side, &config, &keyring, &[bytes]);
+    // Slices of 1 to 32 bytes, in some modes cycling through all lengths.
     let step = usize::from(mode >> 3) + 1;
     let mut slices = Vec::new();
     let (mut rest, mut len) = (bytes, step);
@@ -130,14 +128,14 @@ pub fn stream(bytes: &[u8]) {
         len = if step % 2 == 0 { len % 32 + 1 } else { step };
     }
     let (frames, refusal) = feed(side, &config, &keyring, &slices);
-    assert_eq!(frames, whole.0, "slices made other messages");
+    assert_eq!(frames, unsliced.0, "slices made other messages");
     assert_eq!(
         refusal.is_some(),
-        whole.1.is_some(),
+        unsliced.1.is_some(),
         "slices were judged otherwise: {refusal:?}, {:?}",
-        whole.1
+        unsliced.1
     );
-    frames.iter().for_each(look_into);
+    frames.iter().for_each(check_frame);
 }
 
 /// What a decoder makes of pieces until it refuses or they end.
@@ -167,7 +165,7 @@ fn feed(
     (frames, decoder.finish())
 }
 
-fn look_into(frame: &Frame) {
+fn check_frame(frame: &Frame) {
     if let Ok(StreamMessage::PushPull(state)) = frame.message() {
         let good = state.nodes.filter(Result::is_ok).count();
         assert!(good <= frame.as_bytes().len(), "more members than bytes");
@@ -175,7 +173,7 @@ fn look_into(frame: &Frame) {
     }
 }
 
-/// A snapshot. The first byte says whether a leave in it counts.
+/// A snapshot. The first byte selects whether a leave in it counts.
 pub fn snapshot(bytes: &[u8]) {
     let (mode, file) = choice(bytes);
     let rejoin = mode & 1 == 1;
@@ -193,8 +191,7 @@ pub fn snapshot(bytes: &[u8]) {
     live_on(config(), &restored);
 }
 
-/// The log of registrations. By the first byte: as it lay on disk; or the bytes as what its entries
-/// say, so that what stands behind the checksums is reached.
+/// The log of registrations. The first byte selects: a raw file; or the contents of entries, to get past the checksums.
 pub fn registry_log(bytes: &[u8]) {
     let (mode, bytes) = choice(bytes);
     let log = if mode & 1 == 0 { bytes.to_vec() } else { entries(bytes) };
@@ -216,8 +213,7 @@ pub fn registry_log(bytes: &[u8]) {
     live_on(config, &Restored { registrations: Bytes::from(log), ..Restored::default() });
 }
 
-/// A good log: a byte for the kind and the length of the key, one for that of the value, the key,
-/// the value, and again.
+/// A valid log: a byte for the kind and the length of the key, one for that of the value, the key, the value, and again.
 fn entries(mut bytes: &[u8]) -> Vec<u8> {
     let mut log = Vec::new();
     log::start(&mut log);

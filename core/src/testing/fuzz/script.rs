@@ -1,4 +1,4 @@
-//! A whole node, driven by a script that a fuzzer wrote.
+//! A complete node, driven by a script that a fuzzer wrote.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeSet;
@@ -41,7 +41,7 @@ const OUTPUTS_MAX: usize = 20_000;
 /// Members of the node's cluster at most.
 const MEMBERS_MAX: usize = 16;
 
-/// A node, what it asked of the world, and what must always be true of it.
+/// A node, its pending requests to the driver, and its invariants.
 struct Drive {
     node: Node,
     now: Time,
@@ -53,13 +53,13 @@ struct Drive {
     persisting: Vec<PersistId>,
     checking: Vec<CheckId>,
     queries: Vec<QueryId>,
-    /// What it asked last.
-    asked: Vec<QueryId>,
+    /// Its latest queries.
+    own_queries: Vec<QueryId>,
     next: u64,
 }
 
-/// Drives a node with a script: the first byte configures it, then step after step. After each, it
-/// has nothing left to say, comes back only later, and is within its bounds.
+/// Drives a node with a script: the first byte configures it, then step after step. After each, it has no output left,
+/// its deadline is in the future, and it is within its bounds.
 pub fn node(script: &[u8]) {
     let mut script = Script(script);
     let mut drive = Drive::start(script.byte());
@@ -70,7 +70,7 @@ pub fn node(script: &[u8]) {
         drive.step(&mut script);
         drive.check();
     }
-    // Without a word from outside it goes on by itself.
+    // It keeps running without input.
     for _ in 0..8 {
         drive.wait();
         drive.check();
@@ -113,7 +113,7 @@ impl Drive {
             persisting: Vec::new(),
             checking: Vec::new(),
             queries: Vec::new(),
-            asked: Vec::new(),
+            own_queries: Vec::new(),
             next: 0,
         };
         drive.drain();
@@ -172,7 +172,7 @@ impl Drive {
         }
     }
 
-    /// Nothing happens until the node wants to be woken.
+    /// Advances to the node's next deadline.
     fn wait(&mut self) {
         if let Some(at) = self.node.poll_timeout() {
             self.now = at;
@@ -188,9 +188,10 @@ impl Drive {
         self.give(Input::Datagram { from, payload: &sealed });
     }
 
-    /// What somebody says to a query of the node's own, whose number no fuzzer guesses.
+    /// A response to one of the node's queries, whose ID no fuzzer would guess.
     fn answer(&mut self, how: u8, script: &mut Script<'_>) {
-        let Some(QueryId { ltime, id }) = self.asked.get(usize::from(script.byte()) % 4).copied() else {
+        let Some(QueryId { ltime, id }) = self.own_queries.get(usize::from(script.byte()) % 4).copied()
+        else {
             return;
         };
         let (from, at) = (script.name(), script.address());
@@ -200,8 +201,7 @@ impl Drive {
         self.datagram(at, &encoded);
     }
 
-    /// What a member says of a message that fits no datagram: that it has one, that it wants one, or the message
-    /// itself. No fuzzer would find its hash.
+    /// An offer of a large message, a request for it, or the message itself. No fuzzer would find its hash.
     fn large(&mut self, how: u8, script: &mut Script<'_>) {
         let (from, at) = (script.name(), script.address());
         let ltime = LamportTime(script.byte().into());
@@ -211,16 +211,15 @@ impl Drive {
             let id = self.accept(at);
             let mut frame = Vec::new();
             frame::encode_user(&message[1..], &mut frame);
-            return self.say(id, &frame);
+            return self.send_frame(id, &frame);
         }
         self.next += 1;
         let id = QueryId { ltime, id: self.next as u32 };
-        let said = if how & 1 == 0 { OFFER } else { WANT };
-        self.datagram(at, &Serf::encode_large_query(said, Offer::of(&message), id, at, &from));
+        let kind = if how & 1 == 0 { OFFER } else { WANT };
+        self.datagram(at, &Serf::encode_large_query(kind, Offer::of(&message), id, at, &from));
     }
 
-    /// A member that knows what the node does, and a few records more, begins to compare: no fuzzer would
-    /// find what its first message has to say.
+    /// A member with the node's records and a few more starts anti-entropy. No fuzzer would find its opening message.
     fn greet(&mut self, script: &mut Script<'_>) {
         let Some(registry) = &self.node.registry else { return };
         let mut table = registry.table.clone();
@@ -236,10 +235,10 @@ impl Drive {
         let id = self.accept(script.address());
         let mut message = Vec::new();
         frame::encode_registry(&opening, &mut message);
-        self.say(id, &message);
+        self.send_frame(id, &message);
     }
 
-    /// What members tell of one another.
+    /// An alive, suspect or dead message.
     fn rumour(&mut self, script: &mut Script<'_>) {
         let (kind, node, from) = (script.byte(), script.name(), script.name());
         let at = script.address();
@@ -247,7 +246,7 @@ impl Drive {
             255 => Incarnation::MAX,
             n => n.into(),
         };
-        let (node, said_by) = (node.as_str(), from.as_str());
+        let (node, accuser) = (node.as_str(), from.as_str());
         let versions = Versions::from_bytes([1, 5, 2, 2, 5, 5]);
         let message = match kind % 3 {
             0 => Message::Alive(Alive {
@@ -258,8 +257,8 @@ impl Drive {
                 incarnation,
                 versions: (kind < 250).then_some(versions),
             }),
-            1 => Message::Suspect(Suspect { incarnation, node, from: said_by }),
-            _ => Message::Dead(Dead { incarnation, node, from: said_by }),
+            1 => Message::Suspect(Suspect { incarnation, node, from: accuser }),
+            _ => Message::Dead(Dead { incarnation, node, from: accuser }),
         };
         let mut encoded = Vec::new();
         message.encode(&mut encoded);
@@ -277,7 +276,7 @@ impl Drive {
             1 => self.end(id, StreamEvent::Closed),
             2 => self.end(id, StreamEvent::Failed("refused")),
             3 | 4 => self.give(Input::Stream { id, event: StreamEvent::Data(script.bytes()) }),
-            _ => self.say(id, script.bytes()),
+            _ => self.send_frame(id, script.bytes()),
         }
     }
 
@@ -290,7 +289,7 @@ impl Drive {
     }
 
     /// A good message, wrapped as members wrap it.
-    fn say(&mut self, id: StreamId, message: &[u8]) {
+    fn send_frame(&mut self, id: StreamId, message: &[u8]) {
         let side = if id.is_accepted() { Side::Dialled } else { Side::Accepted };
         let (config, keyring) = &self.sealing;
         let mut sent = BytesMut::new();
@@ -304,11 +303,11 @@ impl Drive {
         self.give(Input::Stream { id, event });
     }
 
-    /// Hands in an input, and takes out all there is to do.
+    /// Feeds an input, and drains the outputs.
     fn give(&mut self, input: Input<'_>) {
         match self.node.handle_input(self.now, input) {
             Ok(()) => self.drain(),
-            Err(misuse) => panic!("the script keeps the law, yet: {misuse}"),
+            Err(misuse) => panic!("the script keeps the contract, yet: {misuse}"),
         }
     }
 
@@ -339,17 +338,17 @@ impl Drive {
                 }
                 Output::Event(crate::Event::Query(query)) => self.queries.push(query.id),
                 Output::Reply { result: Ok(Reply::QueryStarted { id, .. }), .. } => {
-                    self.asked.insert(0, id);
-                    self.asked.truncate(4);
+                    self.own_queries.insert(0, id);
+                    self.own_queries.truncate(4);
                 }
                 _ => {}
             }
         }
     }
 
-    /// What is always true.
+    /// Checks the invariants.
     fn check(&mut self) {
-        assert!(self.node.poll_output().is_none(), "it said that there was nothing left");
+        assert!(self.node.poll_output().is_none(), "an output followed `None`");
         if let Some(at) = self.node.poll_timeout() {
             assert!(at > self.now, "it is {:?} and a deadline of {at:?} has passed", self.now);
         }

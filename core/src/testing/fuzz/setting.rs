@@ -1,4 +1,4 @@
-//! The node that bytes are tried on: its configuration, and the key that both sides have.
+//! The fuzzed node: its configuration, and the key that both sides have.
 
 use core::net::{Ipv4Addr, SocketAddr};
 

@@ -14,8 +14,8 @@ use crate::time::Time;
 /// Keys of a log's entries; one that no version knows.
 const KINDS: [&[u8]; 8] = [b"put", b"delete", b"begin", b"end", b"delay", b"indexes", b"commit", b"other"];
 
-/// The log of keys and sessions. By the first byte: as it lay on disk; or the bytes as what its entries say, so that
-/// what stands behind the checksums is reached.
+/// The log of keys and sessions. The first byte selects: a raw file; or the contents of entries, to get past the
+/// checksums.
 pub fn store_log(bytes: &[u8]) {
     let (mode, bytes) = choice(bytes);
     let log = if mode & 1 == 0 { bytes.to_vec() } else { entries(bytes) };
@@ -25,17 +25,17 @@ pub fn store_log(bytes: &[u8]) {
         read.fault.is_some() || read.good_len == log.len() || read.good_len == 0,
         "something is left out"
     );
-    let whole = read.store.to_commit(Time::ZERO);
-    assert_eq!(kept::read(&log[..read.good_len], Time::ZERO).store.to_commit(Time::ZERO), whole);
+    let dump = read.store.to_commit(Time::ZERO);
+    assert_eq!(kept::read(&log[..read.good_len], Time::ZERO).store.to_commit(Time::ZERO), dump);
     let mut written = Vec::new();
-    kept::start(&mut written, &whole);
+    kept::start(&mut written, &dump);
     let again = kept::read(&written, Time::ZERO);
     assert_eq!((again.fault, again.good_len), (None, written.len()));
-    assert_eq!(again.store.to_commit(Time::ZERO), whole, "what was read is written otherwise");
+    assert_eq!(again.store.to_commit(Time::ZERO), dump, "what was read is written otherwise");
     live_on(read.store);
 }
 
-/// A good log: a byte for the kind of an entry, one for the length of its value, the value, and again.
+/// A valid log: a byte for the kind of an entry, one for the length of its value, the value, and again.
 fn entries(mut bytes: &[u8]) -> Vec<u8> {
     let mut log = Vec::new();
     kept::start(&mut log, &Store::new().to_commit(Time::ZERO));

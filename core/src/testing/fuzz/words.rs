@@ -1,4 +1,4 @@
-//! What a script says, read from the bytes of a fuzzer.
+//! Decodes the values and commands of a script from fuzzer input.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -34,7 +34,7 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// As many bytes as the next two say.
+    /// Bytes with a two-byte length prefix.
     pub(super) fn bytes(&mut self) -> &'a [u8] {
         let len = usize::from(u16::from_be_bytes([self.byte(), self.byte()]));
         let (bytes, rest) = self.0.split_at(len.min(self.0.len()));
@@ -61,13 +61,13 @@ impl<'a> Script<'a> {
     }
 }
 
-/// Takes one of what is waited for.
+/// Removes one pending item.
 pub(super) fn pick<T: Copy>(waiting: &mut Vec<T>, script: &mut Script<'_>) -> Option<T> {
     let nth = usize::from(script.byte());
     if waiting.is_empty() { None } else { Some(waiting.swap_remove(nth % waiting.len())) }
 }
 
-/// What an application might ask; `queries` may still be answered.
+/// A command of the application; `queries` may still be answered.
 pub(super) fn command(script: &mut Script<'_>, queries: &mut Vec<QueryId>) -> Command {
     let payload = |script: &mut Script<'_>| Bytes::copy_from_slice(script.bytes());
     match script.byte() % 12 {

@@ -62,9 +62,9 @@ fn it_does_what_an_ordered_map_does(script: Script) {
     holds_what_the_model_holds(&trie, &model);
     every_node_is_in_order(&trie.root, 0);
     for key in 0..1200 {
-        let place = (script.hashing.hash(key), key);
-        assert_eq!(trie.get(place.0, &key), model.get(&place));
-        assert_eq!(trie.rank(place.0, &key), model.range(..place).count());
+        let position = (script.hashing.hash(key), key);
+        assert_eq!(trie.get(position.0, &key), model.get(&position));
+        assert_eq!(trie.rank(position.0, &key), model.range(..position).count());
     }
 }
 
@@ -125,12 +125,12 @@ fn a_difference_is_what_one_has_and_the_other_has_not(before: Script, mut after:
     let mut expected = Vec::new();
     let [a, b]: [Model; 2] =
         [&old, &shared].map(|trie| trie.iter().map(|item| ((item.hash, item.key), *item)).collect());
-    let mut places: Vec<_> = a.keys().chain(b.keys()).collect();
-    places.sort_unstable();
-    places.dedup();
-    for place in places {
-        if a.get(place) != b.get(place) {
-            expected.push((a.get(place).copied(), b.get(place).copied()));
+    let mut positions: Vec<_> = a.keys().chain(b.keys()).collect();
+    positions.sort_unstable();
+    positions.dedup();
+    for position in positions {
+        if a.get(position) != b.get(position) {
+            expected.push((a.get(position).copied(), b.get(position).copied()));
         }
     }
     for new in [&shared, &apart] {

@@ -54,11 +54,11 @@ impl Record for Item {
 enum Hashing {
     /// As it should be.
     Spread,
-    /// To 64 places all over, so that groups have equal hashes.
+    /// To 64 scattered values, so that groups have equal hashes.
     Grouped,
-    /// To places that differ in their last eight bits only: a deep trie.
+    /// To values that differ in their last eight bits only: a deep trie.
     Deep,
-    /// All to one place.
+    /// All to one value.
     Constant,
 }
 

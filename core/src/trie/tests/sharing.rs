@@ -24,7 +24,7 @@ fn cluster() -> Vec<Trie<Item>> {
 }
 
 fn updates(rng: &mut Rng, count: usize) -> Vec<Item> {
-    // Keys beyond the members there are join.
+    // Keys beyond the current members are joins.
     let mut keys: Vec<u32> = (0..MEMBERS + 500).collect();
     rng.shuffle(&mut keys);
     keys.iter().take(count).map(|&key| Hashing::Spread.item(key, 1, false)).collect()

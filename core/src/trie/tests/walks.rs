@@ -9,7 +9,7 @@ use super::super::Trie;
 use super::{Hashing, Item, Script};
 use crate::rng::Rng;
 
-/// A whole pass from the beginning of the order.
+/// A full pass from the beginning of the order.
 fn pass(trie: &Trie<Item>, mask: u64) -> Vec<Item> {
     let mut visited = Vec::new();
     let mut next = trie.walk_first(mask, 0);

@@ -170,8 +170,8 @@ async fn passwords_and_certificates_let_in_who_has_them() {
     }
     let client = &closed.etcd.client;
     for (url, expected) in [
-        (format!("etcd://{client}"), "if it wants TLS, write etcds://"),
-        (format!("etcds://{client}?ca={}", closed.certificates.ca), "if it wants to see a certificate"),
+        (format!("etcd://{client}"), "if it requires TLS, write etcds://"),
+        (format!("etcds://{client}?ca={}", closed.certificates.ca), "if it requires a client certificate"),
         (format!("etcds://{client}"), "tls: "),
         (format!("etcds://{client}?{certificates}x"), "no such file"),
     ] {
@@ -205,7 +205,7 @@ async fn what_is_wrong_is_said() {
     assert!(error.contains("database space exceeded: compact and defragment it"), "{error}");
     etcd.kill();
     let error = open(&etcd, "").list("web").await.unwrap_err();
-    let expected = format!("etcd://{} is out of reach: ", etcd.client);
+    let expected = format!("etcd://{} is unavailable: ", etcd.client);
     assert!(error.to_string().starts_with(&expected), "{error}");
     assert!(error.to_string().contains("connection refused"), "{error}");
 }

@@ -155,10 +155,10 @@ async fn exhibitor_knows_the_servers() {
     let url = exhibitor(answer.clone()).await;
     let discovery = Discovery::open(&format!("exhibitor://{url}?prefix=apps")).unwrap();
     for (text, expected) in [
-        ("503 Service Unavailable\n", "is out of reach: it answers 503 Service Unavailable"),
+        ("503 Service Unavailable\n", "is unavailable: it answers 503 Service Unavailable"),
         ("404 Not Found\n", "refuses: it answers 404 Not Found"),
         ("200 OK\n<html>", "refuses: its answer is no list of servers: "),
-        ("200 OK\n{\"servers\":[],\"port\":2181}", "is out of reach: it knows no servers of ZooKeeper now"),
+        ("200 OK\n{\"servers\":[],\"port\":2181}", "is unavailable: it knows no servers of ZooKeeper now"),
     ] {
         say(text);
         let error = discovery.list("web").await.unwrap_err().to_string();
@@ -199,8 +199,7 @@ async fn what_makes_no_sense_is_named() {
     let error = discovery.register(Registration::new("web", 80).id("😀")).unwrap_err().to_string();
     assert_eq!(error, "the ID of an instance has a '😀', which ZooKeeper does not take in names");
     let error = discovery.list("web").await.unwrap_err().to_string();
-    let expected =
-        format!("zookeeper://{addr} is out of reach: dial tcp {addr}: connect: connection refused");
+    let expected = format!("zookeeper://{addr} is unavailable: dial tcp {addr}: connect: connection refused");
     assert_eq!(error, expected);
     assert!(!format!("{discovery:?}").contains("s3cret"));
 }

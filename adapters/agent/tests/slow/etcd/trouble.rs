@@ -143,7 +143,7 @@ async fn users_get_what_they_may_have_and_passwords_are_never_shown() {
     for (login, prefix, expected) in [
         (format!("me:{PASSWORD}x@"), "mine", "authentication failed"),
         (format!("me:{PASSWORD}@"), "others", "permission denied"),
-        (String::new(), "mine", "it wants a user and a password"),
+        (String::new(), "mine", "it requires a user and a password"),
     ] {
         let agent = on("beta", &at(&login, prefix)).await;
         let answer = get(http(&agent), "/v1/kv/a").await;

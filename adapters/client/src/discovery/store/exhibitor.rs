@@ -13,10 +13,10 @@ use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 
 const PORT: u16 = 8080;
-/// How long an answer is awaited, so that there is time left to go on with the last list.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// How old a list gets before it is asked for again.
-const FRESH: Duration = Duration::from_secs(60);
+/// Short enough to leave time for connecting with the cached list.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Age at which the list is fetched again.
+const REFRESH_AFTER: Duration = Duration::from_secs(60);
 /// Bytes of an answer: thousands of servers.
 const ANSWER_MAX: usize = 256 << 10;
 
@@ -34,8 +34,8 @@ struct Inner {
 struct ServerList {
     /// The last good list.
     servers: Vec<String>,
-    /// When it was last asked for.
-    asked: Option<Instant>,
+    /// When it was last requested.
+    fetched: Option<Instant>,
 }
 
 #[derive(Deserialize)]
@@ -66,12 +66,12 @@ impl Exhibitor {
         self.0.clients.first().map_or("", Client::addr)
     }
 
-    /// The servers of its ZooKeeper now; those it has told last, if it does not answer.
-    pub(super) async fn ask(&self) -> Result<Vec<String>, Error> {
-        self.known().asked = Some(Instant::now());
+    /// Fetches the ZooKeeper servers; falls back to the cached list.
+    pub(super) async fn fetch(&self) -> Result<Vec<String>, Error> {
+        self.known().fetched = Some(Instant::now());
         let mut last = None;
         for client in &self.0.clients {
-            match self.ask_one(client).await {
+            match self.fetch_one(client).await {
                 Ok(servers) => {
                     self.known().servers.clone_from(&servers);
                     return Ok(servers);
@@ -86,20 +86,20 @@ impl Exhibitor {
         }
     }
 
-    /// Asks again in the background, if the list is old: it may be the last one for long.
+    /// Refreshes an old list in the background: Exhibitor may be unavailable when it is needed.
     pub(super) fn refresh(&self) {
         let mut known = self.known();
-        if known.asked.is_none_or(|asked| asked.elapsed() >= FRESH) {
-            known.asked = Some(Instant::now());
+        if known.fetched.is_none_or(|fetched| fetched.elapsed() >= REFRESH_AFTER) {
+            known.fetched = Some(Instant::now());
             let exhibitor = self.clone();
-            tokio::spawn(async move { exhibitor.ask().await });
+            tokio::spawn(async move { exhibitor.fetch().await });
         }
     }
 
-    async fn ask_one(&self, client: &Client) -> Result<Vec<String>, Error> {
+    async fn fetch_one(&self, client: &Client) -> Result<Vec<String>, Error> {
         let path = &self.0.path;
         let url = format!("http://{}{path}", client.addr());
-        let reply = client.ask(Method::GET, path, "", PATIENCE).await;
+        let reply = client.ask(Method::GET, path, "", REQUEST_TIMEOUT).await;
         let reply = reply.map_err(|reason| Error::unreachable(&*url, reason))?;
         if !reply.status.is_success() {
             let reason = format!("it answers {}", reply.status);

@@ -16,17 +16,17 @@ use tidings_net::http::Client;
 use tidings_tokio::Handle;
 use tokio::time::{Instant, timeout_at};
 
-use super::agent::place::{InstanceKey, own_id};
+use super::agent::instance_key::{InstanceKey, own_id};
 use super::{Boxed, Lease, Store, Version};
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
 
 /// How long a read waits for a change.
 const WAIT: Duration = Duration::from_secs(55);
-/// An instance that nobody keeps any more is critical after its TTL, and removed after this time.
+/// An instance that is no longer renewed is critical after its TTL, and removed after this time.
 const CRITICAL_MAX: Duration = Duration::from_secs(60);
-/// How long this program may take to say that it is well, and bytes of that.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Time-out and response size limit of a health probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_MAX: usize = 64 << 10;
 
 /// The registry of a [`tidings_tokio::Node`](Handle) in this process. All members with a registry see what is registered,
@@ -48,7 +48,7 @@ const ANSWER_MAX: usize = 64 << 10;
 ///
 /// let web = discovery.register(Registration::new("web", 80))?;
 /// web.accepted().await?;
-/// assert_eq!(discovery.list("web").await?.online()[0].addr(), "127.0.0.1:80");
+/// assert_eq!(discovery.list("web").await?.available()[0].addr(), "127.0.0.1:80");
 /// # Ok(())
 /// # }
 /// ```
@@ -56,7 +56,7 @@ const ANSWER_MAX: usize = 64 << 10;
 pub struct Member {
     node: Handle,
     catalog: Arc<Mutex<Catalog>>,
-    /// Who registers has to know that nobody else takes the ID meanwhile.
+    /// Serialises registrations, so that none takes an ID between check and write.
     putting: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -77,8 +77,8 @@ impl Member {
         format!("member://{}", self.node.config().name)
     }
 
-    /// Looks at what the node knows now.
-    fn look<T>(&self, look: impl FnOnce(&Catalog) -> T) -> Result<T, Error> {
+    /// Calls a function with the node's current catalog.
+    fn inspect<T>(&self, inspect: impl FnOnce(&Catalog) -> T) -> Result<T, Error> {
         if !self.node.config().registry.enabled {
             let words =
                 format!("the node {:?} has no registry: set `registry.enabled`", self.node.config().name);
@@ -89,7 +89,7 @@ impl Member {
         }
         let mut catalog = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
         catalog.update(&self.node.view(), self.node.registry().records());
-        Ok(look(&catalog))
+        Ok(inspect(&catalog))
     }
 
     async fn command(&self, command: RegistryCommand) -> Result<(), Error> {
@@ -114,19 +114,20 @@ impl Member {
     }
 
     /// Whether the check of a registration is there.
-    fn has_check(&self, place: &InstanceKey) -> bool {
+    fn has_check(&self, instance_key: &InstanceKey) -> bool {
         let owner: Arc<str> = self.node.config().name.as_str().into();
-        let key = Key { owner: owner.clone(), node: owner, kind: Kind::Check, id: place.check().into() };
+        let key =
+            Key { owner: owner.clone(), node: owner, kind: Kind::Check, id: instance_key.check().into() };
         self.node.registry().get(&key).is_some()
     }
 
     async fn register(&self, instance: &Instance, ttl: Duration) -> Result<Lease, Error> {
-        let _turn = self.putting.lock().await;
-        // One that had to move stays there, or it would be seen twice.
+        let _guard = self.putting.lock().await;
+        // A prefixed ID stays prefixed, or the instance would appear twice.
         let moved = InstanceKey::of(instance, true);
         let is_taken = self.holder(&instance.id).is_some_and(|holder| holder != instance.service);
         let has_moved = self.holder(&moved.id).is_some();
-        let place = if is_taken || has_moved { moved } else { InstanceKey::of(instance, false) };
+        let instance_key = if is_taken || has_moved { moved } else { InstanceKey::of(instance, false) };
         let text = |text: &String| Arc::from(text.as_str());
         let service = Service {
             name: text(&instance.service),
@@ -138,33 +139,33 @@ impl Member {
             ..Service::default()
         };
         let check = CheckSpec {
-            id: place.check().into(),
+            id: instance_key.check().into(),
             name: "alive".into(),
             status: Some(Health::Passing),
             probe: Probe::Ttl(ttl),
             deregister_after: CRITICAL_MAX,
             ..CheckSpec::default()
         };
-        let (id, checks) = (text(&place.id), vec![check]);
+        let (id, checks) = (text(&instance_key.id), vec![check]);
         let mut changes = self.node.changes();
         self.command(RegistryCommand::Register { id, service, checks, replace_checks: true }).await?;
         // The next registration has to see that the ID is taken.
-        while self.holder(&place.id).is_none() {
+        while self.holder(&instance_key.id).is_none() {
             changes.changed().await.map_err(|_| self.stopped())?;
         }
-        self.look(|_| ())?;
+        self.inspect(|_| ())?;
         let url = instance.health_url.as_deref().unwrap_or_default();
-        Ok(Lease::new(format!("{url} {}", place.lease())))
+        Ok(Lease::new(format!("{url} {}", instance_key.lease())))
     }
 
-    /// Asks this program for its health, as an agent does. Who stops answering is to be critical, though the process lives.
-    async fn ask(&self, url: &str) -> Result<(), Error> {
+    /// Probes this program's health, as an agent does, so that it turns critical if it runs but stops answering.
+    async fn probe(&self, url: &str) -> Result<(), Error> {
         let failed =
             |reason: String| Error::unreachable(self.name(), format!("no health at {url}: {reason}"));
         let uri = Uri::from_str(url).map_err(|error| failed(error.to_string()))?;
         let client =
             Client::new(uri.authority().map(ToString::to_string).unwrap_or_default(), None, ANSWER_MAX);
-        let reply = client.ask(Method::GET, uri.path(), "", PATIENCE).await.map_err(failed)?;
+        let reply = client.ask(Method::GET, uri.path(), "", PROBE_TIMEOUT).await.map_err(failed)?;
         if reply.status.is_success() { Ok(()) } else { Err(failed(reply.status.to_string())) }
     }
 
@@ -173,10 +174,10 @@ impl Member {
         let mut changes = self.node.changes();
         loop {
             let is_over = Instant::now() >= end;
-            let found = self.look(|catalog| {
+            let found = self.inspect(|catalog| {
                 let version = Version(catalog.service_index(service));
-                let is_wanted = is_over || after != Some(version);
-                is_wanted.then(|| (catalog.service(service).map(|it| instance(&it)).collect(), version))
+                let is_ready = is_over || after != Some(version);
+                is_ready.then(|| (catalog.service(service).map(|it| instance(&it)).collect(), version))
             })?;
             if let Some(found) = found {
                 return Ok(found);
@@ -188,7 +189,7 @@ impl Member {
     }
 
     fn own(&self) -> Result<Vec<Instance>, Error> {
-        self.look(|catalog| {
+        self.inspect(|catalog| {
             let node = catalog.node(&self.node.config().name);
             let shown = node.into_iter().flat_map(|node| node.services().map(move |shown| (node, shown)));
             let found = shown.filter_map(|(node, shown)| {
@@ -216,10 +217,10 @@ fn instance(found: &catalog::Instance<'_>) -> Instance {
     }
 }
 
-/// Where the program says that it is well, and where it stands.
+/// The health URL and the instance key in a lease.
 fn parts(lease: &Lease) -> Result<(&str, InstanceKey), Error> {
-    let (url, place) = lease.as_str().split_once(' ').ok_or(Error::Gone)?;
-    Ok((url, InstanceKey::parse(place)?))
+    let (url, instance_key) = lease.as_str().split_once(' ').ok_or(Error::Gone)?;
+    Ok((url, InstanceKey::parse(instance_key)?))
 }
 
 impl Store for Member {
@@ -229,13 +230,15 @@ impl Store for Member {
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let (url, place) = parts(lease)?;
+            let (url, instance_key) = parts(lease)?;
             if !url.is_empty() {
-                self.ask(url).await?;
+                self.probe(url).await?;
             }
-            let (check, status) = (place.check().into(), Health::Passing);
+            let (check, status) = (instance_key.check().into(), Health::Passing);
             match self.command(RegistryCommand::Report { check, status, output: String::new() }).await {
-                Err(Error::Gone) if self.holder(&place.id) == Some(place.service) => Err(Error::Replaced),
+                Err(Error::Gone) if self.holder(&instance_key.id) == Some(instance_key.service) => {
+                    Err(Error::Replaced)
+                }
                 reported => reported,
             }
         })
@@ -243,11 +246,11 @@ impl Store for Member {
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let (_, place) = parts(lease)?;
-            if !self.has_check(&place) {
+            let (_, instance_key) = parts(lease)?;
+            if !self.has_check(&instance_key) {
                 return Ok(());
             }
-            self.command(RegistryCommand::Deregister(place.id.into())).await
+            self.command(RegistryCommand::Deregister(instance_key.id.into())).await
         })
     }
 
@@ -256,7 +259,9 @@ impl Store for Member {
     }
 
     fn services(&self) -> Boxed<'_, Vec<String>> {
-        Box::pin(async { self.look(|catalog| catalog.services().keys().map(ToString::to_string).collect()) })
+        Box::pin(async {
+            self.inspect(|catalog| catalog.services().keys().map(ToString::to_string).collect())
+        })
     }
 
     fn is_agent(&self) -> bool {

@@ -1,4 +1,4 @@
-//! A store in memory, for tests: it can be cut off, silenced, and made to forget.
+//! An in-memory store for tests, with fault injection: partitions, hangs and data loss.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,9 +14,9 @@ use crate::discovery::instance::Instance;
 /// How long a read waits for a change.
 const WAIT: Duration = Duration::from_secs(55);
 
-/// A store in memory. Clones are the same store, as if several programs spoke to it.
+/// A store in memory. Clones are the same store, as if several programs connected to it.
 ///
-/// It goes by tokio's clock, so that a test with a paused one has hours in no time.
+/// It uses tokio's clock, so a test with a paused clock simulates hours at once.
 ///
 /// ```
 /// use std::time::Duration;
@@ -27,11 +27,11 @@ const WAIT: Duration = Duration::from_secs(55);
 /// let store = Memory::new();
 /// let web = Discovery::with_store(store.clone()).register(Registration::new("web", 80).host("web-1"))?;
 /// let mut seen = Discovery::with_store(store.clone()).watch("web");
-/// seen.present(1, Duration::from_secs(10)).await?;
+/// seen.wait_for_instances(1, Duration::from_secs(10)).await?;
 /// store.forget();
 /// // It is registered again within five seconds, and others know soon after.
 /// tokio::time::sleep(Duration::from_secs(6)).await;
-/// assert_eq!(seen.view().online().len(), 1);
+/// assert_eq!(seen.view().available().len(), 1);
 /// # drop(web);
 /// # Ok(())
 /// # }
@@ -46,11 +46,11 @@ pub struct Memory {
 #[derive(Debug, Default)]
 struct State {
     version: u64,
-    /// How often it was started again, which ends what was under way.
+    /// Number of restarts. A restart fails the reads in flight.
     restarts: u64,
     /// By service and ID.
     records: BTreeMap<(String, String), Record>,
-    /// Seats of all elections, by their tokens.
+    /// Candidates of all elections, by their tokens.
     seats: BTreeMap<u64, Seat>,
     link: LinkState,
     delay: Duration,
@@ -97,12 +97,12 @@ impl Memory {
         Memory::default()
     }
 
-    /// Nobody reaches it: requests fail, those under way too, until [`heal`](Self::heal).
+    /// Makes the store unreachable until [`heal`](Self::heal): requests fail, including those in flight.
     pub fn cut(&self) {
         self.set(|state| state.link = LinkState::Cut);
     }
 
-    /// It does not answer any more, and nobody is told, until [`heal`](Self::heal).
+    /// Makes requests hang, without an error, until [`heal`](Self::heal).
     pub fn hang(&self) {
         self.set(|state| state.link = LinkState::Silent);
     }
@@ -113,22 +113,22 @@ impl Memory {
         self.hang()
     }
 
-    /// It refuses everything with these words, until [`heal`](Self::heal).
+    /// Refuses all requests with this reason, until [`heal`](Self::heal).
     pub fn refuse(&self, words: &str) {
         self.set(|state| state.link = LinkState::Closed(words.to_owned()));
     }
 
-    /// Answers come this much later from now on.
+    /// Delays all further responses.
     pub fn slow(&self, delay: Duration) {
         self.set(|state| state.delay = delay);
     }
 
-    /// It answers again.
+    /// Makes the store answer again.
     pub fn heal(&self) {
         self.set(|state| state.link = LinkState::Up);
     }
 
-    /// All leases and seats end, as if their time were over.
+    /// Expires the leases of all instances and candidates.
     pub fn expire(&self) {
         self.set(|state| {
             state.version += 1;
@@ -137,7 +137,7 @@ impl Memory {
         });
     }
 
-    /// It is started again, empty. Its versions begin anew; elections are not to be believed after this.
+    /// Restarts the store empty. Versions start over, so elections are not safe afterwards.
     pub fn forget(&self) {
         self.set(|state| {
             let (link, delay, restarts) = (state.link.clone(), state.delay, state.restarts + 1);
@@ -154,8 +154,8 @@ impl Memory {
         self.changed.send_replace(());
     }
 
-    /// Does something at the store, over the link there is.
-    async fn ask<T>(&self, act: impl FnOnce(&mut State) -> Result<T, Error>) -> Result<T, Error> {
+    /// Runs a request over the simulated link.
+    async fn request<T>(&self, act: impl FnOnce(&mut State) -> Result<T, Error>) -> Result<T, Error> {
         self.reach().await?;
         let delay = self.lock().delay;
         sleep(delay / 2).await;
@@ -188,22 +188,22 @@ impl Memory {
         }
     }
 
-    /// Waits until `look` finds another state than `after`.
+    /// Waits until `inspect` returns another version than `after`.
     async fn follow<T: Send>(
         &self,
         after: Option<Version>,
-        look: impl Fn(&State) -> (T, Version),
+        inspect: impl Fn(&State) -> (T, Version),
     ) -> Result<(T, Version), Error> {
         let end = Instant::now() + WAIT;
         let mut changed = self.changed.subscribe();
         let restarts = self.lock().restarts;
         loop {
             changed.mark_unchanged();
-            let found = self.ask(|state| {
+            let found = self.request(|state| {
                 if state.restarts != restarts {
                     return Err(Error::unreachable("memory://", "the connection was cut"));
                 }
-                Ok((look(state), state.next_end()))
+                Ok((inspect(state), state.next_end()))
             });
             let ((value, version), next) = found.await?;
             if after != Some(version) || Instant::now() >= end {
@@ -253,7 +253,7 @@ impl State {
 
 impl Store for Memory {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
-        Box::pin(self.ask(move |state| {
+        Box::pin(self.request(move |state| {
             state.version += 1;
             let (version, until) = (state.version, Instant::now() + ttl);
             let key = (instance.service.clone(), instance.id.clone());
@@ -267,7 +267,7 @@ impl Store for Memory {
     }
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(self.ask(|state| {
+        Box::pin(self.request(|state| {
             let (_, record) = state.on(lease)?;
             record.until = Instant::now() + record.ttl;
             Ok(())
@@ -275,7 +275,7 @@ impl Store for Memory {
     }
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(self.ask(|state| {
+        Box::pin(self.request(|state| {
             if let Ok((key, _)) = state.on(lease) {
                 state.records.remove(&key);
                 state.version += 1;
@@ -292,7 +292,7 @@ impl Store for Memory {
     }
 
     fn services(&self) -> Boxed<'_, Vec<String>> {
-        Box::pin(self.ask(|state| {
+        Box::pin(self.request(|state| {
             let mut names: Vec<String> = state.records.keys().map(|(name, _)| name.clone()).collect();
             names.dedup();
             Ok(names)
@@ -306,7 +306,7 @@ impl Store for Memory {
 
 impl Elections for Memory {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
-        Box::pin(self.ask(move |state| {
+        Box::pin(self.request(move |state| {
             state.version += 1;
             let (election, proposal, until) = (election.to_owned(), proposal.to_vec(), Instant::now() + ttl);
             state.seats.insert(state.version, Seat { election, proposal, ttl, until });
@@ -318,13 +318,13 @@ impl Elections for Memory {
         Box::pin(async move {
             let mut after = None;
             loop {
-                let look = |state: &State| {
+                let inspect = |state: &State| {
                     let token = seat.as_str().parse().ok();
                     let own = token.and_then(|token| state.seats.get(&token));
                     let first = own.and_then(|own| state.first(&own.election));
                     (own.is_some().then(|| first.map(|(first, _)| first) == token), Version(state.version))
                 };
-                match self.follow(after, look).await? {
+                match self.follow(after, inspect).await? {
                     (None, _) => return Err(Error::Gone),
                     (Some(true), _) => return seat.as_str().parse().map_err(|_| Error::Gone),
                     (Some(false), version) => after = Some(version),
@@ -334,7 +334,7 @@ impl Elections for Memory {
     }
 
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(self.ask(|state| {
+        Box::pin(self.request(|state| {
             let (_, seat) = state.seat(seat)?;
             seat.until = Instant::now() + seat.ttl;
             Ok(())
@@ -342,7 +342,7 @@ impl Elections for Memory {
     }
 
     fn resign<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(self.ask(|state| {
+        Box::pin(self.request(|state| {
             let (token, _) = state.seat(seat)?;
             state.seats.remove(&token);
             state.version += 1;

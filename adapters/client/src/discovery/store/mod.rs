@@ -1,7 +1,7 @@
-//! Where registrations and seats are kept.
+//! Storage back ends for registrations and elections.
 //!
-//! A store is mechanical: it does one thing, and says how that went. It has no timers, tries nothing again, and compares
-//! nothing; all that is done above it, once, so that stores behave alike.
+//! A store performs one operation and returns its result. Timers, retries and comparisons are implemented once, above it,
+//! so that all stores behave alike.
 
 pub(super) mod agent;
 pub(super) mod etcd;
@@ -24,7 +24,7 @@ use super::instance::Instance;
 /// What a store's method returns: a future of its result.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// What a store needs to find a record or a seat again: text of its own.
+/// An opaque text by which a store finds a registration or a candidacy again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lease(Arc<str>);
 
@@ -41,54 +41,54 @@ impl Lease {
     }
 }
 
-/// A state of a store. Later ones are greater, unless the store has lost its memory.
+/// The version of a store's state. It only grows, unless the store loses its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u64);
 
-/// Keeps registrations.
+/// Stores registrations.
 ///
-/// Methods may be called side by side. Their futures may be dropped at any time, as they are when an answer takes too
+/// Methods may be called concurrently. Their futures may be dropped at any time, as they are when an answer takes too
 /// long: then the next call should try another address, if there are several.
 ///
-/// An [`Error::Unreachable`] is tried again soon, an [`Error::Refused`] is told to the program.
+/// An [`Error::Unreachable`] is retried soon, an [`Error::Refused`] is reported to the program.
 pub trait Store: Send + Sync + 'static {
-    /// Writes an instance on a new lease, in the place of an earlier one with its ID. The store forgets it `ttl` after the
-    /// last [`keep`](Self::keep).
+    /// Registers an instance on a new lease, replacing an earlier one with its ID. It expires `ttl` after the last
+    /// [`keep`](Self::keep).
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease>;
 
     /// Renews a lease.
     ///
-    /// [`Error::Gone`]: the lease or what was written on it is not there any more, whoever has ended it.
+    /// [`Error::Gone`]: the lease or its record no longer exists, for any reason.
     /// [`Error::Replaced`]: another program has put an instance with the same ID since, and keeps it.
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Takes away what was written on a lease, and nothing that has replaced it. That it is not there any more is no error.
+    /// Deregisters the instance of a lease, but not one that replaced it. A missing instance is no error.
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()>;
 
-    /// All instances of a service, in any order; none is no error. With `after` it waits for another state than that one,
-    /// a minute at most, and may return the same one.
+    /// All instances of a service, in any order; none is no error. With `after` it waits for a different version, a
+    /// minute at most, and may return the same one.
     ///
-    /// A state that is smaller than `after` is another one: the store has lost its memory.
+    /// A version smaller than `after` counts as different: the store has lost its data.
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)>;
 
     /// The names of all services, sorted.
     fn services(&self) -> Boxed<'_, Vec<String>>;
 
-    /// What elections are held with. `None`: this store has none.
+    /// The store's leader elections. `None`: it does not support them.
     fn ballots(&self) -> Option<&dyn Elections> {
         None
     }
 
-    /// Whether this store could keep an instance, as far as can be said without asking it.
+    /// Checks, without a request, that the store can hold an instance.
     ///
     /// # Errors
-    /// [`Error::Invalid`] with the part that it would not take.
+    /// [`Error::Invalid`] with the part that it would reject.
     fn check(&self, _instance: &Instance) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Whether it is the agent of a node: it knows where its instances are if they have no host, and asks them at their
-    /// [`health_url`](Instance::health_url) rather than wait for signs of life.
+    /// Whether the store is a node's agent: it fills in missing hosts, and probes [`health_url`](Instance::health_url)
+    /// instead of expecting heartbeats.
     fn is_agent(&self) -> bool {
         false
     }
@@ -98,7 +98,7 @@ pub trait Store: Send + Sync + 'static {
         None
     }
 
-    /// All instances of the agent that the store speaks to. `None`: it speaks to no agent.
+    /// All instances registered at the agent. `None`: the store is not an agent.
     fn local(&self) -> Option<Boxed<'_, Vec<Instance>>> {
         None
     }
@@ -109,40 +109,40 @@ pub trait Store: Send + Sync + 'static {
     }
 }
 
-/// Who leads, and what for.
+/// The leader of an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// What it stood with.
+    /// The value that it proposed.
     pub proposal: Vec<u8>,
-    /// Grows with every leader.
+    /// The fencing token. It grows with every leader.
     pub token: u64,
 }
 
-/// Keeps the seats of elections: candidates in a row, of which the first one leads.
+/// Leader elections: each is a queue of candidates, and the first one leads.
 pub trait Elections: Send + Sync {
-    /// Takes a seat behind all others. The store frees it `ttl` after the last [`hold`](Self::hold), and never earlier.
+    /// Joins an election at the end of the queue. The lease expires `ttl` after the last [`hold`](Self::hold), never
+    /// earlier.
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease>;
 
-    /// Waits until a seat is the first one, for as long as that takes: the token, greater than all before it.
+    /// Waits, without a time-out, until the candidate leads. Returns a fencing token greater than all earlier ones.
     ///
-    /// [`Error::Gone`]: the seat is not there any more.
+    /// [`Error::Gone`]: the lease no longer exists.
     fn turn<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, u64>;
 
-    /// Renews a seat. It counts only if a quorum of the store has the seat: a member that is cut off must not say so.
+    /// Renews a candidacy. It must succeed only if a quorum has the lease, never at a partitioned member.
     ///
-    /// [`Error::Gone`]: the seat is not there any more.
+    /// [`Error::Gone`]: the lease no longer exists.
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Gives a seat up, so that the next one leads at once.
+    /// Withdraws a candidate, so that the next one leads at once.
     fn resign<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// For how long after a renewal nobody else can have a seat, whatever becomes of it; `ttl`, unless the store may end a
-    /// seat earlier.
+    /// How long after a renewal no other candidate can lead: `ttl`, unless the store may end a lease earlier.
     fn safe_time(&self, ttl: Duration) -> Duration {
         ttl
     }
 
-    /// Who sits in front. With `after` it waits for another state, as [`Store::read`] does.
+    /// The current leader. With `after` it waits for another state, as [`Store::read`] does.
     fn leader<'a>(
         &'a self,
         election: &'a str,
@@ -153,7 +153,7 @@ pub trait Elections: Send + Sync {
 #[doc(hidden)]
 pub use self::Elections as Ballots;
 
-/// In place of a store that there is not: it says why.
+/// A placeholder store that fails every request with this error.
 pub(super) struct Missing(pub(super) Error);
 
 impl Missing {

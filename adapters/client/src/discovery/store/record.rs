@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::discovery::instance::{Instance, Weights};
 
-/// What others write may lack what is empty, or have `null` there.
+/// Other writers may omit empty fields, or write `null`.
 #[derive(Deserialize)]
 struct Record {
     address: String,

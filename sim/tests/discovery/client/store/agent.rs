@@ -33,7 +33,7 @@ impl Agent {
     }
 
     async fn put(&self, path: &str, body: String) -> Result<Answer, Error> {
-        self.hosts.ask(Method::PUT, path, body).await
+        self.hosts.request(Method::PUT, path, body).await
     }
 
     /// All is in one data centre.

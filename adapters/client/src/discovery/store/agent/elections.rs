@@ -1,8 +1,9 @@
-//! Elections by the lock that `consul lock` takes, so that its holders and our leaders take turns.
+//! Elections on the lock of `consul lock`, so that its holders and our leaders exclude each other.
 //!
-//! A seat is a session, and the one that holds the key leads. Our agents keep such a session as a lease: it ends one TTL
-//! after its last renewal, and by nothing else. Consul may end it at any moment, as when its node leaves the cluster, and
-//! then after two TTLs at the latest; there the lock-delay keeps the next leader out until the old one has stopped.
+//! Each candidate has a session, and the one that holds the key leads. Tidings agents treat such a session as a lease: it
+//! ends one TTL after its last renewal, and by nothing else. Consul may invalidate it at any moment, as when its node
+//! leaves the cluster, and then after two TTLs at the latest; there the lock-delay keeps the next leader out until the
+//! old one has stopped.
 
 use std::time::Duration;
 
@@ -18,29 +19,28 @@ use super::records::written;
 use super::{Agent, locked, plain, semaphore};
 use crate::discovery::error::Error;
 
-/// What tells the key of a lock with one holder from others.
+/// Consul's flags for the key of a lock with one holder.
 const FLAGS: u64 = 3_304_740_253_564_472_344;
-/// The least TTL of a session.
+/// The minimum TTL of a session.
 const TTL_MIN: Duration = Duration::from_secs(10);
-/// The longest lock-delay, and so the longest time for which Consul keeps a seat free for a leader that has to stop.
+/// The longest lock-delay, and so the longest time that Consul gives a leader to stop.
 const LOCK_DELAY_MAX: Duration = Duration::from_secs(60);
-/// The longest TTL that is taken.
 const TTL_MAX: Duration = Duration::from_secs(90);
 /// Bytes of a proposal: with the key it has to fit a value.
 const PROPOSAL_MAX: usize = 500 << 10;
-/// Before a key is tried again that is free, but for its lock-delay. No change tells the end of that.
+/// Pause before a key in lock-delay is retried. A blocking query does not report the end of the delay.
 pub(super) const RETRY: Duration = Duration::from_millis(500);
 
-/// What `tidings lock` wants beyond an election.
+/// The additional settings of `tidings lock`.
 #[derive(Clone, Debug)]
 pub(crate) struct Lock {
     /// How many may hold it at a time.
     pub(crate) holders: usize,
-    /// Name of the session, for people.
+    /// Display name of the session.
     pub(crate) session: String,
 }
 
-/// What a candidate stands with.
+/// The session, proposal and key of a candidate.
 pub(super) struct Seat {
     pub(super) session: String,
     proposal: Vec<u8>,
@@ -60,7 +60,7 @@ impl Seat {
     }
 }
 
-/// What stands at a key.
+/// A key-value entry.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Entry {
@@ -70,7 +70,7 @@ pub(super) struct Entry {
     pub(super) value: Option<String>,
     session: Option<String>,
     create_index: u64,
-    /// Grows with each change of any key, where the key's own count begins at 1 again once it was deleted.
+    /// Grows with each change of any key, whereas the key's own counter restarts at 1 after a deletion.
     pub(super) modify_index: u64,
 }
 
@@ -79,8 +79,8 @@ impl Entry {
         self.session.as_deref().filter(|session| !session.is_empty())
     }
 
-    /// Whether the key can be that of a lock with one holder. Writing to such a key takes the mark from it, but a key that
-    /// was written once only has never been locked.
+    /// Whether the key can be that of a lock with one holder. Writing to such a key clears its flags, but a key that was
+    /// written once only has never been locked.
     pub(super) fn is_lock(&self) -> bool {
         self.flags == FLAGS || self.holder().is_some() || self.create_index != self.modify_index
     }
@@ -109,7 +109,7 @@ impl Agent {
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/")
     }
 
-    /// What stands at a key or, with `below`, at all that begin so, as a quorum has it.
+    /// A consistent read of a key or, with `below`, of all keys with this prefix.
     pub(super) async fn entries(
         &self,
         key: &str,
@@ -126,7 +126,7 @@ impl Agent {
         Ok((self.hosts.json(answer)?, version))
     }
 
-    async fn look(&self, key: &str, after: Option<Version>) -> Result<(Option<Entry>, Version), Error> {
+    async fn read_entry(&self, key: &str, after: Option<Version>) -> Result<(Option<Entry>, Version), Error> {
         let (mut entries, version) = self.entries(key, false, after).await?;
         Ok((entries.pop(), version))
     }
@@ -145,7 +145,7 @@ impl Agent {
             Condition::Index(index) => format!("cas={index}"),
         };
         let path = format!("{}?flags={flags}&{condition}", path(key));
-        let answer = self.hosts.ask(http::Method::PUT, &self.there(path), value.to_vec()).await?;
+        let answer = self.hosts.request(http::Method::PUT, &self.there(path), value.to_vec()).await?;
         let is_error = answer.status == StatusCode::INTERNAL_SERVER_ERROR;
         if is_error && self.hosts.words(&answer).contains("invalid session") {
             return Err(Error::Gone);
@@ -157,7 +157,7 @@ impl Agent {
     pub(super) async fn delete(&self, key: &str, index: Option<u64>) -> Result<bool, Error> {
         let condition = index.map(|index| format!("?cas={index}")).unwrap_or_default();
         let path = self.there(format!("{}{condition}", path(key)));
-        let answer = self.hosts.ask(http::Method::DELETE, &path, "").await?;
+        let answer = self.hosts.request(http::Method::DELETE, &path, "").await?;
         self.hosts.json(answer)
     }
 
@@ -176,7 +176,7 @@ impl Agent {
             )));
         }
         let key = self.key(election);
-        if let Some(entry) = self.look(&key, None).await?.0
+        if let Some(entry) = self.read_entry(&key, None).await?.0
             && self.lock.holders == 1
             && !entry.is_lock()
         {
@@ -203,7 +203,7 @@ impl Agent {
     async fn wait(&self, seat: &Seat) -> Result<u64, Error> {
         let mut after = None;
         loop {
-            let (entry, version) = self.look(&seat.key, after).await?;
+            let (entry, version) = self.read_entry(&seat.key, after).await?;
             after = match entry.as_ref().and_then(|entry| Some((entry.holder()?, entry.modify_index))) {
                 Some((holder, token)) if holder == seat.session => return Ok(token),
                 Some(_) => Some(version),
@@ -235,9 +235,11 @@ impl Agent {
         }
         // A session may be alive whose key was freed or deleted by hand.
         let is_ours = match self.lock.holders {
-            1 => {
-                self.look(&seat.key, None).await?.0.is_some_and(|entry| entry.holder() == Some(&seat.session))
-            }
+            1 => self
+                .read_entry(&seat.key, None)
+                .await?
+                .0
+                .is_some_and(|entry| entry.holder() == Some(&seat.session)),
             _ => self.is_listed(seat).await?,
         };
         if is_ours { Ok(()) } else { Err(Error::Gone) }
@@ -251,7 +253,7 @@ impl Agent {
             && self.is_for_locks()
         {
             // Locks may have any number of names: their keys are not left behind.
-            if let (Some(entry), _) = self.look(&seat.key, None).await?
+            if let (Some(entry), _) = self.read_entry(&seat.key, None).await?
                 && entry.holder().is_none()
             {
                 self.delete(&seat.key, Some(entry.modify_index)).await?;
@@ -288,7 +290,7 @@ impl Elections for Agent {
             let seat = Seat::parse(seat)?;
             let token = match self.lock.holders {
                 1 => self.wait(&seat).await?,
-                limit => self.wait_for_place(&seat, limit).await?,
+                limit => self.wait_for_slot(&seat, limit).await?,
             };
             locked(&self.leading).insert(seat.session);
             Ok(token)
@@ -320,7 +322,7 @@ impl Elections for Agent {
         after: Option<Version>,
     ) -> Boxed<'a, (Option<Leader>, Version)> {
         Box::pin(async move {
-            let (entry, version) = self.look(&self.key(election), after).await?;
+            let (entry, version) = self.read_entry(&self.key(election), after).await?;
             let leader = entry.filter(|entry| entry.holder().is_some()).map(|entry| {
                 let proposal = STANDARD.decode(entry.value.unwrap_or_default()).unwrap_or_default();
                 Leader { proposal, token: entry.modify_index }
@@ -330,7 +332,7 @@ impl Elections for Agent {
     }
 }
 
-/// Where a key is served. Its slashes part it, as they do there.
+/// The HTTP path of a key. Its slashes are not escaped.
 fn path(key: &str) -> String {
     let parts: Vec<String> = key.split('/').map(plain).collect();
     format!("/v1/kv/{}", parts.join("/"))

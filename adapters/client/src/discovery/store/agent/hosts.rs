@@ -1,4 +1,4 @@
-//! Agents that stand for each other: one is asked until it does not answer, then the next one.
+//! Failover between agents: requests go to one until it fails, then to the next.
 
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
@@ -21,45 +21,45 @@ use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::socket_path;
 
-/// Where agents serve HTTP if no port is given.
+/// The default HTTP port.
 const PORT: u16 = 8500;
-/// How many there may be: a version says in four bits which one gave it.
+/// A version has four bits for the agent that issued it.
 const HOSTS_MAX: usize = 16;
 /// Bytes of an answer: a thousand instances take one million.
 const ANSWER_MAX: usize = 64 << 20;
-/// Bytes that are told of a refusal.
-const WORDS_MAX: usize = 300;
-/// How long an answer may take. Consul looks for a leader for 7 s and a sixteenth before it says that there is none, and our
-/// agents as long for the one with the store. Who needs an answer sooner, as for a lead, gives up earlier.
-const PATIENCE: Duration = Duration::from_secs(8);
-/// Before the next agent is asked as well.
+/// Maximum length of a quoted error text.
+const ERROR_TEXT_MAX: usize = 300;
+/// Consul waits for a leader for 7 s plus a sixteenth before it reports an error, and Tidings agents wait as long for the
+/// agent with the store. Callers with a tighter deadline, such as a leader, cancel earlier.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// Delay before the request also goes to the next agent.
 const HEAD_START: Duration = Duration::from_secs(2);
 /// How long an agent waits for a change. It adds a sixteenth at most.
 const WAIT: Duration = Duration::from_secs(55);
-const WAIT_PATIENCE: Duration = Duration::from_secs(64);
-/// How the answer begins of an agent that finds no leader, or not the agent with the store.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(64);
+/// Start of the response of an agent that finds no leader, or no agent with the store.
 const NO_LEADER: &[u8] = b"No cluster leader";
-/// Who gives up sooner has lost interest, and does not mean that there is no answer.
-const SOON: Duration = Duration::from_millis(400);
+/// A request that is cancelled sooner causes no failover.
+const FAILOVER_AFTER: Duration = Duration::from_millis(400);
 
-/// One or more agents, and what is shown to them.
+/// One or more agents, and the token for them.
 pub(super) struct AgentPool {
     scheme: String,
     clients: Vec<Client>,
-    /// The one to ask.
-    turn: AtomicUsize,
-    /// Never to be seen in an error, whatever an agent says.
+    /// Index of the agent in use.
+    current: AtomicUsize,
+    /// Redacted from errors, even if an agent echoes it.
     token: Option<String>,
 }
 
-/// An answer, and who gave it.
+/// A response, and the agent that sent it.
 pub(super) struct Answer {
     pub(super) status: StatusCode,
     pub(super) body: Bytes,
-    /// The state that it tells; zero: it does not say.
+    /// From `X-Consul-Index`, which counts as 0 if it is missing.
     pub(super) version: Version,
     from: usize,
-    /// The data centre that was asked for, if it was named.
+    /// The data centre named in the request, if any.
     datacenter: Option<String>,
 }
 
@@ -93,44 +93,50 @@ impl AgentPool {
             })
         };
         let clients = address.hosts.iter().map(client).collect::<Result<_, Error>>()?;
-        Ok(AgentPool { scheme, clients, turn: AtomicUsize::new(0), token })
+        Ok(AgentPool { scheme, clients, current: AtomicUsize::new(0), token })
     }
 
-    /// `host:port` of the one that is asked now.
+    /// `host:port` of the agent in use.
     pub(super) fn addr(&self) -> &str {
-        self.clients[self.turn()].addr()
+        self.clients[self.current()].addr()
     }
 
-    fn turn(&self) -> usize {
-        self.turn.load(Ordering::Relaxed) % self.clients.len()
+    fn current(&self) -> usize {
+        self.current.load(Ordering::Relaxed) % self.clients.len()
     }
 
-    /// Asks for something that is answered at once. `path`: with its query.
-    pub(super) async fn ask(
+    /// Sends a non-blocking request. `path` includes the query.
+    pub(super) async fn request(
         &self,
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
     ) -> Result<Answer, Error> {
-        let (first, body, end) = (self.turn(), body.into(), Instant::now() + PATIENCE);
+        let (first, body, end) = (self.current(), body.into(), Instant::now() + REQUEST_TIMEOUT);
         let mut others = (0..self.clients.len()).map(|step| (first + step) % self.clients.len()).peekable();
-        let (mut asked, mut reasons) = (Vec::new(), Vec::new());
+        let (mut in_flight, mut reasons) = (Vec::new(), Vec::new());
         loop {
             let next = others.next();
             if let Some(at) = next {
-                let patience = end.saturating_duration_since(Instant::now());
-                asked.push(Box::pin(self.ask_one(at, method.clone(), path, body.clone(), patience)));
+                let time_limit = end.saturating_duration_since(Instant::now());
+                in_flight.push(Box::pin(self.request_one(
+                    at,
+                    method.clone(),
+                    path,
+                    body.clone(),
+                    time_limit,
+                )));
             }
             let is_last = others.peek().is_none();
             let is_slow = async { if is_last { pending().await } else { sleep(HEAD_START).await } };
             tokio::select! {
-                answer = any(&mut asked) => match answer {
+                answer = any(&mut in_flight) => match answer {
                     Ok(answer) => return Ok(answer),
                     Err(reason) => reasons.push(reason),
                 },
-                () = is_slow => next.into_iter().for_each(|at| self.turn_from(at)),
+                () = is_slow => next.into_iter().for_each(|at| self.fail_over(at)),
             }
-            if is_last && asked.is_empty() {
+            if is_last && in_flight.is_empty() {
                 return Err(Error::unreachable(self.url(first), reasons.join("; ")));
             }
         }
@@ -138,47 +144,47 @@ impl AgentPool {
 
     /// Reads; with `after`, waits for another state.
     pub(super) async fn read(&self, path: &str, after: Option<Version>) -> Result<Answer, Error> {
-        let at = self.turn();
-        // Each agent counts on its own.
+        let at = self.current();
+        // Each agent has its own indexes.
         let Some(after) = after.filter(|after| after.0 % HOSTS_MAX as u64 == at as u64) else {
-            return self.ask(Method::GET, path, "").await;
+            return self.request(Method::GET, path, "").await;
         };
         let index = after.0 / HOSTS_MAX as u64;
         if index == 0 {
-            // Something between us and the agent drops the index: there is no waiting for a change.
+            // A proxy drops the index, so blocking queries do not work: poll.
             sleep(Duration::from_secs(1)).await;
         }
         let joint = if path.contains('?') { '&' } else { '?' };
         let path = format!("{path}{joint}index={index}&wait={}s", WAIT.as_secs());
-        let answer = self.ask_one(at, Method::GET, &path, Bytes::new(), WAIT_PATIENCE).await;
+        let answer = self.request_one(at, Method::GET, &path, Bytes::new(), WAIT_TIMEOUT).await;
         answer.map_err(|reason| Error::unreachable(self.url(at), reason))
     }
 
-    async fn ask_one(
+    async fn request_one(
         &self,
         at: usize,
         method: Method,
         path: &str,
         body: Bytes,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Answer, String> {
-        let is_short = patience <= PATIENCE;
-        let mut awaited = FailoverGuard { hosts: self, at, since: is_short.then(Instant::now) };
+        let is_short = time_limit <= REQUEST_TIMEOUT;
+        let mut guard = FailoverGuard { hosts: self, at, since: is_short.then(Instant::now) };
         let datacenter = path.split(['?', '&']).find_map(|part| part.strip_prefix("dc="));
         let datacenter = datacenter.map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
-        let reply = self.clients[at].ask(method, path, body, patience).await;
-        awaited.since = None;
+        let reply = self.clients[at].ask(method, path, body, time_limit).await;
+        guard.since = None;
         match reply {
-            // A gateway's, which has not reached the agent either.
+            // From a gateway that could not reach the agent.
             Ok(Reply { status, .. }) if matches!(status.as_u16(), 502..=504) => {
-                self.turn_from(at);
+                self.fail_over(at);
                 Err(format!("{} answers {status}", self.clients[at].addr()))
             }
-            // Nothing was done. Another one may be on the side of the leader.
+            // Nothing was done. Another agent may be in the leader's partition.
             Ok(Reply { status: StatusCode::INTERNAL_SERVER_ERROR, body, .. })
                 if body.starts_with(NO_LEADER) =>
             {
-                self.turn_from(at);
+                self.fail_over(at);
                 Err(format!("{} answers \"{}\"", self.clients[at].addr(), String::from_utf8_lossy(&body)))
             }
             Ok(Reply { status, headers, body }) => {
@@ -187,17 +193,17 @@ impl AgentPool {
                 Ok(Answer { status, body, version, from: at, datacenter })
             }
             Err(reason) => {
-                self.turn_from(at);
+                self.fail_over(at);
                 let addr = self.clients[at].addr();
                 Err(reason.replace(&format!("use https://{addr}"), "add tls=true to the URL"))
             }
         }
     }
 
-    /// The next one is to be asked, unless somebody else has found that out already.
-    fn turn_from(&self, at: usize) {
+    /// Fails over to the next agent, unless another request has already done so.
+    fn fail_over(&self, at: usize) {
         let next = (at + 1) % self.clients.len();
-        let _ = self.turn.compare_exchange(at, next, Ordering::Relaxed, Ordering::Relaxed);
+        let _ = self.current.compare_exchange(at, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     fn url(&self, at: usize) -> String {
@@ -205,7 +211,7 @@ impl AgentPool {
         if socket_path(addr).is_some() { addr.to_owned() } else { format!("{}://{addr}", self.scheme) }
     }
 
-    /// Who gave an answer, for errors.
+    /// The URL of the responding agent, for errors.
     pub(super) fn name(&self, answer: &Answer) -> String {
         self.url(answer.from)
     }
@@ -215,7 +221,7 @@ impl AgentPool {
         if answer.status.is_success() { Ok(answer) } else { Err(self.failure(&answer)) }
     }
 
-    /// What an answer holds, if it is a success.
+    /// Decodes the body of a successful response.
     pub(super) fn json<T: DeserializeOwned>(&self, answer: Answer) -> Result<T, Error> {
         let answer = self.success(answer)?;
         let wrong =
@@ -223,7 +229,7 @@ impl AgentPool {
         serde_json::from_slice(&answer.body).map_err(wrong)
     }
 
-    /// Why an answer is none.
+    /// The error for an unsuccessful response.
     pub(super) fn failure(&self, answer: &Answer) -> Error {
         let (store, status, words) = (self.name(answer), answer.status, self.words(answer));
         if let Some(name) = answer.datacenter.as_ref().filter(|_| words.contains("No path to datacenter")) {
@@ -239,31 +245,31 @@ impl AgentPool {
             408 | 429 | 500.. => Error::unreachable(store, format!("{words} ({status})")),
             401 | 403 => {
                 let hint = if self.token.is_some() { "another token" } else { "a token, as ?token=..." };
-                Error::refused(store, format!("{words} ({status}); it may want {hint}"))
+                Error::refused(store, format!("{words} ({status}); it may require {hint}"))
             }
             _ => Error::refused(store, format!("{words} ({status})")),
         }
     }
 
-    /// The words of a refusal, in one line.
+    /// The error text of a response, in one line.
     pub(super) fn words(&self, answer: &Answer) -> String {
-        let end = answer.body.len().min(4 * WORDS_MAX);
+        let end = answer.body.len().min(4 * ERROR_TEXT_MAX);
         let mut words = String::from_utf8_lossy(&answer.body[..end]).into_owned();
         if let Some(token) = &self.token {
             words = words.replace(&**token, "...");
         }
         let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
-        let words: String = words.chars().filter(|c| !c.is_control()).take(WORDS_MAX).collect();
+        let words: String = words.chars().filter(|c| !c.is_control()).take(ERROR_TEXT_MAX).collect();
         if words.is_empty() { "no reason given".to_owned() } else { words }
     }
 }
 
-/// Waits for the first outcome of several requests, of which there is one at least, and takes it out.
-async fn any<T>(asked: &mut Vec<Pin<Box<impl Future<Output = T>>>>) -> T {
+/// Waits for the first of one or more requests, and removes it.
+async fn any<T>(in_flight: &mut Vec<Pin<Box<impl Future<Output = T>>>>) -> T {
     poll_fn(|cx| {
-        for at in 0..asked.len() {
-            if let Poll::Ready(outcome) = asked[at].as_mut().poll(cx) {
-                drop(asked.swap_remove(at));
+        for at in 0..in_flight.len() {
+            if let Poll::Ready(outcome) = in_flight[at].as_mut().poll(cx) {
+                drop(in_flight.swap_remove(at));
                 return Poll::Ready(outcome);
             }
         }
@@ -272,7 +278,7 @@ async fn any<T>(asked: &mut Vec<Pin<Box<impl Future<Output = T>>>>) -> T {
     .await
 }
 
-/// Turns to the next agent when an answer is not awaited to its end.
+/// Fails over to the next agent if a slow request is cancelled.
 struct FailoverGuard<'a> {
     hosts: &'a AgentPool,
     at: usize,
@@ -281,8 +287,8 @@ struct FailoverGuard<'a> {
 
 impl Drop for FailoverGuard<'_> {
     fn drop(&mut self) {
-        if self.since.is_some_and(|since| since.elapsed() >= SOON) {
-            self.hosts.turn_from(self.at);
+        if self.since.is_some_and(|since| since.elapsed() >= FAILOVER_AFTER) {
+            self.hosts.fail_over(self.at);
         }
     }
 }
@@ -292,7 +298,7 @@ fn with_port(host: &str) -> Result<String, Error> {
     if socket_path(host).is_some() {
         return Ok(host.to_owned());
     }
-    // What stands behind a colon may be the password of a user whose host is missing.
+    // The text after a colon may be the password of a user whose host is missing.
     let shown = host.split(':').next().unwrap_or_default();
     let wrong = || {
         Error::Invalid(format!("what begins with {shown:?} is no host with a port, such as 127.0.0.1:{PORT}"))

@@ -2,7 +2,7 @@
 
 mod elections;
 mod hosts;
-pub(crate) mod place;
+pub(crate) mod instance_key;
 mod records;
 mod semaphore;
 
@@ -18,7 +18,7 @@ use serde_json::json;
 
 pub(crate) use self::elections::Lock;
 use self::hosts::{AgentPool, Answer};
-use self::place::InstanceKey;
+use self::instance_key::InstanceKey;
 use self::records::{Check, Entry, Node, Service};
 use super::{Boxed, Elections, Lease, Store, Version};
 use crate::discovery::address::Address;
@@ -26,15 +26,15 @@ use crate::discovery::error::Error;
 use crate::discovery::host;
 use crate::discovery::instance::Instance;
 
-/// What stands in paths and queries as it is.
+/// Escapes all but the unreserved characters of URLs.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-/// Requests about instances at once. Agents close the connections of whoever has 200.
+/// Concurrent requests about instances. Agents limit a client to 200 connections.
 const LANES: usize = 64;
-/// Words by which an agent says that it could not ask its servers, where others say that it will not do it.
-const PASSING: [&str; 4] =
+/// Error texts that mark a failure as transient, not as a refusal.
+const TRANSIENT_ERRORS: [&str; 4] =
     ["cluster leader", "rpc error", "No known Consul servers", "not be written to disk"];
 
-/// An agent, and all that it knows.
+/// An agent as a store.
 ///
 /// Instances are registered at the agent itself. One without a host has that of the agent's node; if the agent is on
 /// another machine, it has the address of this one.
@@ -42,16 +42,14 @@ pub(crate) struct Agent {
     hosts: Arc<AgentPool>,
     /// Where services are looked up, and elections held; `None`: where the agent is.
     datacenter: Option<String>,
-    /// What stands before the keys of elections.
+    /// Prefix of election keys.
     prefix: String,
-    /// What elections are, if they are locks.
     lock: Lock,
-    /// What is asked about instances goes one after the other for each ID: who registers has to know that nobody else takes
-    /// it meanwhile.
+    /// Serialises requests per instance ID, so that no other registration takes an ID between check and write.
     lanes: [tokio::sync::Mutex<()>; LANES],
-    /// IDs of instances at the agent whose own ones were taken. They stay there, or they would be seen twice.
+    /// Prefixed IDs of instances whose own ID was taken. They stay prefixed, or the instance would appear twice.
     moved: Mutex<HashSet<String>>,
-    /// The sessions whose turn has come.
+    /// Sessions that hold their lock.
     leading: Mutex<HashSet<String>>,
 }
 
@@ -85,7 +83,7 @@ impl Agent {
         }
     }
 
-    /// The same for a lock below a prefix.
+    /// Configures the store for a lock under a prefix.
     pub(crate) fn locking(mut self, prefix: &str, lock: Lock) -> Agent {
         (self.prefix, self.lock) = (prefix.to_owned(), lock);
         self
@@ -97,14 +95,14 @@ impl Agent {
     }
 
     async fn get(&self, path: &str) -> Result<Answer, Error> {
-        self.hosts.ask(Method::GET, path, "").await
+        self.hosts.request(Method::GET, path, "").await
     }
 
     async fn put(&self, path: &str, body: String) -> Result<Answer, Error> {
-        self.hosts.ask(Method::PUT, path, body).await
+        self.hosts.request(Method::PUT, path, body).await
     }
 
-    /// A path, and its query if it has one, in the data centre of the URL.
+    /// Adds the data centre of the URL to the query of a path.
     fn there(&self, path: String) -> String {
         let joint = if path.contains('?') { '&' } else { '?' };
         match &self.datacenter {
@@ -125,7 +123,7 @@ impl Agent {
     async fn register(&self, instance: &Instance, ttl: Duration) -> Result<Lease, Error> {
         let mut host = instance.host.clone();
         if host.is_empty() {
-            // An agent on this machine knows better.
+            // A local agent fills in the address of its node.
             let own = host::towards(self.address(), false).await;
             host = own.filter(|own| !own.is_loopback()).map(|own| own.to_string()).unwrap_or_default();
         }
@@ -133,42 +131,42 @@ impl Agent {
         let holder = self.holder(&instance.id).await?;
         let is_taken = holder.as_ref().is_some_and(|holder| *holder != instance.service);
         let moved = InstanceKey::of(instance, true);
-        let place = if is_taken || locked(&self.moved).contains(&moved.id) {
+        let instance_key = if is_taken || locked(&self.moved).contains(&moved.id) {
             locked(&self.moved).insert(moved.id.clone());
             moved
         } else {
             InstanceKey::of(instance, false)
         };
-        let body = records::registration(instance, &host, &place, ttl);
+        let body = records::registration(instance, &host, &instance_key, ttl);
         let path = "/v1/agent/service/register?replace-existing-checks=true";
         let answer = self.put(path, body.to_string()).await?;
         if answer.status == StatusCode::INTERNAL_SERVER_ERROR {
             let words = self.hosts.words(&answer);
-            if !PASSING.iter().any(|passing| words.contains(passing)) {
+            if !TRANSIENT_ERRORS.iter().any(|passing| words.contains(passing)) {
                 return Err(Error::refused(self.hosts.name(&answer), words));
             }
         }
         self.hosts.success(answer)?;
-        // A check that was there already is as it was, whatever was registered.
-        match if holder.is_some() { self.renew(&place).await } else { Ok(()) } {
-            // That is for the next renewal to tell.
-            Ok(()) | Err(Error::Replaced) => Ok(Lease::new(place.lease())),
+        // Registration does not reset the status of an existing check.
+        match if holder.is_some() { self.renew(&instance_key).await } else { Ok(()) } {
+            // The next renewal reports a replacement.
+            Ok(()) | Err(Error::Replaced) => Ok(Lease::new(instance_key.lease())),
             Err(error) => Err(error),
         }
     }
 
-    async fn renew(&self, place: &InstanceKey) -> Result<(), Error> {
-        if self.report(place).await? {
+    async fn renew(&self, instance_key: &InstanceKey) -> Result<(), Error> {
+        if self.report(instance_key).await? {
             return Ok(());
         }
-        // Another service with this ID does not replace it: it gets a place beside that one.
-        let is_replaced = self.holder(&place.id).await?.as_ref() == Some(&place.service);
+        // Another service with this ID does not replace it: it registers again under a prefixed ID.
+        let is_replaced = self.holder(&instance_key.id).await?.as_ref() == Some(&instance_key.service);
         Err(if is_replaced { Error::Replaced } else { Error::Gone })
     }
 
-    /// Says that an instance is well. `false`: the agent does not have its check, which no other registration has.
-    async fn report(&self, place: &InstanceKey) -> Result<bool, Error> {
-        let path = format!("/v1/agent/check/update/{}", plain(&place.check()));
+    /// Sets the instance's check to passing. `false`: the agent lacks that check, which is unique to the registration.
+    async fn report(&self, instance_key: &InstanceKey) -> Result<bool, Error> {
+        let path = format!("/v1/agent/check/update/{}", plain(&instance_key.check()));
         let answer = self.put(&path, json!({ "Status": "passing" }).to_string()).await?;
         if answer.status == StatusCode::NOT_FOUND {
             return Ok(false);
@@ -178,22 +176,24 @@ impl Agent {
             if words.contains("Unknown check") {
                 return Ok(false);
             }
-            // That is right for a check by HTTP. Old versions of Consul say so of checks that they do not have, too.
+            // Expected for an HTTP check. Old versions of Consul also report this for unknown checks.
             if words.contains("does not have associated TTL") {
-                return Ok(place.is_asked && self.holder(&place.id).await?.as_ref() == Some(&place.service));
+                return Ok(instance_key.is_probed
+                    && self.holder(&instance_key.id).await?.as_ref() == Some(&instance_key.service));
             }
         }
         self.hosts.success(answer).map(|_| true)
     }
 
-    async fn withdraw(&self, place: &InstanceKey) -> Result<(), Error> {
-        locked(&self.moved).remove(&place.id);
-        if !self.report(place).await? {
+    async fn withdraw(&self, instance_key: &InstanceKey) -> Result<(), Error> {
+        locked(&self.moved).remove(&instance_key.id);
+        if !self.report(instance_key).await? {
             return Ok(());
         }
-        let answer =
-            self.put(&format!("/v1/agent/service/deregister/{}", plain(&place.id)), String::new()).await?;
-        // Somebody else was faster.
+        let answer = self
+            .put(&format!("/v1/agent/service/deregister/{}", plain(&instance_key.id)), String::new())
+            .await?;
+        // Not found: it is already deregistered.
         if answer.status == StatusCode::NOT_FOUND { Ok(()) } else { self.hosts.success(answer).map(drop) }
     }
 
@@ -205,7 +205,7 @@ impl Agent {
         }
         let services: BTreeMap<String, Service> = self.hosts.json(self.get("/v1/agent/services").await?)?;
         let checks: BTreeMap<String, Check> = self.hosts.json(self.get("/v1/agent/checks").await?)?;
-        // A token for services may not be good for this.
+        // A token for services may not permit this.
         let node = self.hosts.json(self.get("/v1/agent/self").await?).ok().map(|it: Itself| it.member);
         let of = |service: Service| {
             let concerns = |check: &&Check| check.service_id.is_empty() || check.service_id == service.id;
@@ -223,17 +223,17 @@ impl Store for Agent {
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let place = InstanceKey::parse(lease.as_str())?;
-            let _lane = self.lane(&place.id).await;
-            self.renew(&place).await
+            let instance_key = InstanceKey::parse(lease.as_str())?;
+            let _lane = self.lane(&instance_key.id).await;
+            self.renew(&instance_key).await
         })
     }
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let place = InstanceKey::parse(lease.as_str())?;
-            let _lane = self.lane(&place.id).await;
-            self.withdraw(&place).await
+            let instance_key = InstanceKey::parse(lease.as_str())?;
+            let _lane = self.lane(&instance_key.id).await;
+            self.withdraw(&instance_key).await
         })
     }
 
@@ -285,7 +285,7 @@ fn locked(set: &Mutex<HashSet<String>>) -> MutexGuard<'_, HashSet<String>> {
     set.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A text as a part of a path or a query.
+/// Percent-encodes a part of a path or query.
 fn plain(text: &str) -> String {
     utf8_percent_encode(text, PLAIN).to_string()
 }

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use crate::discovery::error::Error;
 use crate::discovery::instance::{Health, Instance, Weights};
 
-use super::place::{InstanceKey, own_id};
+use super::instance_key::{InstanceKey, own_id};
 
-/// An instance whose check fails is removed after this time, the least that Consul takes.
+/// An instance whose check fails is removed after this time, Consul's minimum.
 const CRITICAL_MAX: &str = "1m";
-/// What Consul takes of meta data.
+/// Consul's limits for metadata.
 const PAIRS_MAX: usize = 64;
 const KEY_MAX: usize = 128;
 const VALUE_MAX: usize = 512;
@@ -45,10 +45,15 @@ pub(super) fn check(instance: &Instance) -> Result<(), Error> {
     Ok(())
 }
 
-/// What registers an instance.
-pub(super) fn registration(instance: &Instance, host: &str, place: &InstanceKey, ttl: Duration) -> Value {
+/// The body of a registration request.
+pub(super) fn registration(
+    instance: &Instance,
+    host: &str,
+    instance_key: &InstanceKey,
+    ttl: Duration,
+) -> Value {
     let mut check = json!({
-        "CheckID": place.check(),
+        "CheckID": instance_key.check(),
         "Status": "passing",
         "DeregisterCriticalServiceAfter": CRITICAL_MAX,
     });
@@ -61,7 +66,7 @@ pub(super) fn registration(instance: &Instance, host: &str, place: &InstanceKey,
         None => check["TTL"] = json!(written(ttl)),
     }
     json!({
-        "ID": place.id,
+        "ID": instance_key.id,
         "Name": instance.service,
         "Address": host,
         "Port": instance.port,
@@ -72,7 +77,7 @@ pub(super) fn registration(instance: &Instance, host: &str, place: &InstanceKey,
     })
 }
 
-/// A time as agents read it.
+/// Formats a duration for the HTTP API.
 pub(super) fn written(time: Duration) -> String {
     if time.subsec_nanos() == 0 { format!("{}s", time.as_secs()) } else { format!("{}ms", time.as_millis()) }
 }
@@ -134,7 +139,6 @@ pub(super) fn worst<'a>(checks: impl IntoIterator<Item = &'a Check>) -> Health {
     checks.into_iter().map(status).max().unwrap_or(Health::Passing)
 }
 
-/// The instances of an answer.
 pub(super) fn instances(entries: Vec<Entry>) -> Vec<Instance> {
     let of = |entry: Entry| {
         let health = worst(entry.checks.iter().flatten());
@@ -142,7 +146,7 @@ pub(super) fn instances(entries: Vec<Entry>) -> Vec<Instance> {
         Instance { created: entry.registered_at.unwrap_or(instance.created), ..instance }
     };
     let mut found: Vec<Instance> = entries.into_iter().map(of).collect();
-    // Who has got its ID back stands there twice, until the agent removes what is not kept any more.
+    // An instance that got its ID back appears twice, until the agent removes the expired record.
     found.sort_by(|a, b| {
         (a.key(), a.health, Reverse(a.created)).cmp(&(b.key(), b.health, Reverse(b.created)))
     });
@@ -154,12 +158,12 @@ impl Service {
     /// The instance, on a node that is known or not.
     pub(super) fn on(self, node: Option<Node>, health: Health) -> Instance {
         let (mut attributes, mut tags) = (self.meta.unwrap_or_default(), self.tags.unwrap_or_default());
-        // Reception has written attributes so, before there was meta data.
+        // The library "reception" stored attributes this way before Consul had metadata.
         if attributes.is_empty()
             && let [tag] = &tags[..]
-            && let Ok(said) = serde_json::from_str(tag)
+            && let Ok(parsed) = serde_json::from_str(tag)
         {
-            (attributes, tags) = (said, Vec::new());
+            (attributes, tags) = (parsed, Vec::new());
         }
         let Node { node, address } = node.unwrap_or_default();
         let host = if self.address.is_empty() { address } else { self.address };

@@ -1,8 +1,8 @@
-//! Locks with several holders, as `consul lock -n` takes them: each contender has a key of its own, which goes with its
-//! session, and one more key lists the holders.
+//! Locks with several holders, as `consul lock -n` takes them: each contender has a key of its own, which is deleted with
+//! its session, and one more key lists the holders.
 //!
-//! The list does not say since when a session has ended, and the lock-delay is on the key that it held. So a contender
-//! removes another holder from the list only once it can lock that one's key itself.
+//! The list does not record when a session ended, and the lock-delay is on the key that it held. So a contender removes
+//! another holder from the list only once it can lock that one's key itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::Agent;
 use super::elections::{Condition, Entry, RETRY, Seat};
 use crate::discovery::error::Error;
 
-/// What tells such keys from others.
+/// Consul's flags for the keys of a semaphore.
 pub(super) const FLAGS: u64 = 16_210_313_421_097_356_768;
 
 /// The list of holders, as it is stored.
@@ -37,7 +37,7 @@ struct List {
 impl List {
     fn of(entry: &Entry) -> List {
         let value = STANDARD.decode(entry.value.as_deref().unwrap_or_default()).unwrap_or_default();
-        // What is no list has no holders.
+        // A malformed list has no holders.
         let Holders { limit, holders } = serde_json::from_slice(&value).unwrap_or_default();
         let holders = holders.unwrap_or_default().into_keys().collect();
         List { limit, holders, index: entry.modify_index }
@@ -45,7 +45,7 @@ impl List {
 }
 
 impl Seat {
-    /// Below which the keys of all contenders are.
+    /// The prefix of all contender keys.
     fn prefix(&self) -> &str {
         self.key.strip_suffix(".lock").unwrap_or(&self.key)
     }
@@ -55,7 +55,7 @@ impl Seat {
     }
 }
 
-/// Who is on the list beside the contender that reads it.
+/// The other holders on the list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Others {
     /// Some hold the lock.
@@ -65,11 +65,11 @@ struct Others {
 }
 
 impl Agent {
-    /// Waits until the seat is among the holders, and returns its fencing token.
+    /// Waits until the contender is among the holders, and returns its fencing token.
     ///
     /// The token is the index of a write to its own key after it was listed. That of the list will not do: a second holder
     /// may change the list before the first one reads it, and both would have the same token.
-    pub(super) async fn wait_for_place(&self, seat: &Seat, limit: usize) -> Result<u64, Error> {
+    pub(super) async fn wait_for_slot(&self, seat: &Seat, limit: usize) -> Result<u64, Error> {
         let own = seat.contender(&seat.session);
         self.write_own(seat, b"").await?;
         let mut after = None;
@@ -96,7 +96,7 @@ impl Agent {
             let others = self.remove_ended(seat, &entries, &mut list).await?;
             if list.holders.is_empty() || list.limit == limit && list.holders.len() < limit {
                 list.holders.insert(seat.session.clone());
-                // Whether it was written is seen at the next look.
+                // The next read shows whether the write succeeded.
                 self.write_list(seat, list, limit).await?;
                 after = None;
             } else if others.living && list.limit != limit {
@@ -119,12 +119,12 @@ impl Agent {
         if self.write(&key, FLAGS, acquire, value).await? { Ok(()) } else { Err(Error::Gone) }
     }
 
-    /// Whether the seat is among the holders.
+    /// Whether the contender is among the holders.
     pub(super) async fn is_listed(&self, seat: &Seat) -> Result<bool, Error> {
         Ok(self.list(seat).await?.holders.contains(&seat.session))
     }
 
-    /// Takes the seat off the list, which goes with its last holder, and then its own key.
+    /// Removes the contender from the list, deletes the list if it is empty, then deletes the contender's key.
     pub(super) async fn leave_list(&self, seat: &Seat) -> Result<(), Error> {
         loop {
             let mut list = self.list(seat).await?;
@@ -141,7 +141,7 @@ impl Agent {
         }
     }
 
-    /// Has the lock with one holder wait for those of a list. `true`: there are none, and the key is its own kind again.
+    /// Converts a semaphore's key into that of a plain lock. `true`: no holders were left, and it is converted.
     pub(super) async fn end_list(&self, seat: &Seat, entry: &Entry, flags: u64) -> Result<bool, Error> {
         let mut list = List::of(entry);
         let (entries, _) = self.entries(seat.prefix(), true, None).await?;
@@ -151,8 +151,7 @@ impl Agent {
         Ok(list.holders.is_empty() && self.write(&seat.key, flags, Condition::Index(list.index), b"").await?)
     }
 
-    /// Makes the key that of a list, which was that of a lock with one holder. If that one's session has ended, its
-    /// lock-delay is waited for.
+    /// Converts a plain lock's key into that of a semaphore, after the lock-delay of an invalidated holder.
     async fn begin_list(&self, seat: &Seat, entry: &Entry, limit: usize) -> Result<(), Error> {
         if entry.holder().is_some_and(|holder| holder != seat.session) {
             return Err(self.differs(1, limit));
@@ -168,7 +167,7 @@ impl Agent {
         self.write(&seat.key, FLAGS, Condition::Release(&seat.session), &empty).await.map(drop)
     }
 
-    /// Takes those off the list whose session has ended, as soon as their lock-delay is over.
+    /// Removes holders whose session and lock-delay have both ended.
     async fn remove_ended(&self, seat: &Seat, entries: &[Entry], list: &mut List) -> Result<Others, Error> {
         let living: BTreeSet<&str> = entries.iter().filter_map(Entry::holder).collect();
         let (living, ended): (Vec<_>, Vec<_>) =

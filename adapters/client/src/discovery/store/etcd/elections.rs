@@ -1,4 +1,4 @@
-//! Elections as `etcdctl elect` and etcd's own clients hold them: who has made its key first leads.
+//! Elections as `etcdctl elect` and etcd's own clients hold them: the candidate with the oldest key leads.
 
 use std::time::Duration;
 
@@ -11,8 +11,7 @@ use super::{Etcd, parts};
 use crate::discovery::error::Error;
 use crate::discovery::store::{Boxed, Elections, Leader, Lease, Version};
 
-/// The lease of a seat that nobody knows of yet. It ends with this: else a seat whose answer was lost would be in the way
-/// of all that come after it.
+/// Revokes a new lease on drop. Otherwise a candidacy whose response was lost would block all later ones.
 struct LeaseGuard<'a> {
     client: &'a Client,
     lease: Option<i64>,
@@ -31,10 +30,10 @@ impl Elections for Etcd {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(async move {
             let lease = self.grant(0, ttl).await?;
-            let mut unclaimed = LeaseGuard { client: &self.client, lease: Some(lease) };
+            let mut guard = LeaseGuard { client: &self.client, lease: Some(lease) };
             let key = self.layout.seat(election, lease);
             let seat = self.write(key, proposal.to_vec().into(), lease).await?;
-            unclaimed.lease = None;
+            guard.lease = None;
             Ok(seat)
         })
     }
@@ -46,14 +45,14 @@ impl Elections for Etcd {
             let election = key.rsplit_once('/').map_or("", |(above, _)| above);
             let all = RangeRequest { keys_only: true, ..prefix(format!("{election}/").into()) };
             loop {
-                let (seats, version) = self.look(all.clone()).await?;
+                let (seats, version) = self.read_range(all.clone()).await?;
                 let found = seats.iter().find(|kv| kv.key == own.key && kv.lease == id);
                 let token = found.ok_or(Error::Gone)?.create_revision;
                 let older = seats.iter().filter(|kv| kv.create_revision < token);
                 let Some(next) = older.max_by_key(|kv| kv.create_revision) else {
                     return Ok(token.unsigned_abs());
                 };
-                // Only the next one in front: else all candidates would wake up whenever one goes.
+                // Watch only the predecessor, so that a resignation does not wake all candidates.
                 let next = one(next.key.clone());
                 tokio::select! {
                     changed = self.changed(&next, version) => changed?,
@@ -65,8 +64,8 @@ impl Elections for Etcd {
 
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            // In this order: a leader that is elected after the read gives all leases their whole time again. So it does no
-            // harm if the old one, which may not know of it yet, is the one that renews.
+            // In this order: an etcd leader elected after the read resets the TTL of all leases, so a renewal by a
+            // deposed leader is harmless.
             self.find(seat)
                 .await
                 .map_err(|error| if error == Error::Replaced { Error::Gone } else { error })?;
@@ -89,7 +88,7 @@ impl Elections for Etcd {
                 self.changed(&seats, after).await?;
             }
             let first = RangeRequest { limit: 1, sort_order: ASCENDING, sort_target: BY_CREATION, ..seats };
-            let (found, version) = self.look(first).await?;
+            let (found, version) = self.read_range(first).await?;
             let leader = found
                 .into_iter()
                 .next()

@@ -1,4 +1,4 @@
-//! Where instances and seats are in etcd, and what is written there.
+//! The keys and values of instances and candidates in etcd.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
 use crate::discovery::store::record;
 
-/// What stands before all keys, and how instances are written.
+/// The key prefix and the format of instances.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Layout {
     /// Neither begins nor ends with a slash.
@@ -18,7 +18,7 @@ pub(super) struct Layout {
     form: Form,
 }
 
-/// What an instance is.
+/// The format of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     /// `ID`: a [`record`].
@@ -28,7 +28,7 @@ enum Form {
 }
 
 impl Layout {
-    /// A layout by its name in URLs, where an empty prefix is the layout's own.
+    /// Looks a layout up by its name in URLs. An empty prefix selects the layout's default.
     pub(super) fn new(name: Option<&str>, prefix: &str) -> Result<Layout, Error> {
         let (usual, form) = match name {
             None => ("discovery", Form::Record),
@@ -45,12 +45,12 @@ impl Layout {
         Ok(Layout { prefix, form })
     }
 
-    /// Before the names of services: with a slash in front, which elections do not have.
+    /// The prefix of services. Unlike that of elections, it begins with a slash.
     pub(super) fn services(&self) -> String {
         format!("/{}", self.elections())
     }
 
-    /// Before the names of elections, where `etcdctl elect PREFIX/NAME` has them, too.
+    /// The prefix of elections, as in `etcdctl elect PREFIX/NAME`.
     pub(super) fn elections(&self) -> String {
         if self.prefix.is_empty() { String::new() } else { format!("{}/", self.prefix) }
     }
@@ -60,7 +60,7 @@ impl Layout {
         prefix(format!("{}{name}/", self.services()).into())
     }
 
-    /// All seats of an election.
+    /// All candidates of an election.
     pub(super) fn election(&self, name: &str) -> RangeRequest {
         prefix(format!("{}{name}/", self.elections()).into())
     }
@@ -93,7 +93,7 @@ impl Layout {
         (format!("{}{}/{id}", self.services(), instance.service), value.into())
     }
 
-    /// The instance that a record of a service is. `None`: it is something else.
+    /// Decodes a record of a service. `None`: it is not an instance.
     pub(super) fn read(&self, service: &str, kv: &KeyValue) -> Option<Instance> {
         let (name, id) = self.names(&kv.key)?;
         let mut instance = match self.form {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_the_originals_are_read_and_others_are_skipped() {
+    fn records_of_known_layouts_are_read_and_others_are_skipped() {
         let reception = Layout::new(Some("reception"), "").unwrap();
         let discoverd = Layout::new(Some("discoverd"), "").unwrap();
         let record = r#"{"address":"a","port":1,"attributes":{}}"#;

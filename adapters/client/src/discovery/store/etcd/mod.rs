@@ -7,8 +7,8 @@
 //! | `?layout=reception` | `/SERVICE/ID`, or with a prefix as above | `NAME/LEASE` |
 //! | `?layout=discoverd` | `/discover/services/SERVICE/HOST:PORT`, the attributes alone | `discover/services/NAME/LEASE` |
 //!
-//! `etcds://` is the same over TLS, with `ca`, `cert` and `key` as names of PEM files; `user:password@` stands before the
-//! hosts. etcd keeps what was written by version 2 of its API apart, and that is not seen here.
+//! `etcds://` is the same over TLS, with `ca`, `cert` and `key` as names of PEM files; `user:password@` precedes the
+//! hosts. Keys written through the v2 API are not visible.
 
 mod elections;
 mod layout;
@@ -28,12 +28,11 @@ use crate::discovery::address::Address;
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
 
-/// How long it is tried to have an answer: less than the 4 s for which it is awaited, so that it is known why there is
-/// none.
-const PATIENCE: Duration = Duration::from_millis(3500);
+/// Includes retries. Shorter than the caller's 4 s, so that the caller gets the cause of a failure.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(3500);
 /// How long a change is awaited.
 const WAIT: Duration = Duration::from_secs(55);
-/// Before another member is asked when one has ended a watch.
+/// Pause after a member has ended a watch.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Instances and elections in etcd.
@@ -74,12 +73,12 @@ impl Etcd {
             prefix: String::new(),
         };
         let mut config = EtcdConfig::new("", &settings).map_err(Error::Invalid)?;
-        config.patience = PATIENCE;
+        config.patience = REQUEST_TIMEOUT;
         let first = config.endpoints[0].clone();
         Ok(Etcd { client: Client::new(config, |_| {}), layout, url, first })
     }
 
-    /// What an error of etcd is to the program, with what to do about it.
+    /// Converts an etcd error, and adds advice.
     fn error(&self, error: EtcdError) -> Error {
         match error {
             EtcdError::Refused(words) | EtcdError::TooLarge(words) => {
@@ -104,7 +103,7 @@ impl Etcd {
         }
     }
 
-    async fn look(&self, range: RangeRequest) -> Result<(Vec<KeyValue>, Version), Error> {
+    async fn read_range(&self, range: RangeRequest) -> Result<(Vec<KeyValue>, Version), Error> {
         let found = self.client.ranges(vec![range], RetryPolicy::Repeatable).await;
         let mut found = found.map_err(|error| self.error(error))?;
         Ok((found.ranges.remove(0), Version(found.revision.unsigned_abs())))
@@ -120,10 +119,10 @@ impl Etcd {
         };
         let watched = async {
             let (mut response, mut answers) = self.client.watch(create).await?;
-            while !is_news(&response, since) {
+            while !signals_change(&response, since) {
                 match answers.next().await {
                     Ok(Some(next)) => response = next,
-                    // It ends, or has no leader any more; another member may know more.
+                    // The member is stopping or has no leader; another may have newer data.
                     Ok(None) | Err(_) => {
                         sleep(PAUSE).await;
                         break;
@@ -137,7 +136,7 @@ impl Etcd {
 
     /// A lease with this ID; 0: a new one.
     async fn grant(&self, id: u64, ttl: Duration) -> Result<i64, Error> {
-        // etcd takes whole seconds, and makes 2 of 1.
+        // etcd counts in seconds, and rounds 1 up to 2.
         let seconds = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
         let id = (id >> 1).cast_signed();
         let granted = self.client.grant_as(id, seconds.max(2).cast_signed()).await;
@@ -151,13 +150,14 @@ impl Etcd {
         written.map(|_| Lease::new(text)).map_err(|error| self.error(error))
     }
 
-    /// Whether a record is on its lease, as a quorum has it: otherwise [`Error::Gone`] or [`Error::Replaced`].
+    /// Checks by a quorum read that a record is attached to its lease: otherwise [`Error::Gone`] or [`Error::Replaced`].
     async fn find(&self, lease: &Lease) -> Result<(), Error> {
         let (id, key) = parts(lease)?;
-        let (found, _) = self.look(RangeRequest { keys_only: true, ..one(key.to_owned().into()) }).await?;
+        let (found, _) =
+            self.read_range(RangeRequest { keys_only: true, ..one(key.to_owned().into()) }).await?;
         match found.first().map(|kv| kv.lease) {
             Some(found) if found == id => Ok(()),
-            // A record without a lease is nobody's.
+            // A record without a lease has no owner.
             None | Some(0) => Err(Error::Gone),
             Some(_) => Err(Error::Replaced),
         }
@@ -169,17 +169,17 @@ impl Etcd {
         if is_there { Ok(()) } else { Err(Error::Gone) }
     }
 
-    /// Ends a lease, and with it what is on it, which a record that was replaced is not.
+    /// Revokes a lease and deletes its keys. A replaced record is no longer among them.
     async fn end(&self, lease: &Lease) -> Result<(), Error> {
         let (id, _) = parts(lease)?;
         self.client.revoke(id).await.map_err(|error| self.error(error))
     }
 }
 
-/// Whether an answer to a watch says that something may have changed since a revision.
-fn is_news(response: &WatchResponse, since: i64) -> bool {
-    // It ends if etcd does not know any more what has changed. A member that is not as far as this has lost its memory,
-    // and would be silent for long; or it lags.
+/// Whether a watch response shows a possible change since a revision.
+fn signals_change(response: &WatchResponse, since: i64) -> bool {
+    // etcd cancels a watch on a compacted revision. A member behind that revision lags, or has lost its data and would
+    // stay silent for long.
     let is_behind = response.header.is_some_and(|header| header.revision < since);
     response.canceled || is_behind || !response.events.is_empty()
 }
@@ -194,7 +194,7 @@ fn parts(lease: &Lease) -> Result<(i64, &str), Error> {
 impl Store for Etcd {
     fn put<'a>(&'a self, instance: &'a Instance, ttl: Duration) -> Boxed<'a, Lease> {
         Box::pin(async move {
-            // Each attempt uses the same lease: one that is carried out late is no other program's.
+            // Each attempt uses the same lease: a delayed write must not look like another program's.
             let lease = self.grant(instance.registration, ttl).await?;
             let (key, value) = self.layout.write(instance);
             self.write(key, value, lease).await
@@ -218,7 +218,7 @@ impl Store for Etcd {
             if let Some(after) = after {
                 self.changed(&range, after).await?;
             }
-            let (found, version) = self.look(range).await?;
+            let (found, version) = self.read_range(range).await?;
             Ok((found.iter().filter_map(|kv| self.layout.read(service, kv)).collect(), version))
         })
     }
@@ -226,7 +226,7 @@ impl Store for Etcd {
     fn services(&self) -> Boxed<'_, Vec<String>> {
         Box::pin(async {
             let all = RangeRequest { keys_only: true, ..prefix(self.layout.services().into()) };
-            let (found, _) = self.look(all).await?;
+            let (found, _) = self.read_range(all).await?;
             let names = found.iter().filter_map(|kv| self.layout.names(&kv.key));
             let names: BTreeSet<String> = names.map(|(service, _)| service.to_owned()).collect();
             Ok(names.into_iter().collect())
@@ -262,7 +262,7 @@ mod tests {
             (WatchResponse { canceled: true, compact_revision: 9, ..at(9) }, true),
             (WatchResponse { events: vec![Event::default()], ..at(8) }, true),
         ] {
-            assert_eq!(is_news(&response, 7), expected, "{response:?}");
+            assert_eq!(signals_change(&response, 7), expected, "{response:?}");
         }
     }
 }

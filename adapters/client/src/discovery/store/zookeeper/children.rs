@@ -23,11 +23,11 @@ pub(super) struct Children {
     layout: Layout,
     service: String,
     path: String,
-    /// When children last came or went; 0 where there is no such node.
+    /// The zxid of the last change to the list of children; 0 if the node does not exist.
     pzxid: i64,
     /// `None`: they have to be listed again.
     names: Option<Vec<String>>,
-    /// Each with its last change. Those that are no instances are known, too.
+    /// Each child with the zxid of its last change, including those that are not instances.
     known: HashMap<String, (i64, Option<Instance>)>,
     changes: FuturesUnordered<Change>,
 }
@@ -46,7 +46,7 @@ impl Children {
         }
     }
 
-    /// Whether this is still told of changes.
+    /// Whether the watches are on this connection, and so still fire.
     pub(super) fn is_on(&self, link: &Arc<ServerConnection>) -> bool {
         Arc::ptr_eq(&self.link, link)
     }
@@ -69,17 +69,17 @@ impl Children {
         let present: HashSet<&String> = names.iter().collect();
         self.known.retain(|name, _| present.contains(name));
         let missing: Vec<&String> = names.iter().filter(|name| !self.known.contains_key(*name)).collect();
-        // All are asked for before the first answer is awaited.
+        // The requests are pipelined.
         let paths: Vec<String> = missing.iter().map(|name| format!("{}/{name}", self.path)).collect();
-        let asked: Vec<_> = paths.iter().map(|path| link.client.get_and_watch_data(path)).collect();
-        for (name, answer) in missing.into_iter().zip(asked) {
+        let requests: Vec<_> = paths.iter().map(|path| link.client.get_and_watch_data(path)).collect();
+        for (name, answer) in missing.into_iter().zip(requests) {
             match answer.await {
                 Ok((data, stat, watcher)) => {
                     let instance = self.layout.read(&self.service, name, &data, &stat);
                     self.known.insert(name.clone(), (stat.mzxid, instance));
                     self.watch(watcher, Some(name.clone()));
                 }
-                // The list says so, too.
+                // The watch on the list reports that, too.
                 Err(Reason::NoNode) => {}
                 Err(reason) => return Err(reason),
             }
@@ -116,7 +116,7 @@ impl Children {
     pub(super) async fn changed(&mut self) -> Option<()> {
         let link = self.link.clone();
         let changes = &mut self.changes;
-        let came = link.told(async {
+        let came = link.notified(async {
             let mut came = vec![changes.next().await?];
             while let Some(Some(change)) = changes.next().now_or_never() {
                 came.push(change);
@@ -145,9 +145,9 @@ pub(super) async fn read(
         found => found?,
     };
     names.retain(|name| layout.id(name).is_some());
-    let asked: Vec<_> = names.iter().map(|name| link.client.get_data(&format!("{path}/{name}"))).collect();
+    let requests: Vec<_> = names.iter().map(|name| link.client.get_data(&format!("{path}/{name}"))).collect();
     let (mut found, mut changes) = (Vec::new(), Vec::new());
-    for (name, answer) in names.iter().zip(asked) {
+    for (name, answer) in names.iter().zip(requests) {
         match answer.await {
             Ok((data, stat)) => {
                 changes.push(stat.mzxid);

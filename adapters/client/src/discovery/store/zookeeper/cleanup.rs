@@ -1,8 +1,8 @@
-//! Nodes that nobody wants any more.
+//! Deletes orphaned nodes.
 //!
-//! A node lasts as long as its session, not only for a TTL after the last sign of life. One that was created although no
+//! A node lasts as long as its session, not only for a TTL after the last heartbeat. One that was created although no
 //! answer came, or that could not be deleted in time, would be there until the program ends: a service that does not
-//! exist, or a seat that keeps all others waiting. So they are deleted in the background once that is possible.
+//! exist, or a candidate that blocks all others. So they are deleted in the background once that is possible.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,10 +14,9 @@ use zookeeper_client::Error as Reason;
 
 use super::session::{ServerConnection, Session};
 
-/// Before nodes are deleted, since whoever got no answer tries again, and may want them after all.
+/// Delay before deletion: a caller that got no response retries, and may reuse the node.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What is to be deleted on a session.
 #[derive(Default)]
 pub(super) struct PendingDeletes {
     nodes: Vec<Node>,
@@ -29,23 +28,23 @@ pub(super) struct PendingDeletes {
 pub(super) struct Node {
     /// The number of the session that has it.
     pub(super) session: i64,
-    /// What the session knows its instance by; empty for a seat.
+    /// The session's key for the instance; empty for a candidate.
     pub(super) instance: String,
     pub(super) path: String,
-    /// The server has put a number behind the path, which is unique without.
+    /// The server appends a sequence number to the path, which is unique without it.
     pub(super) is_numbered: bool,
 }
 
 impl PendingDeletes {
-    /// The node of an instance that is wanted again.
+    /// Cancels the deletion of an instance's node, and returns the node.
     pub(super) fn take(&mut self, session: i64, instance: &str) -> Option<Node> {
         let is_it = |node: &Node| node.session == session && node.instance == instance;
-        self.nodes.iter().position(is_it).map(|place| self.nodes.swap_remove(place))
+        self.nodes.iter().position(is_it).map(|index| self.nodes.swap_remove(index))
     }
 }
 
 impl Node {
-    /// Its whole path, if it may be there.
+    /// The full path, if the node may exist.
     async fn find(&self, link: &ServerConnection) -> Result<Option<String>, Reason> {
         if !self.is_numbered {
             return Ok(Some(self.path.clone()));
@@ -66,7 +65,7 @@ impl Node {
     }
 }
 
-/// A node that becomes rubbish when this is dropped, as happens when an answer is awaited no longer.
+/// Queues a node for deletion on drop, as when a request is cancelled.
 pub(super) struct DeleteOnDrop {
     session: Arc<Session>,
     node: Option<Node>,
@@ -77,12 +76,12 @@ impl DeleteOnDrop {
         DeleteOnDrop { session: session.clone(), node: Some(node) }
     }
 
-    /// It is wanted, or not there.
+    /// Disarms the guard: the node is in use, or does not exist.
     pub(super) fn keep(mut self) {
         self.node = None;
     }
 
-    /// Its whole path, if it may be there.
+    /// The full path, if the node may exist.
     pub(super) async fn find(&self, link: &ServerConnection) -> Result<Option<String>, Reason> {
         match &self.node {
             Some(node) => node.find(link).await,
@@ -105,37 +104,37 @@ impl Drop for DeleteOnDrop {
     fn drop(&mut self) {
         let (Some(node), Ok(runtime)) = (self.node.take(), Handle::try_current()) else { return };
         self.session.forget_node(&node.instance, &node.path);
-        let mut rubbish = self.session.rubbish();
-        if !rubbish.nodes.contains(&node) {
-            rubbish.nodes.push(node);
+        let mut pending_deletes = self.session.pending_deletes();
+        if !pending_deletes.nodes.contains(&node) {
+            pending_deletes.nodes.push(node);
         }
-        if rubbish.task.as_ref().is_none_or(AbortHandle::is_finished) {
-            rubbish.task = Some(runtime.spawn(clear(Arc::downgrade(&self.session))).abort_handle());
+        if pending_deletes.task.as_ref().is_none_or(AbortHandle::is_finished) {
+            pending_deletes.task = Some(runtime.spawn(clear(Arc::downgrade(&self.session))).abort_handle());
         }
     }
 }
 
-/// Deletes all there is. When nobody else has the session, it ends, and its nodes with it.
+/// Deletes the queued nodes. If the session is dropped first, its nodes end with it.
 async fn clear(session: Weak<Session>) {
     loop {
         sleep(PAUSE).await;
         let Some(session) = session.upgrade() else { return };
         if let Ok(link) = session.link().await {
-            let nodes = session.rubbish().nodes.clone();
+            let nodes = session.pending_deletes().nodes.clone();
             for node in nodes {
-                if !session.rubbish().nodes.contains(&node) {
+                if !session.pending_deletes().nodes.contains(&node) {
                     continue;
                 }
                 let is_over = node.session != link.id()
                     || session.node(&node.instance).is_some_and(|path| path == node.path);
                 if is_over || node.delete(&link).await.is_ok() {
-                    session.rubbish().nodes.retain(|other| *other != node);
+                    session.pending_deletes().nodes.retain(|other| *other != node);
                 }
             }
         }
-        let mut rubbish = session.rubbish();
-        if rubbish.nodes.is_empty() {
-            rubbish.task = None;
+        let mut pending_deletes = session.pending_deletes();
+        if pending_deletes.nodes.is_empty() {
+            pending_deletes.task = None;
             return;
         }
     }

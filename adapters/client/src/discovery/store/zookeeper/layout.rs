@@ -1,4 +1,4 @@
-//! How instances lie in ZooKeeper: the names of their nodes, and the JSON in them.
+//! The layout of instances in ZooKeeper: the names of their nodes, and the JSON in them.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -37,7 +37,7 @@ impl Layout {
         }
     }
 
-    /// The name of a new node for an instance; the server puts a number behind it, if the mode says so.
+    /// The name of a new node for an instance; the server appends a number in sequential mode.
     pub(super) fn node(self, id: &str) -> (String, CreateMode) {
         match self {
             Layout::Reception => {
@@ -128,15 +128,15 @@ struct Curator {
     uri_spec: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     enabled: Option<bool>,
-    /// Curator has none, and passes over them. Its old versions do not, so there is no empty list.
+    /// Curator ignores tags. Its old versions reject them, so an empty list is omitted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     tags: Vec<String>,
 }
 
-/// `@class` is what Java's writers say of their own types.
+/// `@class` is type information of Java's serialisers.
 fn texts(words: Map<String, Value>) -> BTreeMap<String, String> {
-    let told = words.into_iter().filter(|(key, value)| key != "@class" && !value.is_null());
-    told.map(|(key, value)| (key, text(value))).collect()
+    let fields = words.into_iter().filter(|(key, value)| key != "@class" && !value.is_null());
+    fields.map(|(key, value)| (key, text(value))).collect()
 }
 
 fn text(value: Value) -> String {
@@ -151,12 +151,12 @@ fn millis() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The name of a new seat in an election, without its number.
+/// The node name for a new candidate, without its sequence number.
 pub(super) fn seat() -> String {
     format!("{PROTECTED}{}{LATCH}", uuid())
 }
 
-/// The place of a node in the row of candidates. `None`: it is no seat.
+/// The sequence number of a candidate's node. `None`: it is not a candidate.
 pub(super) fn seat_number(node: &str) -> Option<u64> {
     let (unique, number) = node.strip_prefix(PROTECTED)?.split_at_checked(36)?;
     let number = number.strip_prefix(LATCH)?;
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn seats_have_their_place() {
+    fn candidates_have_sequence_numbers() {
         assert_eq!(seat_number("_c_5bd8f1d6-9a3e-4a52-8d3b-1a4f4a9a1c11-latch-0000000012"), Some(12));
         for other in ["_c_0123456789abcdef0123456789abcdef-latch-0000000001", "latch-0000000001", "", "_c_é"]
         {

@@ -1,11 +1,11 @@
 //! ZooKeeper: `zookeeper://a:2181,b:2181/PREFIX`, and the one behind an Exhibitor.
 //!
-//! An instance is a node that lasts as long as the session of the program that has written it. There is one session for
-//! all that has the same TTL, since an election must not lose its seats earlier, nor a service stay for longer.
+//! An instance is an ephemeral node. There is one session per TTL, since a candidate must not expire earlier than its
+//! TTL, nor a service later.
 
-mod ballots;
 mod children;
 mod cleanup;
+mod elections;
 mod layout;
 mod servers;
 mod session;
@@ -30,9 +30,9 @@ use crate::discovery::instance::Instance;
 
 /// How long a read waits for a change.
 const WAIT: Duration = Duration::from_secs(55);
-/// What a session lasts for which only reads.
+/// Time-out of a session that only reads.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// Attempts to write what others change at the same time.
+/// Attempts at a write that conflicts with other clients.
 const ATTEMPTS: usize = 5;
 
 /// A ZooKeeper of version 3.5.3 or newer.
@@ -41,16 +41,16 @@ pub(crate) struct ZooKeeper {
     layout: Layout,
     /// Empty, or with a slash in front.
     prefix: String,
-    /// Who may do what with the nodes written here.
+    /// For the nodes that this client creates.
     acls: Vec<Acl>,
-    /// By what they last.
+    /// By time-out.
     sessions: Mutex<BTreeMap<Duration, Arc<Session>>>,
     /// Services that are being watched.
     watched: Mutex<HashMap<String, Children>>,
 }
 
 impl ZooKeeper {
-    /// The ZooKeeper behind a URL. Nothing is connected to.
+    /// The ZooKeeper at a URL. It does not connect yet.
     pub(crate) fn open(mut address: Address) -> Result<ZooKeeper, Error> {
         let layout = Layout::parse(address.take("layout").as_deref())?;
         let prefix = if address.scheme == "exhibitor" {
@@ -82,7 +82,7 @@ impl ZooKeeper {
         sessions.entry(ttl).or_insert_with(|| Session::new(self.servers.clone(), ttl)).clone()
     }
 
-    /// A connection to read with: of those there are, the one that is lost least easily.
+    /// A connection for reads: that of the session with the longest time-out.
     async fn reader(&self) -> Result<Arc<ServerConnection>, Error> {
         let any = {
             let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,7 +91,7 @@ impl ZooKeeper {
         any.unwrap_or_else(|| self.session(TIMEOUT)).link().await
     }
 
-    /// The lease of a node, for a registration; 0: for a seat.
+    /// The lease of a node, for a registration; 0: for a candidate.
     fn lease(ttl: Duration, link: &ServerConnection, registration: u64, path: &str) -> Lease {
         Lease::new(format!("{} {} {registration} {path}", ttl.as_nanos(), link.id()))
     }
@@ -118,8 +118,8 @@ impl ZooKeeper {
 
     /// Confirms that a node of this session is there.
     ///
-    /// The check is a transaction, although nothing changes and nobody is told: so a quorum has to have it, while a
-    /// server that is cut off from the others would still answer a read.
+    /// The check is a transaction that changes nothing and fires no watch. It needs a quorum, whereas a partitioned
+    /// server would still answer a read.
     async fn confirm(&self, lease: &Lease) -> Result<(), Error> {
         let (link, path) = self.held(lease).await?;
         let mut check = link.client.new_multi_writer();
@@ -131,7 +131,7 @@ impl ZooKeeper {
             Err(reason) => return Err(self.servers.error(path, reason)),
         }
         let stat = stat.await.map_err(|reason| self.servers.error(path, reason))?;
-        // Somebody else may have taken its place.
+        // Another session may have replaced the node.
         if stat.is_some_and(|stat| stat.ephemeral_owner == link.id()) { Ok(()) } else { Err(Error::Gone) }
     }
 
@@ -147,7 +147,7 @@ impl ZooKeeper {
         };
         for name in names.iter().filter(|name| self.layout.id(name) == id) {
             let stat = link.client.check_stat(&format!("{parent}/{name}")).await.map_err(failed)?;
-            // Of our own there may be one whose answer was lost.
+            // One of our own may be left from a lost response.
             if stat.is_some_and(|stat| ![0, old, link.id()].contains(&stat.ephemeral_owner)) {
                 return Ok(true);
             }
@@ -158,12 +158,12 @@ impl ZooKeeper {
     async fn delete(&self, lease: &Lease) -> Result<(), Error> {
         let Some((session, id, path)) = self.leased(lease) else { return Ok(()) };
         let node = Node { session: id, instance: self.key(path), path: path.to_owned(), is_numbered: false };
-        let unwanted = DeleteOnDrop::new(&session, node);
+        let guard = DeleteOnDrop::new(&session, node);
         let link = session.link().await?;
-        unwanted.delete(&link).await.map_err(|reason| self.servers.error(path, reason))
+        guard.delete(&link).await.map_err(|reason| self.servers.error(path, reason))
     }
 
-    /// Creates a node in the place of others: its path.
+    /// Creates a node and deletes `replaced` in one transaction. Returns the path.
     async fn create(
         &self,
         link: &ServerConnection,
@@ -185,7 +185,7 @@ impl ZooKeeper {
         Ok(made.unwrap_or_else(|| path.to_owned()))
     }
 
-    /// Creates the node of a service or an election, which goes by itself once it is empty.
+    /// Creates the container node of a service or an election, which the server deletes once it is empty.
     async fn make(&self, link: &ServerConnection, parent: &str) -> Result<(), Error> {
         let made = link.client.mkdir(parent, &CreateMode::Container.with_acls(Acls::new(&self.acls))).await;
         made.map_err(|reason| self.servers.error(parent, reason))
@@ -199,14 +199,14 @@ impl ZooKeeper {
         let (key, data) = (format!("{parent}/{}", instance.id), self.layout.write(instance));
         let failed = |reason| self.servers.error(&key, reason);
         // An earlier attempt may have succeeded without an answer.
-        let attempt = session.rubbish().take(link.id(), &key);
+        let attempt = session.pending_deletes().take(link.id(), &key);
         let attempt = attempt.map(|node| DeleteOnDrop::new(&session, node));
         if let Some(attempt) = &attempt
             && let Some(path) = attempt.find(&link).await.map_err(failed)?
         {
             session.set_node(&key, &path, instance.registration);
         }
-        // It stays where it is, so that others see one change, and its age.
+        // Update the existing node, so that clients see one change and it keeps its age.
         if let Some(path) = session.node(&key) {
             let written = link.client.set_data(&path, &data, None).await;
             if let (Some(attempt), Ok(_) | Err(Reason::NoNode)) = (attempt, &written) {
@@ -232,16 +232,16 @@ impl ZooKeeper {
         }
         session.set_node(&key, &path, instance.registration);
         let node = Node { session: link.id(), instance: key.clone(), path: path.clone(), is_numbered };
-        let unwanted = DeleteOnDrop::new(&session, node);
+        let guard = DeleteOnDrop::new(&session, node);
         for _ in 0..ATTEMPTS {
             match self.create(&link, &path, &data, mode, &earlier).await {
                 Ok(path) => {
                     session.set_node(&key, &path, instance.registration);
-                    unwanted.keep();
+                    guard.keep();
                     return Ok(lease(&path));
                 }
                 Err(Reason::NodeExists) => earlier = vec![path.clone()],
-                // What was to be replaced has gone by itself, or there is nothing yet to create this in.
+                // The node to replace has expired, or the parent does not exist yet.
                 Err(Reason::NoNode) => {
                     earlier.clear();
                     self.make(&link, &parent).await?;
@@ -283,7 +283,7 @@ impl ZooKeeper {
         format!("{}/{name}", self.prefix)
     }
 
-    /// What a session knows the instance in a node by.
+    /// The session's key for the instance in a node.
     fn key(&self, path: &str) -> String {
         let id = path.rsplit_once('/').and_then(|(parent, name)| Some((parent, self.layout.id(name)?)));
         id.map(|(parent, id)| format!("{parent}/{id}")).unwrap_or_default()
@@ -332,11 +332,11 @@ impl Store for ZooKeeper {
                 names => names.map_err(failed)?,
             };
             let paths: Vec<String> = names.iter().map(|name| self.path(name)).collect();
-            let asked: Vec<_> = paths.iter().map(|path| link.client.list_children(path)).collect();
+            let requests: Vec<_> = paths.iter().map(|path| link.client.list_children(path)).collect();
             let mut services = Vec::new();
-            for (name, answer) in names.into_iter().zip(asked) {
+            for (name, answer) in names.into_iter().zip(requests) {
                 let nodes = match answer.await {
-                    // Of others, who let nobody see them; or gone by now.
+                    // Deleted meanwhile, or not readable by this client.
                     Err(Reason::NoNode | Reason::NoAuth) => continue,
                     nodes => nodes.map_err(failed)?,
                 };

@@ -1,4 +1,4 @@
-//! The servers of a ZooKeeper, and what is said of them.
+//! The servers of a ZooKeeper ensemble, and their errors.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use crate::discovery::store::exhibitor::Exhibitor;
 
 /// ZooKeeper's own port.
 const PORT: u16 = 2181;
-/// How long it is looked for the reason why no server answers.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// A server closes a connection that is one too many within this time, before it is asked for anything.
+/// Time-out for diagnosing why no server answers.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(1);
+/// A server closes a connection over its limit within this time, before any request.
 const CLOSING: Duration = Duration::from_millis(300);
 /// Bytes of a record. A server takes requests of 1,048,575 bytes (`jute.maxbuffer`), and closes the connection if one is larger.
 const DATA_MAX: usize = 1_000_000;
-/// Only a server with another limit finds these too many.
+/// Above this size, a lost connection may mean that the server has a lower limit.
 const DATA_USUAL: usize = 4 << 10;
 
 pub(super) struct Servers {
@@ -57,7 +57,7 @@ impl Servers {
         self.login.as_deref()
     }
 
-    /// `host:port` of one that is asked first.
+    /// `host:port` of the first server.
     pub(super) fn first(&self) -> Option<String> {
         match &self.source {
             Source::Given(given) => given.first().cloned(),
@@ -69,11 +69,11 @@ impl Servers {
     pub(super) async fn list(&self) -> Result<Vec<String>, Error> {
         match &self.source {
             Source::Given(given) => Ok(given.clone()),
-            Source::Exhibitor(exhibitor) => exhibitor.ask().await,
+            Source::Exhibitor(exhibitor) => exhibitor.fetch().await,
         }
     }
 
-    /// All is well, and there is time to look for new ones.
+    /// Refreshes the server list while the connection is healthy.
     pub(super) fn refresh(&self) {
         if let Source::Exhibitor(exhibitor) = &self.source {
             exhibitor.refresh();
@@ -90,7 +90,7 @@ impl Servers {
 
     /// Why none of them answers.
     pub(super) async fn silent(&self, servers: &[String]) -> Error {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DIAGNOSIS_TIMEOUT;
         let reasons = join_all(servers.iter().map(|server| examine(server, deadline))).await;
         self.unreachable(&reasons.join("; "))
     }
@@ -115,7 +115,7 @@ impl Servers {
         self.error(path, reason)
     }
 
-    /// What the client says of a path, in other words.
+    /// Converts a client error about a path.
     pub(super) fn error(&self, path: &str, reason: Reason) -> Error {
         match reason {
             Reason::NoAuth if self.login.is_some() => {
@@ -157,11 +157,11 @@ async fn examine(server: &str, deadline: Instant) -> String {
     if timeout(CLOSING, stream.read(&mut answer)).await.is_ok() {
         return closed();
     }
-    let asked = async {
+    let request = async {
         stream.write_all(b"srvr").await?;
         stream.read(&mut answer).await
     };
-    let length = timeout_at(deadline, asked).await.map_or(0, |read| read.unwrap_or(0));
+    let length = timeout_at(deadline, request).await.map_or(0, |read| read.unwrap_or(0));
     let answer = String::from_utf8_lossy(&answer[..length]);
     if answer.contains("not currently serving") {
         format!("{server} has no quorum")

@@ -1,7 +1,7 @@
-//! A session with ZooKeeper: what is written on it is gone when it ends, and it outlives its connections.
+//! A ZooKeeper session. It outlives its connections, and its ephemeral nodes end with it.
 //!
-//! The client connects again by itself, with pauses that double until the session is over. Here connections are made when
-//! something is asked, so that the pauses are those of whoever asks, and servers that are new are known.
+//! The client library reconnects with exponential back-off until the session expires. This module connects on demand
+//! instead, so that the caller's back-off applies and new servers are used.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -24,22 +24,22 @@ use crate::discovery::error::Error;
 /// A server that is silent for so long is given up, however long the session lasts.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// A session that is made when it is needed, and made anew when it has expired.
+/// A session that is created on demand, and again after it expires.
 pub(super) struct Session {
     servers: Arc<Servers>,
-    /// What the servers are asked to keep it for without a sign of life.
+    /// The session time-out requested from the servers.
     timeout: Duration,
     link: tokio::sync::Mutex<Option<Arc<ServerConnection>>>,
     /// The node of each instance that was put there on this session, and its newest registration.
     nodes: Mutex<HashMap<String, (String, u64)>>,
     earlier: Mutex<Earlier>,
-    rubbish: Mutex<PendingDeletes>,
+    pending_deletes: Mutex<PendingDeletes>,
 }
 
 /// The nodes of a service are listed again for a new instance once the list is so old.
 const LIST_TIME: Duration = Duration::from_secs(5);
 
-/// What others had put there, by service.
+/// The nodes of other programs, by service.
 type Earlier = HashMap<String, (Instant, Arc<OnceCell<Nodes>>)>;
 /// Nodes by the ID of their instances.
 type Nodes = Mutex<HashMap<String, Vec<String>>>;
@@ -59,11 +59,11 @@ impl Session {
             link: tokio::sync::Mutex::default(),
             nodes: Mutex::default(),
             earlier: Mutex::default(),
-            rubbish: Mutex::default(),
+            pending_deletes: Mutex::default(),
         })
     }
 
-    /// The connection there is, or a new one.
+    /// The current connection, or a new one.
     pub(super) async fn link(&self) -> Result<Arc<ServerConnection>, Error> {
         let mut link = self.link.lock().await;
         let known = match &*link {
@@ -120,7 +120,7 @@ impl Session {
             }
             Err(reason) => return Err(ConnectError::Other(self.servers.error("/", reason))),
         };
-        // This server may be behind the one that was spoken to before. What is asked next waits for this.
+        // This server may lag behind the previous one. The next request waits for the sync.
         drop(client.sync("/"));
         let task = spawner.task().take();
         Ok(ServerConnection { client, task, is_open: Mutex::new(true) })
@@ -139,13 +139,12 @@ impl Session {
         self.nodes().get(instance).map(|(_, registration)| *registration)
     }
 
-    /// This is the node of an instance from now on.
     pub(super) fn set_node(&self, instance: &str, path: &str, registration: u64) {
         self.nodes().insert(instance.to_owned(), (path.to_owned(), registration));
     }
 
-    /// The nodes of an instance that other programs have put there. They are listed for all that are put within some seconds,
-    /// since a program may have thousands to put.
+    /// The nodes that other programs created for an instance. The list is cached for a few seconds, since a program may
+    /// register thousands of instances.
     pub(super) async fn take_earlier(
         &self,
         link: &ServerConnection,
@@ -184,8 +183,8 @@ impl Session {
         }
     }
 
-    pub(super) fn rubbish(&self) -> MutexGuard<'_, PendingDeletes> {
-        self.rubbish.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn pending_deletes(&self) -> MutexGuard<'_, PendingDeletes> {
+        self.pending_deletes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -193,7 +192,7 @@ impl Session {
 pub(super) struct ServerConnection {
     pub(super) client: Client,
     task: Option<AbortHandle>,
-    /// The client panics if it is asked for a watch once its task has ended.
+    /// The client panics if a watch is polled after its task has ended.
     is_open: Mutex<bool>,
 }
 
@@ -205,7 +204,7 @@ impl ServerConnection {
 
     fn is_up(&self) -> bool {
         use zookeeper_client::SessionState::{ConnectedReadOnly, SyncConnected};
-        // The task may have ended without a word, together with the runtime.
+        // The task may have ended silently, together with the runtime.
         let is_served = self.task.as_ref().is_some_and(|task| !task.is_finished());
         is_served && *self.open() && matches!(self.client.state(), SyncConnected | ConnectedReadOnly)
     }
@@ -223,18 +222,18 @@ impl ServerConnection {
         (!self.client.state().is_terminated()).then(|| self.client.session().clone())
     }
 
-    /// Waits for something that the server tells. `None`: the connection was lost, and nothing will come.
-    pub(super) async fn told<T>(&self, news: impl Future<Output = T>) -> Option<T> {
-        let (mut states, mut news) = (self.client.state_watcher(), pin!(news));
+    /// Waits for a watch notification. `None`: the connection was lost.
+    pub(super) async fn notified<T>(&self, event: impl Future<Output = T>) -> Option<T> {
+        let (mut states, mut event) = (self.client.state_watcher(), pin!(event));
         while self.is_up() {
-            let news = poll_fn(|cx| {
+            let event = poll_fn(|cx| {
                 let is_open = self.open();
-                if *is_open { news.as_mut().poll(cx).map(Some) } else { Poll::Ready(None) }
+                if *is_open { event.as_mut().poll(cx).map(Some) } else { Poll::Ready(None) }
             });
             tokio::select! {
                 biased;
                 _ = states.changed() => {}
-                news = news => return news,
+                event = event => return event,
             }
         }
         None

@@ -152,7 +152,7 @@ impl Hosts {
         self.0.agent
     }
 
-    pub(super) async fn ask(
+    pub(super) async fn request(
         &self,
         method: Method,
         path: &str,
@@ -162,7 +162,7 @@ impl Hosts {
     }
 
     pub(super) async fn read(&self, path: &str, after: Option<Version>) -> Result<Answer, Error> {
-        let Some(Version(index)) = after else { return self.ask(Method::GET, path, "").await };
+        let Some(Version(index)) = after else { return self.request(Method::GET, path, "").await };
         let path = format!("{path}&index={index}&wait={}s", WAIT.as_secs());
         self.exchange(Method::GET, &path, Bytes::new(), WAIT_TIMEOUT).await
     }

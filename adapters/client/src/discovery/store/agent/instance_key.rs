@@ -1,21 +1,21 @@
-//! Where an instance stands at its agent.
+//! Service IDs and check IDs at an agent.
 
 use crate::discovery::error::Error;
 use crate::discovery::instance::Instance;
 
-/// Where an instance stands at its agent.
+/// Identifies an instance at its agent.
 ///
-/// IDs are unique there among all services. The second service that wants one gets it with its own name before it, which
-/// no name or ID of ours can look like. Each registration has a check of its own: whoever registers with the same ID later
-/// replaces it, and by that the earlier one learns of it, and what it must not remove.
+/// An agent's IDs are unique across services. A second service with the same ID gets `SERVICE/ID`, which no valid name or
+/// ID can equal. Each registration has its own check. A later registration with the same ID replaces that check, which
+/// shows the earlier one that it was replaced and must not deregister.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InstanceKey {
     pub(crate) service: String,
     /// The ID at the agent.
     pub(crate) id: String,
-    /// The agent asks for its health, rather than wait for signs of life.
-    pub(crate) is_asked: bool,
-    /// Tells the registration from others with this ID.
+    /// The agent sends health probes instead of expecting heartbeats.
+    pub(crate) is_probed: bool,
+    /// Distinguishes registrations with this ID.
     registration: u32,
 }
 
@@ -24,13 +24,13 @@ impl InstanceKey {
     pub(crate) fn of(instance: &Instance, is_taken: bool) -> InstanceKey {
         let Instance { service, id, .. } = instance;
         let id = if is_taken { format!("{service}/{id}") } else { id.clone() };
-        // Half of the number will do, and people see it.
+        // 32 bits are enough, and users see the number.
         let registration = instance.registration as u32;
-        InstanceKey { service: service.clone(), id, is_asked: instance.health_url.is_some(), registration }
+        InstanceKey { service: service.clone(), id, is_probed: instance.health_url.is_some(), registration }
     }
 
     pub(crate) fn lease(&self) -> String {
-        let kind = if self.is_asked { "http" } else { "ttl" };
+        let kind = if self.is_probed { "http" } else { "ttl" };
         format!("{kind}/{:x}/{}/{}", self.registration, self.service, self.id)
     }
 
@@ -43,7 +43,7 @@ impl InstanceKey {
         Ok(InstanceKey {
             service: service.to_owned(),
             id: id.to_owned(),
-            is_asked: kind == "http",
+            is_probed: kind == "http",
             registration,
         })
     }
@@ -67,10 +67,10 @@ mod tests {
     use super::*;
 
     quickcheck! {
-        fn a_lease_says_where_its_instance_stands(service: String, id: String, registration: u64, is_taken: bool) -> bool {
+        fn a_lease_contains_its_instance_key(service: String, id: String, registration: u64, is_taken: bool) -> bool {
             let (service, id) = (service.replace('/', "-"), format!("{}.", id.replace('/', "-")));
-            let place = InstanceKey::of(&Instance { registration, ..Instance::new(&*service, &*id, "", 0) }, is_taken);
-            InstanceKey::parse(&place.lease()).unwrap() == place && own_id(&service, place.id) == id
+            let instance_key = InstanceKey::of(&Instance { registration, ..Instance::new(&*service, &*id, "", 0) }, is_taken);
+            InstanceKey::parse(&instance_key.lease()).unwrap() == instance_key && own_id(&service, instance_key.id) == id
         }
 
         fn no_lease_does_harm(text: String) -> bool {

@@ -1,4 +1,4 @@
-//! Elections as Curator's `LeaderLatch` holds them, so that its candidates and ours take turns.
+//! Elections as Curator's `LeaderLatch` holds them, so that its candidates and ours share one queue.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::discovery::error::Error;
 use crate::discovery::store::{Boxed, Elections, Leader, Lease, Version};
 
 impl ZooKeeper {
-    async fn sit(&self, election: &str, proposal: &[u8], ttl: Duration) -> Result<Lease, Error> {
+    async fn join_election(&self, election: &str, proposal: &[u8], ttl: Duration) -> Result<Lease, Error> {
         Servers::check_size("the proposal", proposal)?;
         let session = self.session(ttl);
         let link = session.link().await?;
@@ -21,18 +21,18 @@ impl ZooKeeper {
         if kept < ttl {
             let most = kept.as_secs_f64();
             return Err(self.servers.refused(format!(
-                "it would free the seat of a leader after {most} s: ask for a TTL of {most} s, or raise maxSessionTimeout there"
+                "it would expire a leader's session after {most} s: use a TTL of {most} s, or raise maxSessionTimeout there"
             )));
         }
         let parent = self.path(election);
         let path = format!("{parent}/{}", seat());
         let node =
             Node { session: link.id(), instance: String::new(), path: path.clone(), is_numbered: true };
-        let unwanted = DeleteOnDrop::new(&session, node);
+        let guard = DeleteOnDrop::new(&session, node);
         for _ in 0..ATTEMPTS {
             match self.create(&link, &path, proposal, CreateMode::EphemeralSequential, &[]).await {
                 Ok(path) => {
-                    unwanted.keep();
+                    guard.keep();
                     return Ok(Self::lease(ttl, &link, 0, &path));
                 }
                 Err(Reason::NoNode) => self.make(&link, &parent).await?,
@@ -49,19 +49,19 @@ impl ZooKeeper {
         loop {
             let row = match link.client.list_children(parent).await {
                 Err(Reason::NoNode) => return Err(Error::Gone),
-                row => in_row(row.map_err(failed)?),
+                row => in_order(row.map_err(failed)?),
             };
-            let place = row.iter().position(|node| node == own).ok_or(Error::Gone)?;
-            let Some(before) = place.checked_sub(1) else {
+            let index = row.iter().position(|node| node == own).ok_or(Error::Gone)?;
+            let Some(before) = index.checked_sub(1) else {
                 let stat = link.client.check_stat(path).await.map_err(failed)?;
                 return stat.map(|stat| stat.czxid as u64).ok_or(Error::Gone);
             };
-            // Only the next one is woken when a seat becomes free.
+            // Watch only the predecessor, so that a resignation wakes one candidate.
             let before = format!("{parent}/{}", row[before]);
             match link.client.get_and_watch_data(&before).await {
                 Ok((_, _, watcher)) => {
-                    let told = link.told(watcher.changed()).await;
-                    told.ok_or_else(|| self.servers.unreachable("the connection was lost"))?;
+                    let notified = link.notified(watcher.changed()).await;
+                    notified.ok_or_else(|| self.servers.unreachable("the connection was lost"))?;
                 }
                 Err(Reason::NoNode) => {}
                 Err(reason) => return Err(failed(reason)),
@@ -79,7 +79,7 @@ impl ZooKeeper {
         let end = Instant::now() + WAIT;
         loop {
             let (row, version, watcher) = match link.client.get_and_watch_children(&path).await {
-                Ok((row, stat, watcher)) => (in_row(row), Version(stat.pzxid as u64), watcher),
+                Ok((row, stat, watcher)) => (in_order(row), Version(stat.pzxid as u64), watcher),
                 Err(Reason::NoNode) => match link.client.check_and_watch_stat(&path).await.map_err(failed)? {
                     (None, watcher) => (Vec::new(), Version(0), watcher),
                     (Some(_), _) => continue,
@@ -96,7 +96,7 @@ impl ZooKeeper {
                     Err(reason) => return Err(failed(reason)),
                 }
             }
-            if let Ok(None) = timeout_at(end, link.told(watcher.changed())).await {
+            if let Ok(None) = timeout_at(end, link.notified(watcher.changed())).await {
                 return Err(self.servers.unreachable("the connection was lost"));
             }
         }
@@ -105,7 +105,7 @@ impl ZooKeeper {
 
 impl Elections for ZooKeeper {
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease> {
-        Box::pin(self.sit(election, proposal, ttl))
+        Box::pin(self.join_election(election, proposal, ttl))
     }
 
     fn turn<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, u64> {
@@ -129,8 +129,8 @@ impl Elections for ZooKeeper {
     }
 }
 
-/// The seats of an election, the one that leads first.
-fn in_row(nodes: Vec<String>) -> Vec<String> {
+/// The candidates of an election in order, the leader first.
+fn in_order(nodes: Vec<String>) -> Vec<String> {
     let mut seats: Vec<(u64, String)> =
         nodes.into_iter().filter_map(|node| Some((seat_number(&node)?, node))).collect();
     seats.sort();
