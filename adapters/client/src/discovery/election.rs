@@ -16,7 +16,7 @@ use super::error::Error;
 use super::leaders::Leaders;
 use super::store::agent::Lock;
 use super::store::{Elections, Lease, Store};
-use super::{EXIT_TIMEOUT, instance, open};
+use super::{EXIT_TIMEOUT, instance, open, timed};
 
 /// A named leader election. Each candidate waits until it leads.
 ///
@@ -139,10 +139,9 @@ impl Election {
     #[doc(hidden)]
     pub async fn trouble(&self) -> Error {
         let read = async { elections(&*self.store)?.leader(&self.name, None).await };
-        match timeout(EXIT_TIMEOUT, read).await {
-            Err(_) => Error::unreachable("the store", "no answer in time"),
-            Ok(Err(error)) if !error.is_final() => error,
-            Ok(_) => std::future::pending().await,
+        match timed(EXIT_TIMEOUT, read).await {
+            Err(error) if !error.is_final() => error,
+            _ => std::future::pending().await,
         }
     }
 
@@ -395,10 +394,7 @@ impl Task {
             }
             Ok(None)
         };
-        Box::pin(async move {
-            let silent = |_| Err(Error::unreachable("the store", "no answer in time"));
-            timeout(time_limit, in_flight).await.unwrap_or_else(silent)
-        })
+        Box::pin(timed(time_limit, in_flight))
     }
 
     fn wait_for_lead(&self) -> LeadFuture {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_core::discovery::Backoff;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::clock::{Clock, seed};
 use super::error::Error;
@@ -14,7 +14,7 @@ use super::instance::Instance;
 use super::query::Query;
 use super::store::Store;
 use super::view::{Found, View, each_once};
-use super::{PACE, READ_TIME};
+use super::{PACE, READ_TIME, timed};
 
 /// Pause before a refused read is retried.
 const REFUSED_PAUSE: Duration = Duration::from_secs(30);
@@ -95,9 +95,7 @@ async fn follow(
     let mut after = None;
     loop {
         let begun = clock.now();
-        let read = timeout(READ_TIME, store.read(&service, after)).await;
-        let read = read.unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer in time")));
-        let next = match read {
+        let next = match timed(READ_TIME, store.read(&service, after)).await {
             Ok((found, version)) => {
                 backoff.reset();
                 after = Some(version);

@@ -9,14 +9,14 @@ use futures_core::Stream;
 use tidings_core::discovery::Backoff;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep_until, timeout};
+use tokio::time::sleep_until;
 
 use super::clock::{Clock, seed};
 use super::election::elections;
 use super::error::Error;
 use super::polled::Polled;
-use super::store::{Boxed, Leader, Store};
-use super::{PACE, READ_TIME};
+use super::store::{Leader, Store};
+use super::{PACE, READ_TIME, timed};
 
 type Observed = Option<Result<Option<Leader>, Error>>;
 
@@ -88,14 +88,8 @@ async fn follow(store: Arc<dyn Store>, election: String, sender: watch::Sender<O
     let (clock, mut backoff, mut after) = (Clock::start(), Backoff::new(seed()), None);
     loop {
         let begun = clock.now();
-        let read = async {
-            let elections = elections(&*store)?;
-            let request: Boxed<'_, _> = elections.leader(&election, after);
-            timeout(READ_TIME, request)
-                .await
-                .unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer in time")))
-        };
-        match read.await {
+        let read = async { elections(&*store)?.leader(&election, after).await };
+        match timed(READ_TIME, read).await {
             Ok((leader, version)) => {
                 backoff.reset();
                 after = Some(version);

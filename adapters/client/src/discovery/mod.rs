@@ -289,6 +289,13 @@ impl Discovery {
     }
 }
 
+/// Fails a request to the store that takes longer than `limit`.
+async fn timed<T>(limit: Duration, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    timeout(limit, request)
+        .await
+        .unwrap_or_else(|_| Err(Error::unreachable("the store", "no answer in time")))
+}
+
 async fn within<T>(request: store::Boxed<'_, T>) -> Result<T, Error> {
     timeout(ANSWER_TIME, request)
         .await

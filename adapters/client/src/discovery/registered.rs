@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings_core::discovery::{self as machine, Outcome, Registrar, RegistrationRequest};
 use tokio::sync::watch;
-use tokio::time::{sleep_until, timeout};
+use tokio::time::sleep_until;
 
 use super::clock::{Clock, seed};
 use super::error::Error;
@@ -14,6 +14,7 @@ use super::health::HealthServer;
 use super::host;
 use super::instance::{Instance, Registration};
 use super::store::{Lease, Store};
+use super::timed;
 
 /// The status of a registration, as far as this process knows.
 #[derive(Clone, Debug)]
@@ -254,8 +255,7 @@ impl Task {
                 (_, None) => Err(Error::Gone),
             }
         };
-        let silent = |_| Err(Error::unreachable("the store", "no answer in time"));
-        let outcome = timeout(time_limit, response).await.unwrap_or_else(silent);
+        let outcome = timed(time_limit, response).await;
         if outcome == Err(Error::Gone) {
             self.lease = None;
         }

@@ -2,11 +2,9 @@
 //! (`adapters/agent/docs/rpc.md#apps-and-routers`).
 
 use bytes::Bytes;
-use tidings_core::wire::msgpack::Reader;
 
 use super::message::messages;
-use super::value::{RpcWriter, Value, read_list, write_list};
-use crate::protocol::Malformed;
+use super::value::Element;
 
 messages! {
     /// An app that is registered at the agent.
@@ -38,27 +36,14 @@ messages! {
     }
 }
 
-/// Fewer bytes than any element of these lists has on the wire. It keeps a list of empty ones from
-/// growing to many times its bytes.
-const ELEMENT_BYTES_MIN: usize = 4;
-
-macro_rules! lists {
-    ($($element:ty)*) => {$(
-        /// An empty list is an empty array here, unlike lists of texts.
-        impl Value for Vec<$element> {
-            fn zero() -> Self {
-                Vec::new()
-            }
-
-            fn write(&self, writer: &mut RpcWriter<'_>) {
-                write_list(self, writer);
-            }
-
-            fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-                read_list(reader, reader.rest().len() / ELEMENT_BYTES_MIN)
-            }
-        }
-    )*};
+impl Element for MicroApp {
+    const BYTES_MIN: Option<usize> = Some(4);
 }
 
-lists! { MicroApp Router RouterAddr }
+impl Element for Router {
+    const BYTES_MIN: Option<usize> = Some(4);
+}
+
+impl Element for RouterAddr {
+    const BYTES_MIN: Option<usize> = Some(4);
+}

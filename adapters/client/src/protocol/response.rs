@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::serf::coordinate;
-use tidings_core::wire::msgpack::Reader;
 
 use super::message::messages;
-use super::value::{RpcWriter, Value, read_list, write_list};
-use crate::protocol::Malformed;
+use super::value::Element;
 
 messages! {
     /// Precedes every response and record.
@@ -104,23 +102,8 @@ messages! {
 /// Answer to `stats`: groups of named values.
 pub type StatsResponse = BTreeMap<String, BTreeMap<String, String>>;
 
-/// Fewer bytes than any member has on the wire. It keeps a list of empty members from growing to
-/// many times its bytes.
-const MEMBER_BYTES_MIN: usize = 32;
-
-/// An empty list is an empty array here, unlike lists of texts.
-impl Value for Vec<Member> {
-    fn zero() -> Self {
-        Vec::new()
-    }
-
-    fn write(&self, writer: &mut RpcWriter<'_>) {
-        write_list(self, writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        read_list(reader, reader.rest().len() / MEMBER_BYTES_MIN)
-    }
+impl Element for Member {
+    const BYTES_MIN: Option<usize> = Some(32);
 }
 
 impl Member {

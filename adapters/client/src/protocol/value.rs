@@ -145,51 +145,36 @@ impl<V: Value> Value for Option<BTreeMap<String, V>> {
     }
 }
 
-/// An empty list is nil, like an unset Go slice.
-impl Value for Vec<String> {
+/// An element of a list.
+pub(super) trait Element: Value {
+    /// For structs, fewer bytes than any has on the wire: it keeps a list of empty ones from growing to many times its
+    /// size. `None` for texts and numbers, whose lists have a fixed limit and, like unset Go slices, are nil when empty.
+    const BYTES_MIN: Option<usize> = None;
+}
+
+impl Element for String {}
+impl Element for f64 {}
+
+impl<V: Element> Value for Vec<V> {
     fn zero() -> Self {
         Vec::new()
     }
 
     fn write(&self, writer: &mut RpcWriter<'_>) {
-        write_list_or_nil(self, writer);
+        if self.is_empty() && V::BYTES_MIN.is_none() {
+            writer.nil();
+        } else {
+            writer.array(self.len());
+            self.iter().for_each(|value| value.write(writer));
+        }
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        read_list(reader, LIST_ELEMENTS_MAX)
+        let max = V::BYTES_MIN.map_or(LIST_ELEMENTS_MAX, |bytes| reader.rest().len() / bytes);
+        let len = reader.array_len()?;
+        if len > max {
+            return Err(Malformed::TooLarge);
+        }
+        (0..len).map(|_| V::read(reader)).collect()
     }
-}
-
-/// An empty list is nil, as for texts.
-impl Value for Vec<f64> {
-    fn zero() -> Self {
-        Vec::new()
-    }
-
-    fn write(&self, writer: &mut RpcWriter<'_>) {
-        write_list_or_nil(self, writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        read_list(reader, LIST_ELEMENTS_MAX)
-    }
-}
-
-fn write_list_or_nil<V: Value>(list: &[V], writer: &mut RpcWriter<'_>) {
-    if list.is_empty() { _ = writer.nil() } else { write_list(list, writer) }
-}
-
-/// Writes a list; an empty one is an empty array.
-pub(super) fn write_list<V: Value>(list: &[V], writer: &mut RpcWriter<'_>) {
-    writer.array(list.len());
-    list.iter().for_each(|value| value.write(writer));
-}
-
-/// Reads a list of at most `max` elements.
-pub(super) fn read_list<V: Value>(reader: &mut Reader<'_>, max: usize) -> Result<Vec<V>, Malformed> {
-    let len = reader.array_len()?;
-    if len > max {
-        return Err(Malformed::TooLarge);
-    }
-    (0..len).map(|_| V::read(reader)).collect()
 }
