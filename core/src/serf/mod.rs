@@ -85,19 +85,17 @@ impl Clocks {
     }
 }
 
-/// How far the own leave has come.
+/// The stage of this node's leave.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Leaving {
-    /// Not leaving.
     #[default]
     No,
-    /// The intent spreads.
+    /// The intent is being gossiped.
     Intent(Token),
-    /// SWIM's own word spreads.
+    /// SWIM's dead message is being gossiped.
     Dead(Token),
-    /// Everything is said; it gets time to spread further.
+    /// Both are sent, and get time to propagate.
     Settling(Token),
-    /// Done.
     Left,
 }
 
@@ -116,13 +114,13 @@ impl Leaving {
 pub(crate) struct Serf {
     pub(crate) clocks: Clocks,
     pub(crate) leaving: Leaving,
-    /// What there is to know of names that are no members.
+    /// State about names outside the member table.
     absent: Option<Box<NonMembers>>,
     events: EventBuffer,
     queries: QueryBuffer,
-    /// When this node came into the company of others by joining them; zero: it was here from the start.
+    /// When this node joined other members; zero if it was there from the start.
     joined: Time,
-    /// Queries this node asked.
+    /// Queries that this node sent.
     open: BTreeMap<QueryId, OpenQuery>,
     /// Queries this node may answer.
     pending: BTreeMap<QueryId, PendingQuery>,
@@ -130,25 +128,25 @@ pub(crate) struct Serf {
     key_answers: BTreeMap<PersistId, ReturnAddress>,
     next_persist: u64,
     member_events: Option<Box<MemberCoalescer>>,
-    /// `None`: user events are told as they come.
+    /// `None`: user events are delivered on arrival.
     telling: Option<Box<EventDelivery>>,
     pub(crate) coordinates: Option<Box<vivaldi::Client>>,
     snapshot: Option<Box<Snapshot>>,
-    /// What happens when a broadcast has been sent, by its number.
+    /// Pending actions, by the broadcast that they wait for.
     waits: BTreeMap<Waiter, Wait>,
     next_waiter: Waiter,
     /// Messages that fit no datagram, while there are any.
     large: Option<Box<LargeMessages>>,
 }
 
-/// What happens when a broadcast has been sent (or was not in time).
+/// The action that follows when a broadcast is done or has timed out.
 #[derive(Clone, Debug)]
 enum Wait {
-    /// A command is answered.
+    /// Reply to a command.
     Command { token: Token, late: CommandError },
-    /// The leave goes on.
+    /// Advance the leave.
     Leave,
-    /// The members are asked who has an event.
+    /// Query the receipts of an event.
     Heard(Box<queries::event_receipts::ReceiptTally>),
 }
 
@@ -179,7 +177,7 @@ impl Serf {
             next_waiter: 0,
             large: None,
         };
-        // The first message of a fresh node carries time 1.
+        // The first message of a new node carries time 1.
         serf.clocks.member.increment();
         serf.clocks.event.increment();
         serf.clocks.query.increment();
@@ -194,7 +192,6 @@ impl Serf {
         serf
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self, cx: &Context) {
         if bug!(cx, ForgetsEvents) {
             self.events = EventBuffer::new(cx.config.events.buffer, cx.config.events.buffer_bytes_max);
@@ -206,8 +203,8 @@ impl Serf {
         self.release_large();
     }
 
-    /// Queues a message of this layer. One that fits no packet would stay for ever: it is offered to the others, who
-    /// get it on streams, and whoever waits for it hears that it was late.
+    /// Queues a Serf message. One that fits no packet would never leave the queue: it is offered for transfer over
+    /// streams, and its waiter times out.
     pub(crate) fn broadcast(
         &mut self,
         cx: &mut Context,
@@ -239,7 +236,7 @@ impl Serf {
         waiter
     }
 
-    /// A broadcast was sent often enough, or its time is over.
+    /// A broadcast has reached its retransmit limit, or timed out.
     pub(crate) fn on_broadcast_done(
         &mut self,
         cx: &mut Context,
@@ -258,7 +255,7 @@ impl Serf {
         }
     }
 
-    /// Looks at the queues' depth (`core/docs/serf.md#queues`).
+    /// Trims the queues, and warns of deep ones (`core/docs/serf.md#queues`).
     pub(crate) fn on_queue_check(&mut self, cx: &mut Context, swim: &mut Swim) {
         cx.timers.set_tick(Tick::QueueCheck, cx.now + cx.config.queues.check_interval);
         let depth_max = depth_max(&cx.config, &swim.members);

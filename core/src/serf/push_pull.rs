@@ -1,4 +1,4 @@
-//! What the Serf layer adds to a full-state exchange (`core/docs/serf.md#lamport-clocks`).
+//! The Serf layer's part of a push/pull (`core/docs/serf.md#lamport-clocks`).
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,8 +15,7 @@ use crate::time::Time;
 use crate::wire::serf_message::{Join, Leave, PushPull, UserEvent, encode_push_pull};
 
 impl Serf {
-    /// This node's state, for the user part of a push/pull, with these of the members. `registry` is
-    /// what the registry comes to, empty without one.
+    /// Encodes the user state of a push/pull for these members. `registry` is the registry's digest, empty without one.
     pub(crate) fn encode_state<'m>(
         &'m self,
         members: impl Iterator<Item = &'m Member> + Clone,
@@ -38,8 +37,7 @@ impl Serf {
         );
     }
 
-    /// What of this node's state does not follow from its members, for comparison: clocks, events
-    /// and registry, encoded as a state without members and without unused slots.
+    /// Encodes clocks, events and registry for comparison, as a state without members and unused slots.
     pub(crate) fn encode_clocks(&self, registry: &[u8], out: &mut Vec<u8>) {
         let events = self
             .events
@@ -48,7 +46,7 @@ impl Serf {
         encode_push_pull(self.clocks.now(), iter::empty(), iter::empty(), events, registry, out);
     }
 
-    /// Merges a peer's state. `ignore_old`: this node joins and does not want what was said before.
+    /// Merges a peer's state. `ignore_old`: this node joins without replay of earlier events.
     pub(crate) fn merge_state(
         &mut self,
         cx: &mut Context,
@@ -65,16 +63,15 @@ impl Serf {
                 cx.witness(clock, LamportTime(time.0 - 1));
             }
         }
-        // A few bytes, once they are expanded, may be millions of names or events. None of them is looked at
-        // beyond what could be held.
+        // A few compressed bytes may hold millions of names or events: read no more than can be stored.
         let members_max = cx.config.members.max;
         let events_max = cx.config.events.buffer.saturating_mul(EVENTS_PER_TIME_MAX);
         let statuses = || state.status_ltimes.clone().take(members_max);
-        // A member that left is said to have left just after its status time.
+        // A member that left is taken to have left just after its status time.
         let left: BTreeSet<&str> = state.left_members.clone().take(members_max).collect();
         for (node, mut ltime) in statuses().filter(|(node, _)| left.contains(node)) {
-            // Who holds that already has nothing to add, or two who agree would raise the time, and with
-            // it their clocks, at each exchange. (In the original they do.)
+            // Unless it is left here too: two members that agree would raise the time and their clocks with each
+            // push/pull, as Serf's do.
             if swim.members.get(node).is_none_or(|member| member.status != Status::Left) {
                 ltime = LamportTime(ltime.0.saturating_add(1));
             }
@@ -86,7 +83,7 @@ impl Serf {
         if ignore_old && self.joined == Time::ZERO && swim.others_alive() {
             self.joined = cx.now;
         }
-        // Whoever was here before wants what it has missed, however it finds back.
+        // A former member catches up on missed events, however it rejoins.
         if ignore_old && !self.has_participated(cx) && state.event_ltime <= self.clocks.event.now() {
             if swim.others_alive() {
                 self.start_participating(cx, state.event_ltime);
@@ -109,9 +106,8 @@ impl Serf {
         }
     }
 
-    /// A peer's state says that a member left. If it lives here, one of the two is out of date:
-    /// everyone is told, so that the member can contradict. (The original keeps it to itself, and
-    /// may take a member that came back for leaving until it is restarted.)
+    /// Applies a leave from a peer's state. If the member is alive here, one side is outdated, so the intent is
+    /// gossiped for the member to refute. (Serf does not, and may show a returned member as leaving until it restarts.)
     fn merge_leave(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) {
         let lives = swim.members.get(leave.node).is_some_and(|member| member.status == Status::Alive);
         if self.on_leave_intent(cx, swim, leave) && lives {

@@ -1,4 +1,4 @@
-//! What the Serf layer holds, beside how much it may.
+//! The size and limit of each table of the Serf layer.
 
 use crate::config::Config;
 use crate::holdings::ResourceUsage;

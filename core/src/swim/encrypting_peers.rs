@@ -1,7 +1,7 @@
-//! Who encrypts while this node does not yet (`core/docs/gossip.md#moving-to-encryption`).
+//! The peers that encrypt while this node does not yet (`core/docs/gossip.md#moving-to-encryption`).
 //!
-//! Members that refuse plain packets, as Serf's do once they have a key, and members that have no key can then both
-//! be spoken to: each is answered in kind.
+//! This node encrypts only to them. So it reaches both members without a key and members that refuse plaintext, as Serf
+//! agents with a key do.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -9,7 +9,7 @@ use core::net::SocketAddr;
 
 use crate::config::Config;
 
-/// The members that encrypt, and how they are written to.
+/// The members that encrypt, and the configuration for sending to them.
 #[derive(Clone, Debug)]
 pub(crate) struct EncryptingPeers {
     members: BTreeSet<SocketAddr>,
@@ -24,7 +24,7 @@ impl EncryptingPeers {
         EncryptingPeers { members: BTreeSet::new(), sealing: Arc::new(sealing) }
     }
 
-    /// Takes in how a member sends. A recorded packet can be sent again from any address, so there is a bound.
+    /// Records whether a member encrypts. Bounded, since a packet can be replayed from any address.
     pub(crate) fn heard(&mut self, from: SocketAddr, sealed: bool) {
         if !sealed {
             self.members.remove(&from);

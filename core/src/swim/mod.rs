@@ -63,37 +63,37 @@ use crate::trie::Record as _;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 use crate::wire::member::CRC_SINCE;
 
-/// Members gossiped to last that the next round leaves out, at most.
+/// Limit of recent gossip targets that the next round skips.
 const RECENT_TARGETS_MAX: usize = 12;
 
-/// What SWIM noticed, for the Serf layer to make sense of.
+/// A change that SWIM reports to the layers above.
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
     /// A member is new, or has come back.
     Alive {
         name: Name,
-        /// Since when it was gone.
+        /// When it had departed.
         gone_since: Option<Time>,
     },
     /// A member is dead or has left.
     Gone(Name),
     /// A member's meta changed.
     Updated(Name),
-    /// A member is gone for so long that this layer forgets it; the Serf layer may not.
+    /// SWIM forgets a member that departed long ago; the Serf layer may retain it.
     Forgotten(Name),
     /// A member is forgotten for good.
     Erased(Name),
-    /// This node was said to be gone, and says that it is not.
+    /// This node has refuted an accusation.
     Refuted,
-    /// Another address claims the own name, and somebody is there.
+    /// A live node at another address claims this node's name.
     OwnNameClaimed,
-    /// A name was claimed at two addresses, and it is known whose it is.
+    /// An address conflict is decided.
     ConflictResolved(Name),
-    /// A join has been answered, for better or worse.
+    /// A join has succeeded or failed.
     JoinEnded(JoinOutcome),
     /// A stream of the registry has failed.
     SessionFailed { id: StreamId, peer: SocketAddr, reason: String },
-    /// The stream of a request is gone.
+    /// The stream of a request has failed.
     RequestFailed { id: StreamId, reason: String },
     /// The stream of a message of the Serf layer has failed.
     TransferFailed(StreamId),
@@ -110,14 +110,14 @@ pub(crate) struct Swim {
     pub(crate) rings: Rings,
     pub(crate) packets: Packets,
     pub(crate) awareness: Awareness,
-    /// The own incarnation; it starts at 1 with each start and only grows.
+    /// This node's incarnation: 1 at each start, and only growing.
     incarnation: Incarnation,
     /// This node has left, or is about to.
     pub(crate) leaving: bool,
     suspicions: Suspicions,
     pub(crate) probing: ProbeState,
     pub(crate) stall: Stall,
-    /// Members that are being tried, while somebody wants to know how they are reached.
+    /// The running diagnostic probe.
     pub(crate) checkup: Option<Box<DiagnosticProbe>>,
     walk: ProbeOrder,
     /// Hashes of the members gossiped to last, oldest first.
@@ -125,7 +125,7 @@ pub(crate) struct Swim {
     pub(crate) streams: Streams,
     pub(crate) joins: Joins,
     pub(crate) contests: AddressConflicts,
-    /// The packet being read has said already what this node says of itself.
+    /// The current packet contained this node's own alive claim.
     pub(crate) own_claim_heard: bool,
     /// The search for the cluster, if there are seeds.
     search: Option<Box<SeedSearch>>,
@@ -191,10 +191,10 @@ impl Swim {
         own
     }
 
-    /// Describes this node anew, to everyone.
+    /// Replaces this node's tags, and gossips them.
     pub(crate) fn set_tags(&mut self, cx: &mut Context, tags: Tags, waiter: Option<Waiter>) {
         if self.leaving {
-            // A new description would claim that this node lives. The waiter hears that time ran out.
+            // An alive message would undo the leave. The waiter times out.
             return;
         }
         self.tags = tags;
@@ -221,7 +221,7 @@ impl Swim {
         self.notices.push(Notice::Updated(self.me.clone()));
     }
 
-    /// Leaves: the own record becomes left, and all members are told.
+    /// Marks this node as left, and gossips that.
     pub(crate) fn leave(&mut self, cx: &mut Context, waiter: Option<Waiter>) {
         self.leaving = true;
         let me = self.me.clone();
@@ -229,7 +229,7 @@ impl Swim {
         self.apply_dead(cx, &accusation, waiter);
     }
 
-    /// Some members are told what is new.
+    /// Sends a round of random gossip.
     pub(crate) fn on_gossip_tick(&mut self, cx: &mut Context) {
         if self.retire_queue(cx) {
             return;
@@ -237,7 +237,7 @@ impl Swim {
         let targets = self.gossip_targets(cx);
         let marked = self.registry_targets(cx, &targets);
         if !self.others_alive() && targets.is_empty() {
-            // There is nobody to tell. A newcomer is an update itself and starts the rounds again.
+            // No targets. A new member is itself an update, which restarts the rounds.
             return;
         }
         let limits = self.limits(cx);
@@ -266,7 +266,7 @@ impl Swim {
             return;
         }
         if cx.config.gossip.rings && target.identity.on_rings() {
-            // It hears of it there. The copy counts, so that the others get as many as without the rings.
+            // The target gets ring gossip. The copy still counts, so others get as many as without rings.
             return;
         }
         cx.metrics.gossip_packets += 1;
@@ -291,12 +291,11 @@ impl Swim {
         }
     }
 
-    /// The members that this round tells: drawn among those that the rounds just before left out, so that
-    /// the few copies of an update reach as many as they can. Drawn among all, a small cluster would miss a
-    /// member with one update in twenty.
+    /// Draws this round's targets, skipping those of recent rounds so that the few copies of an update reach more
+    /// members. Otherwise one update in twenty would miss a member of a small cluster.
     fn gossip_targets(&mut self, cx: &mut Context) -> SmallVec<[Member; 4]> {
         if self.gossip.len(Class::Registry) > 0 && self.gossip.is_silent(Class::COMMON) {
-            // Only members with a registry are told anything.
+            // Only registry changes are queued.
             return SmallVec::new();
         }
         let count = cx.config.gossip.nodes;
@@ -309,14 +308,13 @@ impl Swim {
         targets
     }
 
-    /// The members that this round tells changes of the registry beside `targets`: as many as there are
-    /// targets that would not understand them.
+    /// Additional targets for registry changes: one for each of `targets` that has no registry.
     fn registry_targets(&mut self, cx: &mut Context, targets: &[Member]) -> SmallVec<[Member; 4]> {
         if self.gossip.len(Class::Registry) == 0 {
             return SmallVec::new();
         }
         if self.others_with_registry() == 0 {
-            // A member that joins later compares its whole registry with another one's.
+            // A member that joins later gets them by anti-entropy.
             self.gossip.drop_changes(cx);
             return SmallVec::new();
         }
@@ -346,18 +344,17 @@ impl Swim {
         self.members.trie().live() > usize::from(!self.leaving)
     }
 
-    /// How many other members that are there keep a registry.
+    /// Number of other live members with a registry.
     pub(crate) fn others_with_registry(&self) -> usize {
         let own = self.members.get(&self.me).is_some_and(Member::marked);
         self.members.trie().marked() - usize::from(own)
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self, now: Time) {
         self.gossip.release_memory();
         self.rings.release_memory(now);
         if self.members.lent.is_none() {
-            // What is lent is not the node's to give back.
+            // Borrowed buffers are not this node's to free.
             self.packets.release_memory();
         }
         self.probing.release_memory();
@@ -372,21 +369,19 @@ impl Swim {
         self.notices.shrink_to(0);
     }
 
-    /// Sends one message, with whatever updates fit behind it. `name` is the member that lives at
-    /// `to`, empty if that is not known.
+    /// Sends one message with piggybacked updates. `name` is the member at `to`, empty if unknown.
     fn send(&mut self, cx: &mut Context, to: SocketAddr, name: &str, encode: impl FnOnce(&mut Vec<u8>)) {
         let parts = self.packets.begin();
         parts.push_with(encode);
         let len = parts.encoded_len();
-        // Mostly there is nothing to be told.
+        // Usually there are no updates.
         if self.rings.has_news() || !self.gossip.is_empty() {
             self.piggyback(cx, len, name);
         }
         self.packets.finish(cx, to, false);
     }
 
-    /// Puts what is new behind a message of `len` bytes to a member: digests if it is told on the rings, otherwise
-    /// the updates themselves.
+    /// Fills a packet after a message of `len` bytes: with a digest for a member on the rings, otherwise with updates.
     fn piggyback(&mut self, cx: &mut Context, len: usize, name: &str) {
         let taken = len + 2 * COMPOUND_PART_OVERHEAD + self.packets.overhead();
         let free = cx.config.packet.size.saturating_sub(taken);
@@ -404,14 +399,14 @@ impl Swim {
     }
 }
 
-/// Forgets the first of those told lately, so that enough members are left to be told.
+/// Drops the oldest recent targets, so that enough candidates remain.
 fn trim_recent(lately: &mut Vec<u64>, members: usize, count: usize) {
     let spared = members.saturating_sub(1 + count).min(RECENT_TARGETS_MAX);
     let excess = lately.len().saturating_sub(spared);
     lately.drain(..excess);
 }
 
-/// A value that is only read later, as bytes of its own.
+/// Copies bytes that must outlive their packet.
 pub(crate) fn owned(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }

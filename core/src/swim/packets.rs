@@ -1,4 +1,4 @@
-//! Datagrams on their way out: encode, wrap, hand over slices of one reused buffer.
+//! Outgoing datagrams: encoded, wrapped, and output as slices of one reused buffer.
 
 use alloc::boxed::Box;
 use alloc::string::ToString;
@@ -21,12 +21,12 @@ use crate::wire::frame::{self, Side};
 use crate::wire::limits::CRC_OVERHEAD;
 use crate::wire::packet::{self, Closer, Opener};
 
-/// What is taken from the allocator at first for outgoing packets: a ping and an ack, all that an
-/// idle node sends at a time, small enough for a hundred thousand nodes in one process.
+/// First allocation for outgoing packets. It holds an idle node's ping and ack, and is small enough for a hundred
+/// thousand nodes in one process.
 const CHUNK_MIN: usize = 256;
-/// What is taken at most at a time by a node whose packets are still held when it makes others.
+/// Largest allocation, for a node whose earlier packets are still referenced.
 const CHUNK_MAX: usize = 4096;
-/// What is taken at a time for the packets of many nodes in one process.
+/// Allocation size when many nodes share the buffer.
 const CHUNK_SHARED: usize = 16 << 10;
 const _: () = assert!(CHUNK_MIN < CHUNK_MAX && CHUNK_MAX < CHUNK_SHARED);
 
@@ -35,17 +35,16 @@ const _: () = assert!(CHUNK_MIN < CHUNK_MAX && CHUNK_MAX < CHUNK_SHARED);
 pub(crate) struct Packets {
     config: Arc<Config>,
     keyring: Keyring,
-    /// While this node has keys and does not encrypt: who does.
+    /// The peers that encrypt, while this node has keys but does not.
     in_kind: Option<Box<EncryptingPeers>>,
-    /// Made when it is needed. Nodes that share a process are lent one for the length of an input:
-    /// it holds nothing that outlives it.
+    /// Allocated on demand. Nodes in one process borrow a shared one per input; no content outlives the input.
     scratch: Option<Box<Scratch>>,
 }
 
 /// Buffers in which packets are opened and put together, reused from one to the next.
 #[derive(Clone, Debug)]
 pub(crate) struct Scratch {
-    /// What was encrypted in a received packet.
+    /// The decrypted content of a received packet.
     pub(crate) plain: Vec<u8>,
     pub(crate) opener: Opener,
     /// The packet being put together.
@@ -57,7 +56,7 @@ pub(crate) struct Scratch {
     /// Packets handed out and not yet written are slices of this. Once they are dropped it is
     /// used again.
     out: BytesMut,
-    /// What is taken from the allocator when they are not: twice as much each time.
+    /// Size of the next allocation if they are still referenced; it doubles each time.
     chunk: usize,
     chunk_max: usize,
 }
@@ -89,7 +88,7 @@ impl Packets {
         Ok(Packets { config: config.clone(), keyring, in_kind: None, scratch: None })
     }
 
-    /// Works by equal settings from now on.
+    /// Replaces the configuration by an equal, shared one.
     pub(crate) fn share(&mut self, config: &Arc<Config>) {
         self.config = config.clone();
     }
@@ -112,12 +111,12 @@ impl Packets {
         Ok(Reply::Done)
     }
 
-    /// Whether this node has keys and leaves it to others whether it encrypts.
+    /// Whether this node has keys, but encrypts only to peers that do.
     fn answers_in_kind(&self) -> bool {
         !self.keyring.is_empty() && !self.config.security.verify_outgoing
     }
 
-    /// Takes in whether a member encrypts what it sends.
+    /// Records whether a member encrypts.
     pub(crate) fn heard(&mut self, from: SocketAddr, sealed: bool) {
         if self.answers_in_kind() && (sealed || self.in_kind.is_some()) {
             self.in_kind().heard(from, sealed);
@@ -139,7 +138,7 @@ impl Packets {
         self.in_kind.as_ref().is_some_and(|known| known.has(member))
     }
 
-    /// Takes what is lent for an input in place of its own, or gives it back.
+    /// Borrows the shared buffers for one input, or returns them.
     pub(crate) fn swap_scratch(&mut self, lent: &mut Option<Box<Scratch>>) {
         core::mem::swap(&mut self.scratch, lent);
     }
@@ -148,7 +147,6 @@ impl Packets {
         self.scratch.get_or_insert_with(|| Box::new(Scratch::new(CHUNK_MIN, CHUNK_MAX)))
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.scratch = None;
     }
@@ -167,7 +165,7 @@ impl Packets {
         packet::overhead(self.in_kind.as_ref().map_or(&self.config, |known| known.sealing()), &self.keyring)
     }
 
-    /// A message as bytes of its own, for a queue.
+    /// Encodes a message into its own allocation, for a queue.
     pub(crate) fn encode(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Bytes {
         let inner = &mut self.scratch().inner;
         inner.clear();
@@ -175,7 +173,7 @@ impl Packets {
         Bytes::copy_from_slice(inner)
     }
 
-    /// Begins a packet: the place for its messages.
+    /// Begins a packet, and returns its empty list of messages.
     pub(crate) fn begin(&mut self) -> &mut Compound {
         let parts = &mut self.scratch().parts;
         parts.clear();

@@ -1,4 +1,4 @@
-//! What the membership layer holds, beside how much it may.
+//! The size and limit of each table of the membership layer.
 
 use crate::config::Config;
 use crate::holdings::ResourceUsage;
@@ -20,7 +20,7 @@ impl Swim {
         };
         let (streams, accepted, buffered) = self.streams.holdings();
         let (kept, missing) = self.rings.holdings();
-        // A read is taken in whole before the sum is looked at.
+        // A read is buffered completely before the total is checked.
         let buffers = config.stream.buffered_max.saturating_add(config.stream.message_max);
         [
             ResourceUsage::new("members", self.members.len(), members),

@@ -1,8 +1,8 @@
 //! Network coordinates: a position for every node such that distances predict round-trip times
 //! (`core/docs/serf.md#coordinates`).
 //!
-//! Vivaldi with heights, adjustment terms and gravity, step by step as the original does it, so
-//! that coordinates of both can be mixed. Units are seconds throughout.
+//! Vivaldi with heights, adjustment terms and gravity. Each step is Serf's, so that coordinates of both can be mixed.
+//! All units are seconds.
 
 use core::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::wire::msgpack::Reader;
 
 /// Dimensions of the space; nodes with another number cannot be compared.
 pub const DIMENSIONS: usize = 8;
-/// Error of a coordinate nobody has measured from, and the largest there is.
+/// The initial error, which is also the maximum.
 pub(crate) const ERROR_MAX: f64 = 1.5;
 /// Smallest height, also the initial one.
 pub(crate) const HEIGHT_MIN: f64 = 1e-5;
@@ -25,14 +25,14 @@ const VERSION: u8 = 1;
 
 /// Bytes of a coordinate on an ack.
 pub(crate) const PAYLOAD: usize = 130;
-/// A coordinate on an ack as it is always written: everything but the numbers is the same.
+/// The canonical encoding of a coordinate: only the numbers vary.
 const TEMPLATE: [u8; PAYLOAD] = *b"\x01\x84\
     \xaaAdjustment\xcb\0\0\0\0\0\0\0\0\xa5Error\xcb\0\0\0\0\0\0\0\0\xa6Height\xcb\0\0\0\0\0\0\0\0\xa3Vec\x98\
     \xcb\0\0\0\0\0\0\0\0\xcb\0\0\0\0\0\0\0\0\xcb\0\0\0\0\0\0\0\0\xcb\0\0\0\0\0\0\0\0\
     \xcb\0\0\0\0\0\0\0\0\xcb\0\0\0\0\0\0\0\0\xcb\0\0\0\0\0\0\0\0\xcb\0\0\0\0\0\0\0\0";
-/// Where its numbers are: adjustment, error, height, and the first of the position's.
+/// Offsets of the adjustment, the error, the height and the first component of the position.
 const NUMBERS: [usize; 4] = [14, 29, 45, 59];
-/// From one number of the position to the next.
+/// Bytes from one component of the position to the next.
 const STRIDE: usize = 9;
 
 const _: () = assert!(NUMBERS[3] + (DIMENSIONS - 1) * STRIDE + 8 == TEMPLATE.len());
@@ -40,17 +40,17 @@ const _: () = assert!(NUMBERS[3] + (DIMENSIONS - 1) * STRIDE + 8 == TEMPLATE.len
 /// Where a node is in the space of round-trip times, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Coordinate {
-    /// The position proper.
+    /// The Euclidean position.
     pub vec: [f64; DIMENSIONS],
     /// How far predictions are off, relative to what was measured; 0 to 1.5.
     pub error: f64,
     /// Correction to every predicted time; half of the recent mean deviation.
     pub adjustment: f64,
-    /// The way from the node to the network proper, the same to all others.
+    /// Latency of the node's access link, added to every distance.
     pub height: f64,
 }
 
-/// Why a coordinate was not taken. Nothing changed.
+/// Why a coordinate was rejected. Nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BadCoordinate {
@@ -60,10 +60,10 @@ pub enum BadCoordinate {
     /// The payload cannot be decoded.
     #[error("malformed coordinate: {0}")]
     Malformed(#[from] Malformed),
-    /// It is of another space.
+    /// It has a different number of dimensions.
     #[error("coordinate has {0} dimensions, here are 8")]
     Dimensions(usize),
-    /// A part is no number, infinite, or negative where it cannot be.
+    /// A component is NaN, infinite, or negative where it must not be.
     #[error("coordinate is not valid")]
     Invalid,
     /// The measured time cannot be a round trip.
@@ -100,7 +100,7 @@ impl Coordinate {
         self.vec.iter().chain([&self.error, &self.adjustment, &self.height]).all(|part| part.is_finite())
     }
 
-    /// Predicted time in seconds, cut to whole nanoseconds as the original's durations are.
+    /// Predicted time in seconds, truncated to nanoseconds like Go's durations.
     pub(crate) fn distance_seconds(&self, other: &Coordinate) -> f64 {
         let nanos = self.distance_nanos(other);
         (nanos / 1_000_000_000) as f64 + (nanos % 1_000_000_000) as f64 / 1e9
@@ -111,8 +111,8 @@ impl Coordinate {
         magnitude(&difference(&self.vec, &other.vec)) + self.height + other.height
     }
 
-    /// Moves away from `other` by `force` seconds (towards it if negative). Nodes at the same
-    /// place part in a random direction; `random` draws uniformly from `[0, 1)`.
+    /// Moves away from `other` by `force` seconds (towards it if negative). Nodes at the same position separate in a
+    /// random direction; `random` draws uniformly from `[0, 1)`.
     pub(crate) fn apply_force(&mut self, force: f64, other: &Coordinate, random: &mut impl FnMut() -> f64) {
         let mut unit = difference(&self.vec, &other.vec);
         let mut distance = magnitude(&unit);
@@ -150,7 +150,7 @@ impl Coordinate {
         payload
     }
 
-    /// What [`encode`](Self::encode) wrote; `None`: something else did.
+    /// Fast path for the output of [`encode`](Self::encode); `None` for other encodings.
     fn as_written(payload: &[u8; TEMPLATE.len()]) -> Option<Self> {
         let mut rest = *payload;
         let mut take = |at: usize| {

@@ -11,26 +11,24 @@ use crate::serf::coordinates::coordinate::Coordinate;
 /// Round trips to a node whose median counts.
 const LATENCY_WINDOW: usize = 3;
 
-/// Nodes in a piece of the table.
+/// Nodes per chunk of the table.
 const PIECE: usize = 8;
 
-/// What is known of the nodes measured, `most` of them at most. Takes no memory before the first.
+/// Up to `most` measured nodes. Allocates nothing while empty.
 ///
-/// The nodes lie in an array, in no order that matters, and an index finds them by name. A name
-/// that is the same allocation as the one kept, as it is when both come from one view, is not read.
-/// The array is made of pieces that stay where they are: grown as a whole it would leave holes as
-/// large as itself, which thousands of nodes in one process do not fill.
+/// An unordered array with an index by name. Names that share an allocation, as those from one view do, are compared by
+/// pointer. The array grows in chunks that never move: reallocating all of it would leave holes of its own size, which
+/// thousands of nodes in one process do not fill.
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
-    /// All pieces but the last are full, and none is empty.
+    /// All chunks but the last are full, and none is empty.
     pieces: Vec<Vec<Peer>>,
-    /// Places in the array, by the hash kept there.
+    /// Array indices, by name hash.
     index: HashTable<u32>,
     most: usize,
     hash_seed: u64,
 }
 
-/// One node.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     name: Arc<str>,
@@ -40,7 +38,7 @@ pub(crate) struct Peer {
     count: u8,
     /// The last round trips in seconds, oldest first.
     round_trips: [f64; LATENCY_WINDOW],
-    /// Where it said it was along with the last one.
+    /// The coordinate in its last ack.
     pub(crate) coordinate: Coordinate,
 }
 
@@ -50,12 +48,10 @@ const fn spread(hash: u32) -> u64 {
 }
 
 impl Peers {
-    /// Nobody yet.
     pub(crate) const fn new(most: usize, hash_seed: u64) -> Self {
         Peers { pieces: Vec::new(), index: HashTable::new(), most, hash_seed }
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.pieces.last().map_or(0, |last| PIECE * (self.pieces.len() - 1) + last.len())
     }
@@ -68,7 +64,6 @@ impl Peers {
         &mut self.pieces[at / PIECE][at % PIECE]
     }
 
-    /// What is known of a node.
     pub(crate) fn get(&self, name: &str) -> Option<&Peer> {
         Some(self.at(self.find(self.hash(name), name)?))
     }
@@ -82,9 +77,8 @@ impl Peers {
         self.index.find(spread(hash), same).map(|&at| at as usize)
     }
 
-    /// Remembers a round trip to a node in seconds and where it said it was; returns the median of
-    /// the last ones. Where the table is full, a newcomer takes the place of another that its hash
-    /// chooses: as good as any, and found without a list.
+    /// Records a node's coordinate and a round trip in seconds; returns the median of the recent ones. In a full table
+    /// a new node evicts the one that its hash selects, which needs no list.
     pub(crate) fn measure(&mut self, name: &Arc<str>, coordinate: &Coordinate, rtt: f64) -> f64 {
         let hash = self.hash(name);
         if let Some(at) = self.find(hash, name) {
@@ -117,7 +111,6 @@ impl Peers {
         self.point_at(at);
     }
 
-    /// Forgets a node.
     pub(crate) fn remove(&mut self, name: &str) {
         let Some(at) = self.find(self.hash(name), name) else { return };
         self.unpoint(at);
@@ -142,7 +135,7 @@ impl Peers {
         last
     }
 
-    /// Lets the index know of a node.
+    /// Adds a node to the index.
     fn point_at(&mut self, at: usize) {
         let Peers { pieces, index, .. } = self;
         let hash = |&at: &u32| spread(pieces[at as usize / PIECE][at as usize % PIECE].hash);
@@ -150,7 +143,7 @@ impl Peers {
         index.insert_unique(hash(&at), at, hash);
     }
 
-    /// Lets the index forget a node.
+    /// Removes a node from the index.
     fn unpoint(&mut self, at: usize) {
         let hash = spread(self.at(at).hash);
         match self.index.find_entry(hash, |&other| other as usize == at) {

@@ -1,5 +1,4 @@
-//! Finding the own coordinate from round trips, and remembering those of others
-//! (`core/docs/serf.md#coordinates`).
+//! Updates the local coordinate from round trips, and caches those of other nodes (`core/docs/serf.md#coordinates`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -16,10 +15,10 @@ const FORCE_WEIGHT: f64 = 0.25;
 const ADJUSTMENT_WINDOW: usize = 20;
 /// Distance from the origin in seconds at which gravity pulls with a second (rho).
 const GRAVITY_RHO: f64 = 150.0;
-/// Longer round trips are not believed.
+/// Longer round trips are rejected.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(10);
 
-/// The own coordinate, and what is known of the other nodes' ones.
+/// The local coordinate, and the cached coordinates of other nodes.
 ///
 /// Takes no memory before the first measurement, and then about 160 bytes for each node measured,
 /// of which there are `peers_max` at most.
@@ -39,20 +38,18 @@ struct Own {
 }
 
 impl Client {
-    /// At the origin, knowing nobody. `hash_seed` keeps whoever does not know it from choosing names
-    /// that are slow to find.
+    /// Starts at the origin, without peers. A secret `hash_seed` prevents hash flooding through node names.
     #[must_use]
     pub const fn new(peers_max: usize, hash_seed: u64) -> Self {
         Client { own: None, peers: Peers::new(peers_max, hash_seed), resets: 0 }
     }
 
-    /// The own coordinate.
+    /// The local coordinate.
     #[must_use]
     pub fn coordinate(&self) -> Coordinate {
         self.own.as_ref().map_or_else(Coordinate::new, |own| own.coordinate)
     }
 
-    /// How many other nodes' coordinates are remembered.
     pub(crate) fn peers_len(&self) -> usize {
         self.peers.len()
     }
@@ -63,7 +60,7 @@ impl Client {
         self.peers.get(node).map(|peer| &peer.coordinate)
     }
 
-    /// How often the own coordinate became nonsense and had to start afresh.
+    /// How often the local coordinate became invalid and was reset.
     #[must_use]
     pub fn resets(&self) -> u64 {
         self.resets
@@ -74,8 +71,8 @@ impl Client {
         self.peers.remove(node);
     }
 
-    /// Moves the own coordinate after a round trip of `rtt` to a node at `other`. `random` draws
-    /// uniformly from `[0, 1)`; it is asked only when both stand at the same place.
+    /// Moves the local coordinate after a round trip of `rtt` to a node at `other`. `random` draws uniformly from `[0,
+    /// 1)`; it is called only if both positions coincide.
     ///
     /// # Errors
     /// [`BadCoordinate::Invalid`] and [`BadCoordinate::RoundTrip`]; nothing changed.
@@ -107,8 +104,8 @@ impl Client {
 }
 
 impl Own {
-    /// Vivaldi proper: moves so that the prediction comes nearer to the measurement, the further
-    /// the less sure the own place is compared to the other's.
+    /// The Vivaldi step: moves the prediction towards the measurement, further if the local error is large compared to
+    /// the other node's.
     fn approach(&mut self, other: &Coordinate, rtt: f64, random: &mut impl FnMut() -> f64) {
         let own = &mut self.coordinate;
         let predicted = own.distance_seconds(other);
@@ -121,7 +118,7 @@ impl Own {
         own.apply_force(force, other, random);
     }
 
-    /// Notes by how much the new place still predicts too little.
+    /// Records by how much the new position still underestimates the round trip.
     fn adjust(&mut self, other: &Coordinate, rtt: f64) {
         self.deviations[self.next] = rtt - self.coordinate.raw_distance(other);
         self.next = (self.next + 1) % ADJUSTMENT_WINDOW;

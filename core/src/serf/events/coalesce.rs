@@ -1,8 +1,8 @@
-//! Folding events that come in quick succession (`core/docs/serf.md#coalescing`).
+//! Coalescing of events that arrive close together (`core/docs/serf.md#coalescing`).
 //!
-//! The first event opens a window; it closes after the period, or earlier after some quiet. Times
-//! are values: the caller asks [`poll_timeout`](MemberCoalescer::poll_timeout) and calls
-//! [`handle_timeout`](MemberCoalescer::handle_timeout) then; late and extra calls are harmless.
+//! The first event opens a window, which closes after the period or after the quiescent time. The caller calls
+//! [`handle_timeout`](MemberCoalescer::handle_timeout) at the time that [`poll_timeout`](MemberCoalescer::poll_timeout)
+//! returns; late and extra calls are harmless.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -23,7 +23,7 @@ const USER_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Copy, Debug)]
 struct Window {
     rule: Coalesce,
-    /// Set while the window is open: the end of its period, and when it closes as things stand.
+    /// While the window is open: the end of its period, and its current deadline.
     open: Option<(Time, Time)>,
 }
 
@@ -32,13 +32,13 @@ impl Window {
         Window { rule, open: None }
     }
 
-    /// An event came: opens the window if need be, and restarts the quiet time.
+    /// Opens the window if necessary, and restarts the quiescent time.
     fn touch(&mut self, now: Time) {
         let end = self.open.map_or(now + self.rule.period, |(end, _)| end);
         self.open = Some((end, end.min(now + self.rule.quiescent)));
     }
 
-    /// There is too much to hold: due at once.
+    /// Makes the window due at once, because the buffer is full.
     fn hurry(&mut self, now: Time) {
         self.open = Some((now, now));
     }
@@ -52,22 +52,22 @@ impl Window {
     }
 }
 
-/// Folds member events: of each member only the newest is told, and only if it is news.
+/// Coalesces member events: delivers only the newest one of each member, and only if it is a change.
 ///
-/// Kinds are told in the order of [`MemberEventKind`], members of one event by name. Unlike the
-/// original, which tells a past update again with every later flush, each update is told once.
+/// Kinds are delivered in the order of [`MemberEventKind`], the members of an event by name. Each update is delivered
+/// once, whereas Serf repeats it with every later flush.
 #[derive(Clone, Debug)]
 pub struct MemberCoalescer {
     window: Window,
     pending: BTreeMap<Arc<str>, (MemberEventKind, Member)>,
-    /// The kind last told of each member that was not forgotten since.
+    /// The last delivered kind of each member that has not been reaped.
     told: BTreeMap<Arc<str>, MemberEventKind>,
     members_max: usize,
 }
 
 impl MemberCoalescer {
-    /// Holds nothing yet. At `members_max` members with news the window closes early; it is also
-    /// the number of members whose last kind is remembered.
+    /// An empty coalescer. The window closes early at `members_max` pending members; that also bounds the members whose
+    /// last kind is remembered.
     #[must_use]
     pub const fn new(rule: Coalesce, members_max: usize) -> Self {
         MemberCoalescer {
@@ -78,7 +78,7 @@ impl MemberCoalescer {
         }
     }
 
-    /// Takes an event in.
+    /// Adds an event.
     pub fn handle(&mut self, now: Time, event: MemberEvent) {
         self.window.touch(now);
         for member in event.members {
@@ -95,7 +95,7 @@ impl MemberCoalescer {
         self.window.due()
     }
 
-    /// What is to be told now: nothing before the window closes.
+    /// The events to deliver now: none before the window closes.
     #[must_use]
     pub fn handle_timeout(&mut self, now: Time) -> Vec<MemberEvent> {
         if self.window.is_due(now) { self.flush() } else { Vec::new() }
@@ -114,8 +114,8 @@ impl MemberCoalescer {
         by_kind.into_iter().map(|(kind, members)| MemberEvent { kind, members }).collect()
     }
 
-    /// Whether a kind differs from the one told last, or is an update, which always counts. Notes
-    /// it as told; a member that is forgotten is forgotten here too.
+    /// Whether a kind differs from the last delivered one, or is an update. Records it as delivered; a reap removes the
+    /// record.
     fn is_news(&mut self, name: Arc<str>, kind: MemberEventKind) -> bool {
         let last = self.told.get(&name);
         if last == Some(&kind) && kind != MemberEventKind::Update {
@@ -130,8 +130,8 @@ impl MemberCoalescer {
     }
 }
 
-/// Folds user events that allow it: of each name only those with the newest Lamport time are told,
-/// the earliest time first, then by name, then as they came.
+/// Coalesces the user events that allow it: of each name, only those with the newest Lamport time are delivered,
+/// ordered by time, name and arrival.
 #[derive(Clone, Debug)]
 pub struct UserCoalescer {
     window: Window,
@@ -147,13 +147,13 @@ struct Newest {
 }
 
 impl UserCoalescer {
-    /// Holds nothing yet.
+    /// An empty coalescer.
     #[must_use]
     pub const fn new(rule: Coalesce) -> Self {
         UserCoalescer { window: Window::new(rule), pending: BTreeMap::new(), bytes: 0 }
     }
 
-    /// Takes an event in, or hands it back to be told at once if it may not be folded.
+    /// Adds an event, or returns it for immediate delivery if it must not be coalesced.
     pub fn handle(&mut self, now: Time, event: UserEvent) -> Option<UserEvent> {
         if !event.coalesce {
             return Some(event);
@@ -184,7 +184,7 @@ impl UserCoalescer {
         self.window.due()
     }
 
-    /// What is to be told now: nothing before the window closes.
+    /// The events to deliver now: none before the window closes.
     #[must_use]
     pub fn handle_timeout(&mut self, now: Time) -> Vec<UserEvent> {
         if self.window.is_due(now) { self.flush() } else { Vec::new() }

@@ -1,5 +1,4 @@
-//! Which user events were told: what a snapshot notes of them, so that a restart repeats none
-//! (`core/docs/serf.md#snapshot`).
+//! The snapshot's record of delivered user events, so that a restart repeats none (`core/docs/serf.md#snapshot`).
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -8,30 +7,31 @@ use core::fmt::Write as _;
 use crate::hash;
 use crate::lamport::LamportTime;
 
-/// Events noted one by one at most. Beyond that the oldest time goes, and all that is as old counts as told.
+/// Limit of individually recorded events. Beyond it the oldest time is dropped, and all events up to that time count as
+/// delivered.
 const NOTES_MAX: usize = 4096;
-/// Bytes of a note in the file at most.
+/// Maximum size of a record in the file.
 const NOTE_BYTES: u64 = 48;
 
-/// An event as a note names it: its time, and a fingerprint of its name and payload.
+/// An event's Lamport time, and the fingerprint of its name and payload.
 pub(crate) type EventId = (LamportTime, u64);
 
-/// What tells events of one time apart, on disk and between members. It is the same everywhere.
+/// Distinguishes events of one time, on disk and between members. The same on all platforms.
 pub(crate) fn fingerprint(name: &str, payload: &[u8]) -> u64 {
     hash::mix(hash::bytes(0, name.as_bytes()), hash::bytes(0, payload))
 }
 
-/// The user events that earlier runs told their application, as a snapshot says.
+/// The user events that earlier runs delivered to their application, according to a snapshot.
 ///
 /// Adapters read it beside [`Restored`](crate::Restored) and hand it in as
 /// [`config.events.told`](crate::config::Events::told).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeliveredEvents {
-    /// Earlier events are over: they were told, or are from before this node took part. Zero: it has not.
+    /// Earlier events were delivered, or predate this node's participation. Zero: it has not participated.
     from: LamportTime,
-    /// The latest time heard, or sent.
+    /// The latest time received or sent.
     last_received: LamportTime,
-    /// Those told from then on.
+    /// The events delivered since `from`.
     notes: BTreeSet<EventId>,
 }
 
@@ -40,8 +40,8 @@ pub struct DeliveredEvents {
 pub type Told = DeliveredEvents;
 
 impl DeliveredEvents {
-    /// Reads a whole snapshot. Without `rejoin`, a `leave` makes everything before it forgotten. What is no note is
-    /// passed over, and so is an incomplete last line.
+    /// Reads a complete snapshot. Without `rejoin`, a `leave` voids all earlier lines. Unrelated lines and an
+    /// incomplete last line are skipped.
     ///
     /// A time that another program has written stands for all events up to it.
     #[must_use]
@@ -57,7 +57,7 @@ impl DeliveredEvents {
         told
     }
 
-    /// Takes a line in; `None`: it says nothing of events.
+    /// Applies a line; `None` if it is not about events.
     fn take(&mut self, line: &str) -> Option<()> {
         let time = |text: &str| text.parse().ok().map(LamportTime).filter(|time| time.is_credible());
         let (word, rest) = line.split_once(": ")?;
@@ -80,19 +80,19 @@ impl DeliveredEvents {
         Some(())
     }
 
-    /// Whether this event was told, or is from before this node took part.
+    /// Whether this event was delivered, or predates this node's participation.
     #[must_use]
     pub fn contains(&self, ltime: LamportTime, name: &str, payload: &[u8]) -> bool {
         ltime < self.from || self.is_noted((ltime, fingerprint(name, payload)))
     }
 
-    /// Events told that are noted one by one.
+    /// Number of individually recorded events.
     #[must_use]
     pub fn len(&self) -> usize {
         self.notes.len()
     }
 
-    /// Whether no event is noted.
+    /// Whether no event is recorded individually.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.notes.is_empty()
@@ -102,17 +102,16 @@ impl DeliveredEvents {
         self.notes.contains(&note)
     }
 
-    /// The time from which on events are for this node; zero: it has taken part in nothing yet.
+    /// The first time whose events this node delivers; zero before it participates.
     pub(crate) const fn from(&self) -> LamportTime {
         self.from
     }
 
-    /// The latest time heard.
     pub(crate) const fn last_received(&self) -> LamportTime {
         self.last_received
     }
 
-    /// Later than every event told.
+    /// A time after all delivered events.
     pub(crate) fn next(&self) -> LamportTime {
         self.notes.last().map_or(self.from, |(last, _)| last.next().max(self.from))
     }
@@ -121,7 +120,7 @@ impl DeliveredEvents {
         self.last_received = self.last_received.max(ltime);
     }
 
-    /// Events before this are over.
+    /// Treats all earlier events as delivered.
     pub(crate) fn advance_to(&mut self, from: LamportTime) {
         if from > self.from {
             self.from = from;
@@ -142,12 +141,12 @@ impl DeliveredEvents {
         }
     }
 
-    /// Bytes that all notes take in a file at most.
+    /// Maximum size of all records in the file.
     pub(crate) fn size(&self) -> u64 {
         self.notes.len() as u64 * NOTE_BYTES
     }
 
-    /// Writes all of it, to be followed by the latest time told.
+    /// Writes all records. The caller appends the latest delivered time.
     pub(crate) fn write(&self, out: &mut String) {
         if self.from.0 > 0 {
             let _ = writeln!(out, "# events-from: {}", self.from);
@@ -211,7 +210,7 @@ mod tests {
                 &[(3, "a"), (5, "b"), (6, "a"), (8, "a")],
             ),
             (std::format!("{noted}{b5}"), false, &[(5, "a"), (5, "b")], &[(6, "a")]),
-            // The other program went on.
+            // The other program appended to the file.
             (std::format!("{noted}event-clock: 9\n"), false, &[(6, "a"), (9, "a")], &[(10, "a")]),
             (std::format!("{noted}leave\n"), false, &[], &[(2, "x"), (5, "a")]),
             (std::format!("{noted}leave\n"), true, &[(2, "x"), (5, "a")], &[(6, "a")]),

@@ -1,5 +1,5 @@
-//! The way of a user event from being heard to being told: held back until it is its turn, folded, and noted on disk
-//! before the application gets it (`core/docs/serf.md#once-and-in-order`).
+//! Delivery of user events: a received event is put in Lamport order, coalesced, and recorded in the snapshot before
+//! the application gets it (`core/docs/serf.md#once-and-in-order`).
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -20,42 +20,42 @@ use crate::swim::Swim;
 use crate::time::Time;
 use crate::timers::{Key, Tick};
 
-/// Bytes of events that wait for the disk at most; beyond that the oldest are told without it.
+/// Limit for events that wait for the disk; beyond it the oldest are delivered without waiting.
 const WAITING_BYTES_MAX: usize = 1 << 20;
-/// Events that one window folds at most.
+/// Limit of events coalesced in one window.
 const FOLDED_MAX: usize = 4096;
-/// Of the time between exchanges of state, the part that lies at least between those for a missing event: half a second
-/// in a small cluster.
+/// Divides the push/pull interval to give the minimum time between push/pulls for a missing event: half a second in a
+/// small cluster.
 const EXCHANGE_SHARE: u32 = 64;
-/// Whoever joins through several addresses is new at each of them for so long.
+/// A node counts as new for this long, since it may join through several addresses.
 const NEW: Duration = Duration::from_secs(10);
 
-/// Events that are told when their note is on disk.
+/// Events that are delivered once their record is on disk.
 #[derive(Clone, Debug)]
 struct UnpersistedEvents {
-    /// Of the write.
+    /// Sequence number of the write.
     number: u64,
     events: Vec<UserEvent>,
 }
 
-/// Whether this node has been in company. Then what others said while it was away is what it has missed; what they
-/// said before is not for it.
+/// Whether this node has been in a cluster. If so, it catches up on the events of its absence, but not on those from
+/// before it first joined.
 #[derive(Clone, Copy, Debug)]
 enum Participation {
     None,
-    /// From then on.
+    /// Since this time.
     Since(Time),
-    /// In an earlier run already.
+    /// Since an earlier run.
     Old,
 }
 
-/// Events that are heard, but not yet told.
+/// Events that are received, but not yet delivered.
 #[derive(Clone, Debug)]
 pub(crate) struct EventDelivery {
-    /// `None`: each event is told as it comes.
+    /// `None`: events are not reordered.
     order: Option<ReorderBuffer>,
     coalescer: Option<UserCoalescer>,
-    /// What the coalescer has taken in since it was last empty.
+    /// The events that entered the coalescer since it was last empty.
     coalesced: Vec<EventId>,
     waiting: VecDeque<UnpersistedEvents>,
     waiting_bytes: usize,
@@ -64,10 +64,10 @@ pub(crate) struct EventDelivery {
 }
 
 impl EventDelivery {
-    /// `None`: events are told as they come.
+    /// `None`: user events are delivered on arrival.
     pub(crate) fn new(config: &Config) -> Option<Box<Self>> {
         let patience = config.events.order_within;
-        // News that comes in quick succession is told to each member within one interval.
+        // Even a burst of updates reaches each member within one interval.
         let settle = (config.gossip.interval * 3 / 2).min(patience);
         let order = (!patience.is_zero()).then(|| ReorderBuffer::new(settle, patience, LamportTime(1)));
         let coalescer = config.events.coalesce.map(UserCoalescer::new);
@@ -84,8 +84,8 @@ impl EventDelivery {
         })
     }
 
-    /// Who is there has changed. On the rings news is with everybody within some milliseconds, otherwise within one
-    /// and a half intervals.
+    /// Adapts the settle time to the membership: ring gossip reaches all members within milliseconds, random gossip
+    /// within one and a half intervals.
     fn settle(&mut self, config: &Config, on_rings: bool) {
         let interval = config.gossip.interval;
         if let Some(order) = &mut self.order {
@@ -93,20 +93,20 @@ impl EventDelivery {
         }
     }
 
-    /// Bytes of events that are not told yet, without those that are folded.
+    /// Bytes of undelivered events, excluding those in the coalescer.
     pub(crate) fn bytes(&self) -> usize {
         self.waiting_bytes + self.order.as_ref().map_or(0, ReorderBuffer::bytes)
     }
 
-    /// What [`bytes`](Self::bytes) comes to at most.
+    /// Upper bound of [`bytes`](Self::bytes).
     pub(crate) const BYTES_MAX: usize = reorder::BYTES_MAX + WAITING_BYTES_MAX;
 
-    /// Whether events are told once and in order.
+    /// Whether delivery is ordered and at most once.
     pub(crate) const fn is_ordered(&self) -> bool {
         self.order.is_some()
     }
 
-    /// Earlier runs have told these.
+    /// Resumes after the events that earlier runs delivered.
     pub(crate) fn go_on_after(&mut self, told: &DeliveredEvents) {
         if told.from().0 > 0 {
             self.place = Participation::Old;
@@ -114,7 +114,7 @@ impl EventDelivery {
         self.pass(told.next());
     }
 
-    /// Events from before this time are over.
+    /// Stops waiting for events before this time.
     pub(crate) fn pass(&mut self, from: LamportTime) {
         if let Some(order) = &mut self.order {
             order.skip_to(from);
@@ -127,7 +127,7 @@ impl EventDelivery {
         order.into_iter().chain(folded).min().unwrap_or(Time::MAX)
     }
 
-    /// Folds an event, or gives it back to be told.
+    /// Coalesces an event, or returns it for delivery.
     fn fold(&mut self, cx: &Context, event: UserEvent) -> Option<UserEvent> {
         let singly = cx.config.events.told_singly.iter().any(|name| **name == *event.name);
         let Some(coalescer) = self.coalescer.as_mut().filter(|_| !singly) else { return Some(event) };
@@ -137,7 +137,7 @@ impl EventDelivery {
         coalescer.handle(cx.now, event)
     }
 
-    /// The events that are to be told now, and notes of all that are over with them.
+    /// The events to deliver now, and the IDs to record, including those of superseded events.
     fn take(&mut self, cx: &Context, all: bool) -> (Vec<UserEvent>, Vec<EventId>) {
         let (mut events, mut notes) = (Vec::new(), Vec::new());
         if let Some(coalescer) = &mut self.coalescer {
@@ -159,8 +159,7 @@ impl EventDelivery {
         (events, notes)
     }
 
-    /// The next events whose note is on disk, or that have waited long enough for it: those up to this write, or as
-    /// many as are too many.
+    /// Pops the oldest batch if write `number` covers it or, without a number, if the queue is over its limit.
     fn noted(&mut self, number: Option<u64>) -> Option<Vec<UserEvent>> {
         let first = self.waiting.front()?;
         let is_over = match number {
@@ -181,19 +180,19 @@ fn note_of(event: &UserEvent) -> EventId {
 }
 
 impl Serf {
-    /// Members came, went or changed.
+    /// Members joined, departed or changed.
     pub(crate) fn on_membership_change(&mut self, cx: &Context, swim: &Swim) {
         if let Some(telling) = &mut self.telling {
             telling.settle(&cx.config, swim.all_on_rings(cx));
         }
     }
 
-    /// Whether events are told once and in order.
+    /// Whether delivery is ordered and at most once.
     pub(crate) fn is_ordered(&self) -> bool {
         self.telling.as_ref().is_some_and(|telling| telling.is_ordered())
     }
 
-    /// Whether this node wants all events that others remember, however it has found them: it has been here before.
+    /// Whether this node was a member before. It then accepts all buffered events, however it rejoins.
     pub(crate) fn has_participated(&self, cx: &Context) -> bool {
         self.telling.as_ref().is_some_and(|telling| match telling.place {
             Participation::None => false,
@@ -202,7 +201,7 @@ impl Serf {
         })
     }
 
-    /// This node is in company. Events from this time on are for it.
+    /// Records that this node is in a cluster, and delivers events from this time on.
     pub(crate) fn start_participating(&mut self, cx: &mut Context, from: LamportTime) {
         let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else { return };
         match telling.place {
@@ -218,11 +217,11 @@ impl Serf {
         }
     }
 
-    /// An event is new here: it is told now, or when it is its turn.
+    /// Delivers a new event, or queues it until it is due.
     pub(crate) fn deliver(&mut self, cx: &mut Context, event: UserEvent) {
         let Some(telling) = &mut self.telling else { return cx.event(Event::User(event)) };
         if let Some(order) = &mut telling.order {
-            // What is too old to be taken will not come any more.
+            // Events older than the deduplication window can no longer arrive.
             order.skip_to(self.events.oldest(self.clocks.event.now()));
             order.push(cx.now, event);
         } else if let Some(event) = telling.fold(cx, event) {
@@ -231,14 +230,14 @@ impl Serf {
         cx.timers.set_tick(Tick::UserEvents, telling.due());
     }
 
-    /// Nobody else is there: no other event can come before those that are held back.
+    /// Delivers all held events. For a node that is alone, where no earlier event can arrive.
     pub(crate) fn flush_events(&mut self, cx: &mut Context) {
         if self.is_ordered() {
             self.deliver_events(cx, true);
         }
     }
 
-    /// The time has come to tell events, or to ask for one that is missing.
+    /// Delivers due events, and starts a push/pull if one is missing.
     pub(crate) fn on_user_events_tick(&mut self, cx: &mut Context, swim: &mut Swim) {
         if swim.others_alive() {
             self.start_participating(cx, LamportTime(1));
@@ -253,8 +252,8 @@ impl Serf {
         cx.timers.set_tick(Tick::UserEvents, telling.due());
     }
 
-    /// Tells the events whose turn it is. With a snapshot they are noted there before: whoever is killed in between
-    /// does not tell them again.
+    /// Delivers the due events. They are first recorded in the snapshot, if there is one, so that a crash in between
+    /// does not repeat them.
     fn deliver_events(&mut self, cx: &mut Context, all: bool) {
         let Some(telling) = &mut self.telling else { return };
         let (events, notes) = telling.take(cx, all);
@@ -266,7 +265,7 @@ impl Serf {
         let Some(lines) = self.snapshot.as_mut().and_then(|snapshot| snapshot.told(oldest, &notes)) else {
             return events.into_iter().for_each(|event| cx.event(Event::User(event)));
         };
-        // What was to be written before comes first.
+        // Pending snapshot lines come first.
         self.snapshot_out(cx);
         let Some(telling) = &mut self.telling else { return };
         let number = telling.next_write;
@@ -281,8 +280,7 @@ impl Serf {
         }
     }
 
-    /// The note of some events is on disk, or cannot be written: they are told in either case, since a full disk must
-    /// not hide what happens.
+    /// A write of event records has ended. The events are delivered even if it failed: a full disk must not hide them.
     pub(crate) fn on_events_noted(&mut self, cx: &mut Context, number: u64) {
         cx.timers.cancel(&Key::Persist(WriteId::Events(number).into()));
         let Some(telling) = &mut self.telling else { return };

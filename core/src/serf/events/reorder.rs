@@ -1,7 +1,6 @@
-//! User events held back until it is their turn (`core/docs/serf.md#once-and-in-order`).
+//! The reorder buffer for user events (`core/docs/serf.md#once-and-in-order`).
 //!
-//! Only events move the event clock, each by one. So a time that nobody has told yet, below one that is known, is an
-//! event that is missing.
+//! Only events advance the event clock, each by one. So a gap below a known time is a missing event.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -11,7 +10,7 @@ use crate::event::UserEvent;
 use crate::lamport::LamportTime;
 use crate::time::Time;
 
-/// Bytes held back at most; beyond that the earliest are told.
+/// Limit of bytes held back; beyond it the earliest events are delivered.
 pub(crate) const BYTES_MAX: usize = 1 << 20;
 
 /// Events of one Lamport time, of several senders.
@@ -22,32 +21,31 @@ struct TimeSlot {
     events: Vec<UserEvent>,
 }
 
-/// Puts events into the order of their times, those of one time into that of name and payload.
+/// Orders events by Lamport time, then by name and payload.
 #[derive(Clone, Debug)]
 pub(crate) struct ReorderBuffer {
     /// How long an event waits for others of its time.
     settle: Duration,
-    /// After how long an earlier one is missing.
+    /// Time after which an earlier event counts as missing.
     missing: Duration,
-    /// How long it waits at most while an earlier one is missing.
+    /// Longest time that an event is held back while an earlier one is missing.
     gap_timeout: Duration,
-    /// Later than all that was told, or will not come.
+    /// All earlier times are delivered or skipped.
     next: LamportTime,
     held: BTreeMap<LamportTime, TimeSlot>,
-    /// The times held, in the order in which their first events came; those told since are among them.
+    /// The held times in order of first arrival. May include times that were delivered since.
     arrivals: VecDeque<(Time, LamportTime)>,
     bytes: usize,
-    /// A missing event may be asked for from then on.
+    /// Earliest time for the next push/pull for a missing event.
     ask_from: Time,
 }
 
-/// Bytes that an event takes.
 pub(crate) fn cost(event: &UserEvent) -> usize {
     size_of::<UserEvent>() + event.name.len() + event.payload.len()
 }
 
 impl ReorderBuffer {
-    /// Holds nothing yet; `next` is the first time to be told.
+    /// An empty buffer; `next` is the first time to deliver.
     pub(crate) fn new(settle: Duration, patience: Duration, next: LamportTime) -> Self {
         let (held, arrivals) = (BTreeMap::new(), VecDeque::new());
         ReorderBuffer {
@@ -62,17 +60,16 @@ impl ReorderBuffer {
         }
     }
 
-    /// Events of one time reach everybody within `settle`.
+    /// Sets the time within which concurrent events reach all members.
     pub(crate) fn set_settle(&mut self, settle: Duration) {
         self.settle = settle.min(self.missing);
     }
 
-    /// Nothing from before this time is to come any more.
+    /// Stops waiting for events before this time.
     pub(crate) fn skip_to(&mut self, next: LamportTime) {
         self.next = self.next.max(next);
     }
 
-    /// Takes an event in.
     pub(crate) fn push(&mut self, now: Time, event: UserEvent) {
         self.bytes += cost(&event);
         let (ltime, arrivals) = (event.ltime, &mut self.arrivals);
@@ -83,7 +80,7 @@ impl ReorderBuffer {
         moment.events.push(event);
     }
 
-    /// When something is to be told, or asked for.
+    /// When the next delivery or push/pull is due.
     pub(crate) fn due(&self) -> Option<Time> {
         let (ltime, first) = self.held.first_key_value()?;
         if *ltime < self.next || self.bytes > BYTES_MAX {
@@ -98,7 +95,7 @@ impl ReorderBuffer {
         Some(due.min(*longest + self.gap_timeout))
     }
 
-    /// The events whose turn it is; with `all`, every one.
+    /// Removes the due events; with `all`, every event.
     pub(crate) fn pop(&mut self, now: Time, all: bool) -> Vec<UserEvent> {
         let mut told = Vec::new();
         while let Some(first) = self.held.first_entry() {
@@ -125,7 +122,7 @@ impl ReorderBuffer {
         told
     }
 
-    /// Whether an event is missing that should have come by now. Says so again after a pause.
+    /// Whether an event is overdue. Returns `true` at most once per `pause`.
     pub(crate) fn needs_sync(&mut self, now: Time, pause: Duration) -> bool {
         let missing = |(ltime, first): (&LamportTime, &TimeSlot)| {
             *ltime > self.next && (first.since + self.missing).max(self.ask_from) <= now
@@ -166,7 +163,7 @@ mod tests {
         ReorderBuffer::new(Duration::from_millis(200), Duration::from_secs(1), LamportTime(1))
     }
 
-    /// What is told of these arrivals, with the moment at which it is.
+    /// The deliveries that these arrivals cause, with their times.
     fn told(arrivals: &[(u64, u64, &str)]) -> Vec<(u64, String)> {
         let (mut order, mut told, mut arrivals) = (order(), Vec::new(), arrivals.iter().peekable());
         loop {
@@ -196,7 +193,7 @@ mod tests {
             (&[(0, 2, "b"), (500, 1, "a")], &[(700, "a"), (700, "b")]),
             (&[(0, 2, "b"), (900, 1, "a")], &[(1000, "a"), (1000, "b")]),
             (&[(0, 2, "b"), (1500, 1, "a")], &[(1000, "b"), (1500, "a")]),
-            // What is missing holds up nobody twice.
+            // A missing event causes only one delay.
             (&[(0, 3, "c"), (600, 4, "d"), (1100, 5, "e")], &[(1000, "c"), (1000, "d"), (1300, "e")]),
             (&[(0, 2, "b"), (10, 4, "d")], &[(1000, "b"), (1010, "d")]),
         ] {

@@ -1,4 +1,4 @@
-//! User events: said once by somebody, heard once by everybody (`core/docs/serf.md#user-events`).
+//! Sending and receiving user events (`core/docs/serf.md#user-events`).
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ use crate::wire::limits::LARGE_MAX;
 use crate::wire::serf_message as serf;
 
 impl Serf {
-    /// Sends an event to everyone, itself included; returns its time.
+    /// Sends an event to all members, this node included; returns its Lamport time.
     pub(crate) fn issue_event(
         &mut self,
         cx: &mut Context,
@@ -32,7 +32,7 @@ impl Serf {
         }
         let message = serf::UserEvent { ltime: self.clocks.event.now(), name, payload, coalesce };
         let bytes = user_message(|out| message.encode(out));
-        // The type byte of user data is not the event's own.
+        // The type byte of user data does not count towards the limit.
         if bytes.len() - 1 > limit {
             return Err(CommandError::EncodedEventTooLarge(limit));
         }
@@ -46,7 +46,7 @@ impl Serf {
         Ok(ltime)
     }
 
-    /// An event was heard; whether it is news worth passing on.
+    /// Handles a received event. Returns whether to forward it.
     pub(crate) fn on_user_event(&mut self, cx: &mut Context, message: &serf::UserEvent<'_>) -> bool {
         if !cx.witness(&mut self.clocks.event, message.ltime) {
             return false;
@@ -55,7 +55,7 @@ impl Serf {
             DedupResult::Fresh(body) => {
                 let snapshot = self.snapshot.as_ref();
                 if snapshot.is_some_and(|it| it.was_told(message.ltime, &body.name, &body.payload)) {
-                    // By an earlier run. It is kept for those who have not heard it.
+                    // An earlier run delivered it. It stays buffered for members that lack it.
                     return false;
                 }
                 cx.metrics.events += 1;

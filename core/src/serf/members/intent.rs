@@ -8,12 +8,12 @@ use core::time::Duration;
 use crate::lamport::LamportTime;
 use crate::time::Time;
 
-/// What a member was said to intend.
+/// The kind of an intent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IntentKind {
-    /// To be a member.
+    /// The member joins.
     Join,
-    /// To leave.
+    /// The member leaves.
     Leave,
 }
 
@@ -46,10 +46,10 @@ impl RecentIntents {
         RecentIntents { by_name: BTreeMap::new(), by_age: BTreeSet::new() }
     }
 
-    /// Remembers an intent unless one with the same or a greater time is known. At `max` names the
-    /// one heard of longest ago is forgotten.
+    /// Records an intent unless one with the same or a greater time is known. At `max` names the one received longest
+    /// ago is evicted.
     ///
-    /// Returns whether it was remembered, which is when it is to be passed on.
+    /// Returns whether it was recorded, and so must be forwarded.
     pub fn record(&mut self, max: usize, name: &str, intent: Intent) -> bool {
         if !intent.ltime.is_credible() || max == 0 {
             return false;
@@ -72,14 +72,13 @@ impl RecentIntents {
         true
     }
 
-    /// The intent about a name. It stays known until it expires, as in the original, so that it
-    /// also counts when its member is forgotten and appears again.
+    /// The intent about a name. As in Serf it stays until it expires, so it also applies to a member that is reaped and
+    /// appears again.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<Intent> {
         self.by_name.get(name).copied()
     }
 
-    /// Forgets the intent about a name.
     pub(crate) fn forget(&mut self, name: &str) {
         if let Some((name, intent)) = self.by_name.remove_entry(name) {
             self.by_age.remove(&(intent.received, name));
@@ -94,7 +93,7 @@ impl RecentIntents {
             }
         }
         if self.is_empty() {
-            // An emptied tree keeps a node of memory, a new one has none.
+            // An emptied tree retains an allocation, a new one has none.
             *self = Self::new();
         }
     }

@@ -1,4 +1,5 @@
-//! Leaving: say so as an intent, then in SWIM, and let each spread (`core/docs/serf.md#leaving`).
+//! Graceful leave: gossips a leave intent, then SWIM's dead message, and waits for each to spread
+//! (`core/docs/serf.md#leaving`).
 
 use crate::command::{CommandError, Reply, Token};
 use crate::context::Context;
@@ -9,7 +10,6 @@ use crate::timers::Tick;
 use crate::wire::serf_message::Leave;
 
 impl Serf {
-    /// The application wants to leave.
     pub(crate) fn leave(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
         match self.leaving {
             Leaving::No => {}
@@ -29,7 +29,7 @@ impl Serf {
         self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), Some(waiter));
     }
 
-    /// The leave's running stage is over.
+    /// Advances the leave to its next stage.
     pub(crate) fn leave_on(&mut self, cx: &mut Context, swim: &mut Swim) {
         match self.leaving {
             Leaving::Intent(token) => {

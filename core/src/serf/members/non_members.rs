@@ -1,10 +1,8 @@
-//! What there is to know of names beside the table of members: intents that came early, who was pruned, and whose
-//! removal is under way.
+//! State outside the member table: early intents, pruned names, and running removals.
 //!
-//! A prune that somebody misses is made up for by those who have heard it, whoever asked for it: they remember the
-//! names that they have forgotten as members, as long as anybody may still hold one. So a peer whose state shows such
-//! a member is told again; a member that another one brings back by hearsay is forgotten when it is found dead; and
-//! one that lives after all is asked, and says so to everyone.
+//! Every member that receives a prune remembers the name for as long as another member may list it, and so can repair a
+//! missed prune. It resends the prune to a peer whose state lists the member, and erases a reintroduced member once
+//! that is found dead. A member that is in fact alive is sent a leave intent, which it refutes to all.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -23,19 +21,19 @@ use crate::swim::table::members::Name;
 use crate::time::Time;
 use crate::wire::serf_message::{Leave, PushPull};
 
-/// Pruned names that are remembered; of more, those pruned longest ago are forgotten.
+/// Limit of remembered pruned names; the oldest are evicted.
 pub(crate) const PRUNED_MAX: usize = 4096;
-/// Members that a peer is told to prune after one exchange of states; the next one tells it more.
+/// Prunes resent to a peer per push/pull; the rest follow with the next one.
 const REMINDERS_MAX: usize = 64;
 
-/// The names, each table with its own bound. A node has one only while there is something in it.
+/// Bounded tables by name, allocated only while one of them has entries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NonMembers {
     /// The newest intent about each unknown name.
     pub(crate) intents: RecentIntents,
     /// The leave intent by which each name was pruned.
     pub(crate) pruned: RecentIntents,
-    /// Members whose removal is seen to.
+    /// Running removals.
     pub(crate) removals: BTreeMap<Name, Removal>,
 }
 
@@ -44,38 +42,37 @@ impl Serf {
         self.absent.get_or_insert_with(Box::default)
     }
 
-    /// Forgets what is too old to matter.
+    /// Drops expired intents and prunes.
     pub(crate) fn expire_absent(&mut self, now: Time, config: &Config) {
         let Some(absent) = &mut self.absent else { return };
         let members = &config.members;
         absent.intents.expire(now, members.recent_intent_timeout);
-        // After that time, nobody holds the member any more.
+        // After that time, all members have reaped the name.
         absent.pruned.expire(now, members.reconnect_timeout.max(members.tombstone_timeout));
         if absent.intents.is_empty() && absent.pruned.is_empty() && absent.removals.is_empty() {
             self.absent = None;
         }
     }
 
-    /// When a name was pruned, if it has said nothing since.
+    /// When a name was pruned, unless it has rejoined since.
     pub(crate) fn pruned(&self, name: &str) -> Option<LamportTime> {
         Some(self.absent.as_ref()?.pruned.get(name)?.ltime)
     }
 
-    /// A name is pruned; whether that is news.
+    /// Records a prune; returns whether it is new.
     pub(crate) fn record_prune(&mut self, now: Time, name: &str, ltime: LamportTime) -> bool {
         let intent = Intent { kind: IntentKind::Leave, ltime, received: now };
         self.absent().pruned.record(PRUNED_MAX, name, intent)
     }
 
-    /// A name has joined at this time, which ends what was pruned before it.
+    /// Cancels a prune that is older than the member's join.
     pub(crate) fn forget_prune(&mut self, name: &str, joined: LamportTime) {
         if self.pruned(name).is_some_and(|pruned| pruned < joined) {
             self.absent().pruned.forget(name);
         }
     }
 
-    /// A peer has shown its state, on a stream to it or one that was `accepted` from it. If it holds members
-    /// that were pruned, it is told.
+    /// Resends the prunes of members that a peer's state still lists. `accepted`: the peer opened the stream.
     pub(crate) fn resend_prunes(
         &self,
         cx: &mut Context,
@@ -88,11 +85,11 @@ impl Serf {
         }
         let held = state.status_ltimes.clone().take(cx.config.members.max);
         let pruned = held.filter_map(|(node, ltime)| {
-            // As long as SWIM remembers it, the peer may still take it for alive; one of the original would
-            // hide it then, should it live.
+            // While SWIM remembers the member, the peer may consider it alive, and a Serf agent would hide it even if
+            // it is.
             let gone = swim.members.get(node).is_none();
             let pruned = self.pruned(node).filter(|_| gone)?;
-            // Told at the old time, it is no news to all who have heard it.
+            // With the old time, members that have the prune do not forward it again.
             Some(Leave { ltime: pruned.max(ltime.next()), node, prune: true })
         });
         let reminders: Vec<_> = pruned.take(REMINDERS_MAX).collect();
@@ -108,8 +105,8 @@ impl Serf {
     }
 }
 
-/// Where the peer of an accepted stream gossips at, whose port is another one: at the address of the only member on
-/// its host. Of several there, each is told when this node dials it.
+/// The gossip address behind an accepted stream, whose source port differs: that of the only member on the host. If
+/// there are several, each gets the prunes when this node dials it.
 fn sole_member_at(swim: &Swim, ip: IpAddr) -> Option<SocketAddr> {
     let here = |member: &&Member| member.state == State::Alive && member.addr().ip() == ip;
     let mut there = swim.members.view().iter().filter(here);

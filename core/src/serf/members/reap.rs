@@ -1,5 +1,4 @@
-//! What time does to members that are gone: they are tried again, and in the end forgotten
-//! (`core/docs/serf.md#failed-members`).
+//! Reconnects to failed members, and reaps those that failed or left long ago (`core/docs/serf.md#failed-members`).
 
 use alloc::vec::Vec;
 
@@ -14,7 +13,7 @@ use crate::timers::Tick;
 const RECONNECTS_MAX: usize = 3;
 
 impl Serf {
-    /// Forgets members whose time is over, and intents nobody came for.
+    /// Reaps expired members and intents.
     pub(crate) fn on_reap(&mut self, cx: &mut Context, swim: &mut Swim) {
         cx.timers.set_tick(Tick::Reap, cx.now + cx.config.members.reap_interval);
         let config = cx.config.clone();
@@ -37,7 +36,7 @@ impl Serf {
         }
     }
 
-    /// The host has an address again. Without one it has declared members failed that live: the latest are tried at once.
+    /// Reconnects to the most recently failed members. While the host had no address, it declared live members failed.
     pub(crate) fn reconnect_now(&self, cx: &mut Context, swim: &mut Swim) {
         if self.leaving.is_leaving() {
             return;
@@ -54,7 +53,7 @@ impl Serf {
         }
     }
 
-    /// Tries a failed member, the likelier the more of them there are.
+    /// Reconnects to a failed member, with a probability that grows with their number.
     pub(crate) fn on_reconnect(&mut self, cx: &mut Context, swim: &mut Swim) {
         cx.timers.set_tick(Tick::Reconnect, cx.now + cx.config.members.reconnect_interval);
         let failed = swim.members.with_status(Status::Failed);

@@ -1,10 +1,8 @@
-//! Removals that end in the same state on all members, and say what has happened
-//! (`core/docs/serf.md#removing`).
+//! Removal of a member, verified at all members (`core/docs/serf.md#removing`).
 //!
-//! An intent that is gossiped reaches nearly everyone. So after it has had its time, all members are asked how they
-//! know the one that is removed, by the query with which the original votes on names: its agents answer, too. Whoever
-//! knows it otherwise is told again, directly, and asked again, after growing gaps. The member itself is told as well:
-//! if it lives, it contradicts, and then has to be alive everywhere.
+//! Gossip of an intent may miss some members. So this node then queries the member's status everywhere with Serf's
+//! conflict query, which Serf agents answer too. Members that disagree get the intent directly and are queried again,
+//! with back-off. The removed member gets it as well: if it is alive, it refutes, and must then be alive everywhere.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -32,42 +30,41 @@ use crate::timers::Key;
 use crate::trace::Cause;
 use crate::wire::serf_message::Leave;
 
-/// Removals that are seen to at a time, and commands that wait for one of them.
+/// Limits of running removals, and of the commands that wait for one.
 pub(crate) const REMOVALS_MAX: usize = 1024;
 const WAITING_MAX: usize = 64;
-/// Of these removals so many ask at the same moment, since everyone answers. The others wait for their turn.
+/// Limit of concurrent queries, since all members respond. Other removals wait.
 const ASKING_MAX: usize = 4;
-/// Members that are told one by one; more of them are told by gossip.
+/// Up to this many members get the intent directly; for more it is gossiped.
 const TOLD_MAX: usize = 16;
-/// Time from one question to the next: it doubles from the first to the last.
+/// First and longest interval between queries; it doubles each time.
 const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
-/// After so long the application is told how things stand: longer than it takes to find out that a member that was
-/// thought to live is dead.
+/// The application gets a report after this time at the latest. Longer than the detection of a failure.
 const PATIENCE: Duration = Duration::from_secs(40);
-/// And after so long nothing more is done. What is left then, exchanges of states set right.
+/// The removal stops after this time, and leaves the rest to push/pull.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
 
-/// A member whose removal is seen to. This node's own means that it was pruned, and lives.
+/// A running removal. One under this node's name means that it was pruned while alive.
 #[derive(Clone, Debug)]
 pub(crate) struct Removal {
-    /// It is to be forgotten, not only to have left.
+    /// Erase the member instead of marking it as left.
     prune: bool,
-    /// Who is told what becomes of it.
+    /// Commands that wait for the report.
     waiting: Vec<Token>,
-    /// Everybody was told that it leaves. Not so of one that is unknown here.
+    /// The leave intent was sent. At first it is not, for a member that is unknown here.
     is_told: bool,
-    /// The member has said that it lives.
+    /// The member has refuted the intent.
     objected: bool,
-    /// When all are asked (again); `None`: they are being asked.
+    /// When the next query is due; `None` while one is open.
     next: Option<Time>,
-    /// The first question was asked then.
+    /// When the first query was sent.
     since: Option<Time>,
     gap: Duration,
-    /// Members that still have to agree, if these are few enough to be asked alone.
+    /// Members that still have to agree, if they fit a node filter.
     open: Vec<String>,
 }
 
-/// Whether this is how a member is to be known after its removal.
+/// Whether this status is the goal of the removal.
 const fn is_settled(status: Status, lives: bool, prune: bool) -> bool {
     match status {
         Status::Alive => lives,
@@ -81,8 +78,8 @@ const fn is_there(member: &Member) -> bool {
     matches!(member.state, State::Alive | State::Suspect)
 }
 
-/// The members that are asked about one, in the order of the view: all that live and understand queries, or those of
-/// them in `open`. The one in question has no say.
+/// The members to query, in view order: those that are alive and support queries, limited to `open` unless it is empty.
+/// The removed member is excluded.
 fn asked<'s>(swim: &'s Swim, name: &'s str, open: &'s [String]) -> impl Iterator<Item = &'s Member> {
     swim.members.view().iter().filter(move |member| {
         member.status == Status::Alive
@@ -93,7 +90,7 @@ fn asked<'s>(swim: &'s Swim, name: &'s str, open: &'s [String]) -> impl Iterator
 }
 
 impl Serf {
-    /// Turns a member into one that left, everywhere; answered as soon as the word has spread.
+    /// Marks a member as left everywhere. Replies once the intent has been gossiped.
     pub(crate) fn force_leave(
         &mut self,
         cx: &mut Context,
@@ -111,11 +108,11 @@ impl Serf {
         } else if waiter.is_none() {
             reply(cx, token, Ok(Reply::Done));
         }
-        // With too many under way, gossip and exchanges of states must do.
+        // With too many removals running, gossip and push/pull must suffice.
         let _ = self.start_removal(cx, swim, node, prune, None);
     }
 
-    /// The application wants a member to be gone, and to know that it is.
+    /// Removes a member, and replies with a report on whether all members agree.
     pub(crate) fn remove(
         &mut self,
         cx: &mut Context,
@@ -135,8 +132,8 @@ impl Serf {
         }
     }
 
-    /// Tells everyone, this node first, that a member leaves. One that may live is pruned later, once it is gone:
-    /// agents of the original would hide it, and be blocked for seconds.
+    /// Applies and gossips a leave intent. A member that may be alive is pruned only after it has departed: Serf agents
+    /// would hide it, and block for seconds.
     fn broadcast_leave(
         &mut self,
         cx: &mut Context,
@@ -156,7 +153,7 @@ impl Serf {
         self.broadcast(cx, swim, Class::Intent, user_message(|out| leave.encode(out)), waiter);
     }
 
-    /// Takes a removal up, or joins it to one of the same member that is under way.
+    /// Starts a removal, or merges it with a running one of the same member.
     fn start_removal(
         &mut self,
         cx: &mut Context,
@@ -178,7 +175,7 @@ impl Serf {
             removals.remove(node).map_or((false, Vec::new()), |before| (before.prune, before.waiting));
         waiting.extend(token);
         let is_told = is_known || token.is_none();
-        // The word gets time to spread before anybody is asked.
+        // Lets the intent spread before the first query.
         let rounds = if is_told { 2 + 2 * decades(swim.members.serf_len() + 1) } else { 0 };
         let removal = Removal {
             prune: prune || pruned,
@@ -195,8 +192,8 @@ impl Serf {
         Ok(())
     }
 
-    /// This node was pruned, and lives. Members of its kind have kept it. Agents of the original forget it all the
-    /// same after a while, and for as long as it lives: they are asked, and told in their way.
+    /// This node was pruned while alive. Tidings members retain it, but Serf agents erase it after a while and hide it
+    /// for as long as it runs. So it queries them, and reintroduces itself.
     pub(crate) fn reassert_membership(&mut self, cx: &mut Context, swim: &Swim) {
         let removals = &mut self.absent().removals;
         if removals.contains_key(&*swim.me) || removals.len() >= REMOVALS_MAX {
@@ -218,9 +215,9 @@ impl Serf {
         self.plan_removals(cx);
     }
 
-    /// A member says that it is one. If it is being removed, that is its objection.
+    /// Treats a member's join intent as an objection to its removal.
     pub(crate) fn hear_objection(&mut self, cx: &Context, name: &str) {
-        // A state of somebody else's only repeats what was said before.
+        // A push/pull only repeats earlier intents.
         let Some(absent) = self.absent.as_mut().filter(|_| matches!(cx.cause, Cause::Packet(_))) else {
             return;
         };
@@ -229,7 +226,7 @@ impl Serf {
         }
     }
 
-    /// The turn of some removals has come: all members are asked about them.
+    /// Sends the queries of all due removals.
     pub(crate) fn on_removals(&mut self, cx: &mut Context, swim: &mut Swim) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
@@ -240,7 +237,7 @@ impl Serf {
         self.plan_removals(cx);
     }
 
-    /// Who leaves makes nobody else leave.
+    /// Cancels all removals: a leaving node removes no other member.
     fn drop_removals(&mut self, cx: &mut Context) {
         let removals = self.absent.as_mut().map(|absent| core::mem::take(&mut absent.removals));
         for token in removals.into_iter().flatten().flat_map(|(_, removal)| removal.waiting) {
@@ -248,7 +245,7 @@ impl Serf {
         }
     }
 
-    /// The removal whose turn is next, if one more may ask.
+    /// The next removal that is due, if another query may be opened.
     fn next_removal(&self) -> Option<(Time, Name)> {
         let removals = &self.absent.as_ref()?.removals;
         let asking = removals.values().filter(|removal| removal.next.is_none()).count();
@@ -263,11 +260,11 @@ impl Serf {
         }
     }
 
-    /// Asks the members how they know one.
+    /// Queries the members for the status of `name`.
     fn ask_about(&mut self, cx: &mut Context, swim: &mut Swim, name: &Name) {
         let Some(removal) = self.absent().removals.get_mut(name) else { return };
         if *name == swim.me && removal.waiting.is_empty() && swim.all_keep_registry() {
-            // There is no agent of the original, then.
+            // So there are no Serf agents.
             self.absent().removals.remove(name);
             return;
         }
@@ -293,14 +290,14 @@ impl Serf {
             removal.next = Some(cx.now + removal.gap);
             return;
         }
-        // A name too long for a question, or a protocol without any.
+        // The name is too long for a query, or the protocol has no queries.
         let removal = self.absent().removals.remove(name);
         for token in removal.into_iter().flat_map(|removal| removal.waiting) {
             reply(cx, token, Err(error.clone()));
         }
     }
 
-    /// All have said how they know the member, or their time is over.
+    /// Evaluates the responses to a removal's query: reports, retries or gives up.
     pub(crate) fn on_removal_tally(&mut self, cx: &mut Context, swim: &mut Swim, tally: RemovalTally) {
         if self.leaving.is_leaving() {
             return self.drop_removals(cx);
@@ -317,7 +314,7 @@ impl Serf {
             }
             return self.plan_removals(cx);
         }
-        // It may have objected, and be gone since.
+        // It may have departed since it objected.
         removal.objected &= own.is_some_and(is_there);
         let settled = |status: &Status| is_settled(*status, removal.objected, removal.prune);
         let others: Vec<&Member> = asked(swim, &name, &removal.open).collect();
@@ -339,7 +336,7 @@ impl Serf {
             let open = differ.iter().map(|(member, _)| member).chain(&silent);
             removal.open = retry_filter(open.filter(|member| swim.members.view().get(member).is_some()));
             let next = cx.now + removal.gap;
-            // Who waits is not kept waiting by the last gap.
+            // The back-off must not delay the report.
             let end = since + PATIENCE;
             removal.next = Some(if cx.now < end { next.min(end) } else { next });
             removal.gap = (2 * removal.gap).min(RETRY_INTERVALS.1);
@@ -349,7 +346,7 @@ impl Serf {
         self.plan_removals(cx);
     }
 
-    /// Tells those who know a member otherwise than they should.
+    /// Resends the intent to the members that disagree.
     fn resend_removal(
         &mut self,
         cx: &mut Context,
@@ -361,7 +358,7 @@ impl Serf {
         let addr = |swim: &Swim, name: &str| swim.members.get(name).map(Member::addr);
         if *name == swim.me {
             self.announce_join(cx, swim);
-            // Who does not know it after a second question will not learn of it in any other way.
+            // A member that still lacks this node after a second query will not learn of it otherwise.
             let hidden = differ
                 .iter()
                 .filter(|(_, status)| *status == Status::None && removal.gap > RETRY_INTERVALS.0);
@@ -374,7 +371,7 @@ impl Serf {
         let mut leave = Leave { ltime: self.clocks.member.now(), node: name, prune: false };
         self.clocks.member.increment();
         if let Some(to) = there {
-            // If it lives, it contradicts, and everyone hears that.
+            // If the member is alive, it gossips a refutation.
             swim.packets.send_direct(cx, to, &user_message(|out| leave.encode(out)));
         }
         if removal.objected {

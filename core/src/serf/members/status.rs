@@ -1,5 +1,4 @@
-//! Members as the application sees them: SWIM's news and the intents make a status
-//! (`core/docs/serf.md#status`).
+//! Member status as the application sees it, derived from SWIM's state and the intents (`core/docs/serf.md#status`).
 
 use alloc::sync::Arc;
 use core::time::Duration;
@@ -19,11 +18,11 @@ use crate::timers::Tick;
 use crate::trace::Decision;
 use crate::wire::serf_message::{Join, Leave};
 
-/// A member that comes back within this time after it failed is flapping: it is counted.
+/// A member that returns within this time after a failure counts as flapping.
 const FLAP_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Serf {
-    /// SWIM has a new member, or one that was gone has come back.
+    /// SWIM reports a new or returning member.
     pub(crate) fn on_alive(
         &mut self,
         cx: &mut Context,
@@ -52,7 +51,7 @@ impl Serf {
         }
         cx.metrics.members_joined += 1;
         let member = self.set_status(cx, swim, &member, status, ltime);
-        // A pruned one is back, or somebody has not heard that it is gone.
+        // A pruned member is back, or a peer has missed its departure.
         if status == Status::Leaving || pruned.is_some() {
             self.schedule_leave_check(cx, &member);
         }
@@ -62,7 +61,7 @@ impl Serf {
         self.emit_member_event(cx, swim, MemberEventKind::Join, member);
     }
 
-    /// SWIM declared a member dead, or it said good-bye.
+    /// SWIM reports that a member is dead or has left.
     pub(crate) fn on_gone(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
         let Some(member) = noticed(swim, name) else { return };
         let pruned = self.pruned(name).is_some();
@@ -94,7 +93,7 @@ impl Serf {
         self.emit_member_event(cx, swim, MemberEventKind::Update, member);
     }
 
-    /// Handles the intent that a member leaves; whether it was news, to be passed on.
+    /// Handles a leave intent. Returns whether to forward it.
     pub(crate) fn on_leave_intent(&mut self, cx: &mut Context, swim: &mut Swim, leave: &Leave<'_>) -> bool {
         if !cx.witness(&mut self.clocks.member, leave.ltime) {
             return false;
@@ -106,8 +105,8 @@ impl Serf {
             return self.buffer_intent(cx, leave.node, IntentKind::Leave, leave.ltime);
         };
         if *leave.node == *swim.me && !self.leaving.is_leaving() {
-            // At the very time of its own last word, too, which the original lets pass: whoever has not
-            // heard that word believes the leave, and a prune makes them forget who is there.
+            // Unlike Serf, also refute at the same time as this node's last intent: a member that missed that intent
+            // accepts the leave, and a prune makes it erase a live node.
             if leave.ltime >= member.status_ltime {
                 self.announce_join(cx, swim);
                 if leave.prune {
@@ -137,7 +136,7 @@ impl Serf {
             }
             Status::None | Status::Leaving | Status::Left => {
                 let member = self.set_status(cx, swim, &member, member.status, leave.ltime);
-                // One that may live is forgotten when it is gone: it may be saying good-bye, or object.
+                // A member that may be alive is erased only after it departs: it may be leaving, or refute.
                 if leave.prune && member.status == Status::Left {
                     self.erase(cx, swim, &member);
                 }
@@ -146,7 +145,7 @@ impl Serf {
         true
     }
 
-    /// Handles the intent that a member joined; whether it was news, to be passed on.
+    /// Handles a join intent. Returns whether to forward it.
     pub(crate) fn on_join_intent(&mut self, cx: &mut Context, swim: &mut Swim, join: &Join<'_>) -> bool {
         if !cx.witness(&mut self.clocks.member, join.ltime) {
             return false;
@@ -174,7 +173,7 @@ impl Serf {
         self.absent().intents.record(cx.config.members.recent_intents_max, node, intent)
     }
 
-    /// Tells everyone that this node has joined: after a join, and when somebody says it leaves.
+    /// Gossips this node's join intent: after a join, and to refute a leave intent.
     pub(crate) fn announce_join(&mut self, cx: &mut Context, swim: &mut Swim) {
         let me = swim.me.clone();
         let join = Join { ltime: self.clocks.member.now(), node: &me };
@@ -225,7 +224,7 @@ impl Serf {
         }
     }
 
-    /// Tells the application, at once or after folding, and the snapshot.
+    /// Records a member event in the snapshot, and delivers it.
     fn emit_member_event(&mut self, cx: &mut Context, swim: &Swim, kind: MemberEventKind, member: Member) {
         self.snapshot_member(cx, swim, kind, &member);
         self.deliver_member_event(cx, kind, member);
@@ -241,7 +240,7 @@ impl Serf {
         cx.timers.set_tick(Tick::MemberEvents, coalescer.poll_timeout().unwrap_or(Time::MAX));
     }
 
-    /// The folding time of member events is over.
+    /// Delivers the coalesced member events when their window closes.
     pub(crate) fn flush_member_events(&mut self, cx: &mut Context) {
         debug_assert!(self.member_events.is_some(), "only a coalescer sets this deadline");
         let Some(coalescer) = &mut self.member_events else { return };
@@ -251,7 +250,7 @@ impl Serf {
     }
 }
 
-/// The member that SWIM has noticed something about.
+/// The member that a notice of SWIM is about.
 fn noticed(swim: &Swim, name: &str) -> Option<Member> {
     let member = swim.members.get(name).cloned();
     debug_assert!(member.is_some(), "{name} was forgotten before its notice was delivered");

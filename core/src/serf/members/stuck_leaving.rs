@@ -1,11 +1,9 @@
-//! Members that are said to leave and stay.
+//! Repairs members that are stuck in the status `leaving`.
 //!
-//! A leave that was forced on a living member, or cut short, is contradicted by a join intent with
-//! a newer Lamport time. Whoever misses that word holds the member `leaving` from then on: a
-//! push/pull does not tell, since both sides may hold the same time of status. (In the original
-//! that lasts until the member starts anew.) So who is still there after a leave must be over is
-//! asked by itself: it alone is told the leave intent again, with a newer time, and contradicts it
-//! for all. One that does leave takes no notice. Peers of the original answer in the same way.
+//! A live member refutes a forced or aborted leave by a newer join intent. A node that misses this intent shows the
+//! member as `leaving`, and push/pull cannot repair that, since both sides may have the same status time. (In Serf it
+//! lasts until the member restarts.) So if the member outlasts any leave, this node sends it a newer leave intent,
+//! which it refutes to all. A member that is leaving ignores it. Serf agents react in the same way.
 
 use crate::context::Context;
 use crate::lamport::LamportTime;
@@ -16,21 +14,21 @@ use crate::timers::Key;
 use crate::wire::serf_message::Leave;
 
 impl Serf {
-    /// A member is leaving, or was pruned and is said to live: looks later whether that is so.
+    /// Schedules a check of a member that is leaving, or was pruned and is reported alive.
     pub(crate) fn schedule_leave_check(&mut self, cx: &mut Context, member: &Member) {
         let leave = &cx.config.leave;
-        // Its word as an intent, its word in SWIM, and the time these get to spread.
+        // The broadcasts of its intent and its dead message, and their propagation.
         let most = 2 * leave.broadcast_timeout + leave.propagate_delay;
-        // Not all who missed the same word ask at once.
+        // Jitter, since several members may have missed the same intent.
         let at = cx.now + most + cx.rng.part_of(most);
         cx.timers.set(Key::StuckLeaving(member.identity.name.clone()), at);
     }
 
-    /// A member that should be gone has had its time.
+    /// Resends the leave intent to a member that should have departed by now.
     pub(crate) fn on_stuck_leaving(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
         let doubtful = |member: &&Member| match member.status {
             Status::Leaving => true,
-            // It was pruned, and somebody says that it lives: not yet the member itself.
+            // It was pruned, and so far only other members report it alive.
             Status::Alive => self.pruned(name).is_some(),
             Status::None | Status::Left | Status::Failed => false,
         };

@@ -1,8 +1,8 @@
-//! Large messages for members that take no [offers](super::large_messages): agents of the original, and whoever has not heard of
-//! one. Their sender gives each of them a copy, on a stream.
+//! The originator streams a large message to each member that does not answer its [offer](super::large_messages): Serf
+//! agents, and members that missed the offer.
 //!
-//! Agents of the original would queue a message that came so for gossip, where it never fits and stays for ever. So a
-//! query says that it is not to be passed on, and an event comes as a push/pull that holds nothing else.
+//! Serf agents would queue such a message for gossip, where it never fits a packet and stays for ever. So a query is
+//! flagged as not to be forwarded, and an event is sent as a push/pull with nothing else.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -22,15 +22,15 @@ use crate::wire::frame;
 use crate::wire::message::PushNode;
 use crate::wire::serf_message::{self as serf, Filter, SerfType, encode_push_pull};
 
-/// A push/pull is answered with all events that the other side remembers. If they come to more than this, large events
-/// wait for the periodic exchange of states.
+/// The reply to a push/pull has all buffered events. If they exceed this size, large events are left to the periodic
+/// push/pull.
 const ANSWERS_MAX: usize = 1 << 20;
-/// An event is given to others for so long; then the exchange of states has brought it.
+/// How long an event is pushed; by then the periodic push/pull has carried it.
 const EVENT_TIME: Duration = Duration::from_secs(30);
 
 impl Serf {
-    /// Gives a large message of this node to all members that have not answered its offer. `body` begins with the
-    /// type byte of the Serf layer.
+    /// Sends a large message of this node to all members that have not answered its offer. `body` begins with Serf's
+    /// type byte.
     pub(crate) fn push_to_unreached(
         &mut self,
         cx: &mut Context,
@@ -82,7 +82,7 @@ impl Serf {
     }
 }
 
-/// The members that a query names; `None`: all are asked.
+/// The members in a query's node filter; `None`: it has none.
 fn named<'a>(query: &serf::Query<'a>) -> Option<BTreeSet<&'a str>> {
     let lists = query.filters.iter().filter_map(|filter| match filter {
         Ok(Filter::Nodes(names)) => Some(names),

@@ -1,8 +1,7 @@
-//! Who has a user event: whoever sent it asks all members, until all have it or the time is over
+//! Receipts: the originator of a user event queries all members until they have it or the time is up
 //! (`core/docs/serf.md#who-has-an-event`).
 //!
-//! Members of the original know nothing of the question, but acknowledge a ping. Who acknowledges a ping, and has not
-//! answered what was asked before it, is one of them.
+//! Serf members ignore that query, but acknowledge a ping. That is how they are recognised.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -28,45 +27,43 @@ use crate::timers::Key;
 
 pub(crate) const QUERY: &str = "_serf_tidings-heard";
 
-/// How long it is asked if nobody says.
+/// Applies if the command has no time-out.
 const WITHIN: Duration = Duration::from_secs(10);
-/// The longest time between two questions.
+/// The longest time between two queries.
 const GAP_MAX: Duration = Duration::from_secs(2);
-/// Gossip intervals that a question gets to reach everybody, times the digits of the cluster's size.
+/// Gossip intervals for a query to reach all members, per decimal digit of the cluster's size.
 const SPREAD: u32 = 2;
-/// So many gaps later an answer still counts: members may be slow.
+/// A response counts for this many gaps, since members may be slow.
 const LATE: u32 = 4;
-/// Pings without an answer to the questions before them that make a member one of the original: the answer to one of
-/// them may be lost.
+/// Acked pings without a receipt that identify a Serf member. One response may be lost.
 const PINGS: u8 = 2;
 
 /// Answers.
 const NOT_YET: u8 = 0;
-/// It joined later, or the event is too old for it.
+/// The member joined later, or the event is too old for it.
 const NEVER: u8 = 1;
 const HAS: u8 = 2;
 
-/// What is known so far.
 #[derive(Clone, Debug)]
 pub(crate) struct ReceiptTally {
     token: Token,
     event: EventId,
     /// The command is answered by then.
     deadline: Time,
-    /// Time until the next question.
+    /// Time until the next query.
     gap: Duration,
-    /// The next question is a ping.
+    /// The next query is a ping.
     pings: bool,
-    /// Members that were asked, and have not yet said all there is to say.
+    /// Queried members without a final response.
     awaited: BTreeSet<Name>,
-    /// The greatest answer of each: an event that is there stays, and answers may overtake one another.
+    /// Each member's greatest response: a received event stays received, and responses may be reordered.
     answers: BTreeMap<Name, u8>,
     /// Pings that others have acknowledged.
     acks: BTreeMap<Name, u8>,
 }
 
 impl ReceiptTally {
-    /// Whether a member may still say something new.
+    /// Whether a member's response may still change.
     fn awaits(&self, name: &str) -> bool {
         match self.answers.get(name) {
             Some(answer) => *answer == NOT_YET,
@@ -100,7 +97,7 @@ fn alive(swim: &Swim) -> impl Iterator<Item = &Name> {
 }
 
 impl Serf {
-    /// The application sends an event (name, payload, whether it may be folded) and wants to know who has it.
+    /// Sends an event, and starts to collect its receipts.
     pub(crate) fn send_tracked_event(
         &mut self,
         cx: &mut Context,
@@ -113,7 +110,7 @@ impl Serf {
             Ok(ltime) => ltime,
             Err(error) => return reply(cx, token, Err(error)),
         };
-        // It gets time to spread before anybody is asked.
+        // Lets the event spread before the first query.
         let gap = cx.config.gossip.interval / 2;
         let tally = ReceiptTally {
             token,
@@ -128,7 +125,7 @@ impl Serf {
         self.wait_for(cx, Wait::Heard(Box::new(tally)), gap);
     }
 
-    /// It is time for the next question, or for the result.
+    /// Sends the next query, or replies with the result.
     pub(crate) fn request_receipts(
         &mut self,
         cx: &mut Context,
@@ -157,7 +154,7 @@ impl Serf {
         tally.pings = !tally.pings;
         cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
         self.waits.insert(waiter, Wait::Heard(tally));
-        // If it cannot be asked, as with too many queries open, the next question may be.
+        // If this fails, as with too many open queries, the next round retries.
         let _ = self.ask(cx, swim, &params, QueryPurpose::Receipts(waiter), None);
     }
 
@@ -192,7 +189,7 @@ impl Serf {
         }
     }
 
-    /// Somebody asks whether this node has an event.
+    /// Responds whether this node has received an event.
     pub(crate) fn answer_receipt_query(
         &mut self,
         cx: &mut Context,

@@ -1,5 +1,4 @@
-//! What each member has noticed of itself and of the others, for who looks for the cause of trouble
-//! (`core/docs/serf.md#evidence`).
+//! Collects each member's observations of itself and its peers, for a diagnosis (`core/docs/serf.md#evidence`).
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -30,26 +29,25 @@ use crate::trouble_log::{self, ProbeOutcome};
 
 pub(crate) const QUERY: &str = "_serf_tidings-evidence";
 
-/// Members through which an answer goes as well, since the direct way may be what is broken.
+/// Relay factor: the direct path may be the broken one.
 const RELAYS: u8 = 2;
-/// Answers that are kept, however large the cluster.
+/// Limit of stored reports, at any cluster size.
 const WITNESSES_MAX: usize = 4096;
-/// Bytes of an answer with all that is around it.
+/// Bytes of a response, including its envelope.
 const ANSWER_MAX: usize = 1024;
-/// Bytes that a relay adds to an answer, beside the asker's name.
+/// Bytes that a relay adds to a response, besides the originator's name.
 const RELAY_OVERHEAD: usize = 80;
 /// Entries of an answer's shorter lists.
 const KEYS_MAX: usize = 16;
 const REFUSED_MAX: usize = 4;
 const FULL_MAX: usize = 4;
-/// Queues of which a warning is given long before they are full.
+/// Queues that cause a warning long before they are full.
 const WATCHED: [&str; 3] = ["intent queue", "event queue", "query queue"];
 
-/// The answers, while they are gathered.
 #[derive(Clone, Debug)]
 struct EvidenceTally {
     token: Token,
-    /// Members that live, of whom all may answer.
+    /// Number of alive members.
     expected: usize,
     witnesses: Vec<Reporter>,
 }
@@ -84,10 +82,10 @@ impl Tally for EvidenceTally {
 }
 
 impl Serf {
-    /// The application wants to know what all have noticed.
+    /// Queries all members for their reports.
     pub(crate) fn examine(&mut self, cx: &mut Context, swim: &mut Swim, token: Token) {
         let expected = swim.members.with_status(Status::Alive);
-        // The question spreads, members try each other for one and a half time-outs, and answer.
+        // The query spreads, then members probe each other for one and a half time-outs, and respond.
         let spread = cx.config.gossip.interval * 5 * decades(expected + 1).max(1);
         let params = QueryParams {
             relay_factor: RELAYS,
@@ -100,7 +98,7 @@ impl Serf {
         }
     }
 
-    /// Somebody asks what this node has noticed. It tries some members first.
+    /// Handles an evidence query. The response waits for a diagnostic probe.
     pub(crate) fn answer_evidence(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress) {
         let deadline = cx.now + cx.config.probe.timeout * 4;
         if !self.has_room(cx, deadline) || !swim.check_up(cx, back.id) {
@@ -110,7 +108,7 @@ impl Serf {
         cx.timers.set(Key::PendingQuery(back.id), deadline);
     }
 
-    /// The members have been tried: all who asked are answered.
+    /// Responds to all queries that waited for the diagnostic probe.
     pub(crate) fn answer_evidence_queries(
         &mut self,
         cx: &mut Context,
@@ -118,13 +116,13 @@ impl Serf {
         checkup: &DiagnosticProbe,
     ) {
         let testimony = self.testimony(cx, swim, checkup);
-        // What is larger takes a stream, which may be what is broken.
+        // A larger response needs TCP, which may be broken.
         let limit = cx.config.queries.response_size_limit.min(ANSWER_MAX);
         for id in &checkup.waiting {
             let Some(PendingQuery { back, .. }) = self.pending.get(id) else { continue };
             let taken = back.response_overhead(&swim.me, limit) + RELAY_OVERHEAD + back.node.len();
             let payload = testimony.clone().encode_within(limit.saturating_sub(taken));
-            // Who has waited for too long gets no answer.
+            // An expired query gets no response.
             let _ = self.respond(cx, swim, *id, &payload);
         }
     }
@@ -157,7 +155,7 @@ impl Serf {
         }
     }
 
-    /// Queues and tables with which there will be trouble soon.
+    /// Queues and tables that are close to their limit.
     fn nearly_full(&self, cx: &Context, swim: &Swim) -> Vec<FullResource> {
         let warning = cx.config.queues.depth_warning;
         let is_long = |it: &ResourceUsage| WATCHED.contains(&it.what) && it.held >= warning;
@@ -174,7 +172,7 @@ impl Serf {
     }
 }
 
-/// How this node reaches others: those it has just tried, and those with whom there was trouble.
+/// Reachability of the members that were just probed, and of those in the trouble log.
 fn peers(cx: &Context, checkup: &DiagnosticProbe) -> Vec<Peer> {
     let noted = |name: &str| {
         let mut peer = Peer { member: short_hash(name.as_bytes()), ..Peer::default() };

@@ -1,4 +1,4 @@
-//! Members whose answers to a query are awaited. Once all of them that live have answered, it is done
+//! The replies that a query waits for. It ends early once all live addressees have replied
 //! (`core/docs/serf.md#queries`).
 
 use alloc::collections::BTreeMap;
@@ -16,27 +16,27 @@ use crate::swim::table::members::Name;
 
 /// Serf protocol from which queries exist.
 pub(crate) const QUERIES_SINCE: u8 = 4;
-/// In larger clusters a query lasts its whole time: somebody is always late.
+/// In larger clusters a query runs until its deadline: some member is always late.
 const MEMBERS_MAX: usize = 4096;
 
-/// What is still to come from one member.
+/// The pending replies of one member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Due {
     ack: bool,
     response: bool,
 }
 
-/// What is still to come from whom. With nobody in it from the start, nothing is known of who will answer.
+/// Pending replies by member. Empty from the start if the addressees are unknown.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExpectedReplies(BTreeMap<Name, Due>);
 
 impl ExpectedReplies {
-    /// Those who are asked by such a query, as far as they are known.
+    /// Expects replies from the known members that pass the query's filters.
     pub(crate) fn new<'a>(swim: &Swim, params: &'a QueryParams) -> Self {
         if swim.members.serf_len() > MEMBERS_MAX {
             return Self::default();
         }
-        // A ping is acknowledged, and that is all.
+        // A ping gets only an ack.
         let due = Due { ack: params.ack, response: params.name != PING_QUERY };
         let compiled = |(tag, text): &'a (String, String)| Ok((tag.as_str(), filter::compile(text)?));
         let expressions: Result<Vec<(&str, Regex)>, String> = params.tags.iter().map(compiled).collect();
@@ -57,14 +57,14 @@ impl ExpectedReplies {
         ExpectedReplies(asked.map(|member| (member.identity.name.clone(), due)).collect())
     }
 
-    /// An ack or a response has come; whether it was the last of all.
+    /// Records an ack or a response; returns whether it was the last one expected.
     pub(crate) fn on_reply(&mut self, from: &str, ack: bool) -> bool {
         let Some(due) = self.0.get_mut(from) else { return false };
         *if ack { &mut due.ack } else { &mut due.response } = false;
         !due.ack && !due.response && self.drop_member(from)
     }
 
-    /// Nothing more will come from a member; whether it was the last one.
+    /// Stops waiting for a member; returns whether it was the last one.
     pub(crate) fn drop_member(&mut self, name: &str) -> bool {
         self.0.remove(name).is_some() && self.0.is_empty()
     }

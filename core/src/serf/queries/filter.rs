@@ -9,22 +9,22 @@ use crate::serf::queries::re2;
 use crate::swim::table::tags::Tags;
 use crate::wire::serf_message::Filter;
 
-/// Bytes a compiled expression may take. Expressions come from peers; matching takes linear time
-/// whatever they say, and this bounds the memory and the time of compiling them.
+/// Size limit of a compiled expression. Expressions come from peers: matching always takes linear time, and this bounds
+/// the memory and time for compiling.
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 /// Bytes of an expression's text; the default limit of a whole query.
 const EXPRESSION_BYTES_MAX: usize = 1024;
 /// Groups an expression may nest.
 const NESTING_MAX: u32 = 64;
 
-/// Whether a node passes a filter. One that is empty, of an unknown type or broken lets nobody
-/// pass: only its author knows whom it would be for.
+/// Whether a node passes a filter. No node passes an empty, unknown or malformed one, whose addressees cannot be
+/// determined.
 #[must_use]
 pub fn passes(filter: Result<Filter<'_>, Malformed>, name: &str, tags: &Tags) -> bool {
     match filter {
         Ok(Filter::Nodes(mut names)) => names.any(|listed| listed == name),
         Ok(Filter::Tag { tag, expr }) => {
-            // A tag that is not there has the empty value.
+            // A missing tag has the empty value.
             let value = tags.get(tag).unwrap_or_default();
             compile(expr).is_ok_and(|expression| expression.is_match(value.as_bytes()))
         }

@@ -1,4 +1,4 @@
-//! Queries that nodes answer by themselves: the vote about a name, the keyring
+//! Queries that the node itself answers, such as name conflicts and key operations
 //! (`core/docs/serf.md#internal-queries`).
 
 use alloc::boxed::Box;
@@ -30,7 +30,7 @@ const USE_QUERY: &str = "_serf_use-key";
 const REMOVE_QUERY: &str = "_serf_remove-key";
 const LIST_QUERY: &str = "_serf_list-keys";
 
-/// What a query asks to do with the keys.
+/// The key operation that a query requests.
 fn key_operation(query: &str) -> Option<&'static str> {
     [INSTALL_QUERY, USE_QUERY, REMOVE_QUERY, LIST_QUERY]
         .into_iter()
@@ -38,13 +38,13 @@ fn key_operation(query: &str) -> Option<&'static str> {
         .and_then(|name| name.strip_prefix("_serf_"))
 }
 
-/// Whether the query asks for a change of keys; then it carries one.
+/// Whether the query changes the keyring, and so carries a key.
 pub(crate) fn is_key_change(query: &str) -> bool {
     matches!(query, INSTALL_QUERY | USE_QUERY | REMOVE_QUERY)
 }
 
 impl Serf {
-    /// Another node claims the own name: the other members vote.
+    /// Starts a vote, because another node claims this node's name.
     pub(crate) fn on_own_name_claimed(&mut self, cx: &mut Context, swim: &mut Swim) {
         if !cx.config.members.resolve_conflicts || swim.name_vote_running {
             return;
@@ -81,7 +81,6 @@ impl Serf {
         }
     }
 
-    /// Answers an internal query.
     pub(crate) fn answer_internal(
         &mut self,
         cx: &mut Context,
@@ -101,7 +100,7 @@ impl Serf {
             event_receipts::QUERY => self.answer_receipt_query(cx, swim, back, payload),
             evidence::QUERY => self.answer_evidence(cx, swim, back),
             large_messages::OFFER => self.on_offer(cx, swim, from, back, payload),
-            // As in the original the type byte is passed over, not looked at.
+            // As in Serf, the type byte is skipped unchecked.
             name if is_key_change(name) => {
                 match serf::KeyRequest::decode(payload.get(1..).unwrap_or_default()) {
                     Ok(request) => self.answer_key_change(cx, swim, back, name, request.key),
@@ -113,7 +112,7 @@ impl Serf {
     }
 
     fn answer_conflict(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress, name: &[u8]) {
-        // The bearers of the name have no vote.
+        // Nodes with that name do not vote.
         if *name == *swim.me.as_bytes() {
             return;
         }

@@ -1,7 +1,6 @@
-//! Key operations of the whole cluster: what one node answers, and what the answers of all come to
-//! (`core/docs/serf.md#keys`).
+//! Cluster-wide key operations: one node's response, and the summary of all responses (`core/docs/serf.md#keys`).
 //!
-//! The keyring itself belongs to the encryption of packets; here are the words about it.
+//! The keyring itself is part of packet encryption.
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
@@ -18,13 +17,12 @@ use crate::command::KeyReport;
 
 /// Bytes the shortest key takes in a listing: 16 bytes in base64, and the head of the text.
 const LISTED_KEY_MIN: usize = 25;
-/// Bytes of a member's message that are kept.
+/// A member's message is truncated to this many bytes.
 const MESSAGE_MAX: usize = 1024;
-/// Different keys counted at most. Members hold a handful; more is somebody's invention.
+/// Limit of distinct keys counted. Members have a handful; more are forged.
 const KEYS_MAX: usize = 1024;
 
-/// Why a node without a keyring cannot do what was asked of it, in the words the other nodes know.
-/// What can be wrong with a key is the keyring's to say.
+/// Why a node without a keyring refuses an operation, in Serf's wording. The keyring reports invalid keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NoKeyring {
     /// To install, use or remove a key.
@@ -35,20 +33,20 @@ pub enum NoKeyring {
     List,
 }
 
-/// What a node tells about its keys.
+/// A node's response to a request to list its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyListing {
     /// The keys in base64, the primary one first; perhaps not all.
     pub keys: Vec<String>,
     /// The primary key in base64.
     pub primary: String,
-    /// Says so if keys were left out; else empty.
+    /// A note if keys were left out; otherwise empty.
     pub message: String,
 }
 
 impl KeyListing {
-    /// Lists as many keys (primary first) as fit. `fits` is asked for the whole response that
-    /// would carry the listing, of which `limit` bytes may be sent.
+    /// Lists as many keys (primary first) as fit. `fits` checks the complete response that would carry the listing,
+    /// which may take `limit` bytes.
     ///
     /// `None`: not even a listing without keys fits.
     pub fn fitting<K: AsRef<[u8]>>(
@@ -82,16 +80,15 @@ pub struct KeyAnswer<'a, K> {
     pub result: bool,
     /// An error, or a note; may be empty.
     pub message: &'a str,
-    /// The keys it holds in base64; empty unless it was asked to list them.
+    /// Its keys in base64; empty except in a listing.
     pub keys: K,
-    /// Its primary key in base64; empty unless it was asked.
+    /// Its primary key in base64; empty except in a listing.
     pub primary: &'a str,
 }
 
 /// Sums up the answers to a key operation.
 ///
-/// The caller hands in one answer for each member; the report lists members in the order they
-/// answered in, and keys in their own.
+/// The caller records one answer per member. The report lists members in order of response, and keys sorted.
 #[derive(Clone, Debug, Default)]
 pub struct KeyTally {
     nodes: usize,
@@ -140,7 +137,7 @@ impl KeyTally {
         self.responses >= self.nodes
     }
 
-    /// The sum.
+    /// The summary of all answers.
     #[must_use]
     pub fn into_report(self) -> KeyReport {
         let list = |keys: BTreeMap<Box<str>, usize>| {

@@ -1,9 +1,9 @@
 //! Events and queries that fit no datagram (`core/docs/serf.md#large-messages`).
 //!
-//! Who sends one spreads an offer of it: a small query to nodes of this kind. Who hears the offer asks whom it came
-//! from for the message, and gets it on a stream as soon as it is there. So the message follows its offer from node to
-//! node, and each gives it to few. Who has it tells its sender, which looks after all others itself
-//! ([`direct`](super::direct_push)).
+//! The originator gossips an offer, a small query that only Tidings members answer. A member that receives the offer
+//! requests the message from the member that forwarded it, and gets it over a stream once that member has it. So each
+//! member serves only a few. Receivers respond to the originator, which [pushes](super::direct_push) the message to all
+//! others.
 
 use alloc::collections::BTreeMap;
 use alloc::collections::btree_map::Entry;
@@ -33,27 +33,27 @@ use crate::wire::limits::LARGE_MAX;
 use crate::wire::message::malformed;
 use crate::wire::serf_message::{self as serf, Filters, SerfType, encode_filters};
 
-/// Somebody has a message.
+/// Announces a message.
 pub(crate) const OFFER: &str = "_serf_tidings-offer";
-/// Somebody asks for it. Such a query is for one node alone, and no other passes it on.
+/// Requests a message from one member. This query is never forwarded.
 pub(crate) const WANT: &str = "_serf_tidings-want";
 
-/// Messages that are kept for others or awaited, at most.
+/// Limit of cached and awaited messages.
 const MESSAGES_MAX: usize = 256;
-/// Bytes of those that are kept; the oldest go first.
+/// Limit of cached bytes; the oldest messages are evicted.
 const BYTES_MAX: usize = 8 << 20;
-/// A message is kept for so long.
+/// How long a message is cached.
 const KEEP: Duration = Duration::from_secs(60);
-/// Members that one node gives a message to. Others ask somebody else next.
+/// Limit of members that one node sends a message to. Others retry elsewhere.
 const ASKERS_MAX: usize = 128;
 /// How often one member gets it: a stream may break.
 const TIMES_MAX: u8 = 3;
-/// How often a message is asked for, each time after twice as long.
+/// Limit of requests for a message, with exponential back-off.
 const ASKS_MAX: u32 = 6;
-/// Of those who ask again, about so many ask the message's sender.
+/// About this many members direct their retry to the originator.
 const ASK_SENDER: usize = 16;
 
-/// What offers say, and what is said to ask for a message: which one it is.
+/// Identifies a message, in offers and requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Offer {
     /// Of the message as a datagram would carry it.
@@ -78,18 +78,18 @@ impl Offer {
             Some(Offer { hash: u64::from_be_bytes(*hash), size: u32::from_be_bytes(*size) })
         };
         let offer = read().ok_or_else(|| malformed("offer", Malformed::Truncated))?;
-        // The type byte of user data is not the message's own.
+        // The type byte of user data does not count towards the limit.
         let limit = LARGE_MAX as u64 + 1;
         let size = u64::from(offer.size);
         if size > limit { Err(Refusal::TooLarge { what: "offer", size, limit }) } else { Ok(offer) }
     }
 }
 
-/// The large messages that this node has to do with.
+/// The large messages that this node caches, awaits or sends.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LargeMessages {
     messages: BTreeMap<u64, Message>,
-    /// Bytes of those that are here.
+    /// Bytes of the cached ones.
     bytes: usize,
     pub(crate) transfers: Transfers,
 }
@@ -99,18 +99,18 @@ struct Message {
     size: u32,
     since: Time,
     stage: Stage,
-    /// Who has asked for it, and how often.
+    /// Number of requests, by member.
     askers: BTreeMap<Name, u8>,
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// It was offered, and asked for so many times.
+    /// Offered, and requested this many times.
     Awaited { sender: ReturnAddress, asks: u32 },
-    /// It is here, as a stream carries it.
+    /// Cached as a stream frame.
     Here {
         frame: Bytes,
-        /// The own offer, as long as others may have to be looked after.
+        /// This node's offer, until the direct push is done.
         offer: Option<QueryId>,
     },
 }
@@ -130,7 +130,7 @@ impl LargeMessages {
         self.messages.is_empty() && self.transfers.len() == 0
     }
 
-    /// Puts in a message that is here; those that were here longest make room for it.
+    /// Caches a message, evicting the oldest ones to make room.
     fn keep(&mut self, cx: &mut Context, hash: u64, message: Message) {
         self.forget(cx, hash);
         let Stage::Here { frame, .. } = &message.stage else { return };
@@ -158,7 +158,7 @@ impl Message {
     }
 }
 
-/// A message of the Serf layer as a stream carries it; `message` has the type byte of user data before it.
+/// Encodes a Serf message as a stream frame. `message` begins with the type byte of user data.
 fn frame_of(message: &[u8]) -> Bytes {
     let mut frame = Vec::with_capacity(message.len() + 16);
     frame::encode_user(&message[1..], &mut frame);
@@ -166,13 +166,13 @@ fn frame_of(message: &[u8]) -> Bytes {
 }
 
 impl Serf {
-    /// Sees to it that all get a message of this node that fits no datagram.
+    /// Disseminates a message of this node that fits no datagram.
     pub(crate) fn offer(&mut self, cx: &mut Context, swim: &mut Swim, message: &Bytes) {
         let default = self.default_timeout(cx, swim);
         // How long it is of use.
         let lasts = match (message.get(1).copied().and_then(SerfType::from_u8), &message[2..]) {
             (Some(SerfType::UserEvent), _) => Some(default),
-            // The offer itself is one that is not, where packets are that small.
+            // Not internal queries: with tiny packets the offer itself would be offered.
             (Some(SerfType::Query), body) => serf::Query::decode(body)
                 .ok()
                 .filter(|query| !query.name.starts_with(INTERNAL_PREFIX))
@@ -202,7 +202,7 @@ impl Serf {
         self.large.as_mut()?.messages.get_mut(&hash)
     }
 
-    /// Somebody has a message that fits no datagram; `from` passed that on.
+    /// Handles an offer that `from` forwarded.
     pub(crate) fn on_offer(
         &mut self,
         cx: &mut Context,
@@ -226,14 +226,14 @@ impl Serf {
         let message = Message { size: offer.size, since: cx.now, stage, askers: BTreeMap::new() };
         large.messages.insert(offer.hash, message);
         if swim.awaits_first_state() {
-            // Events are not taken yet.
+            // This node does not accept events yet.
             let wait = cx.config.gossip.interval;
             return cx.timers.set(Key::Large(offer.hash), cx.now + wait);
         }
         self.request_message(cx, swim, offer.hash, Some(from));
     }
 
-    /// Asks for a message: whom its offer came from, later somebody else.
+    /// Requests a message: first from the forwarder of its offer, then from other members.
     fn request_message(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64, from: Option<SocketAddr>) {
         let ltime = self.clocks.query.now();
         let Some(Message { size, stage: Stage::Awaited { sender, asks }, .. }) = self.large_message(hash)
@@ -244,20 +244,20 @@ impl Serf {
             cx.metrics.broadcasts_dropped += 1;
             return self.forget_large(cx, hash);
         }
-        // Twice as long each time, and never all at once.
+        // Exponential back-off with jitter.
         let wait = cx.config.gossip.interval.saturating_mul(2 << *asks);
         *asks += 1;
         cx.timers.set(Key::Large(hash), cx.now + wait + cx.rng.part_of(wait));
         let again = *asks as usize;
         let Some(to) = from.or_else(|| pick_source(cx, swim, &sender.node, again)) else { return };
-        // It concerns one node, and moves nobody's clock.
+        // The request is for one node, and must not advance its clock.
         let id = QueryId { ltime: LamportTime(ltime.0.saturating_sub(1)), id: cx.rng.u32() & 0x7fff_ffff };
         let offer = Offer { hash, size: *size };
         let bytes = Self::encode_large_query(WANT, offer, id, swim.addr, &swim.me);
         swim.packets.send_direct(cx, to, &bytes);
     }
 
-    /// A query about a large message, for nodes of this kind.
+    /// Encodes an offer or a request, for Tidings members only.
     pub(crate) fn encode_large_query(
         name: &str,
         offer: Offer,
@@ -283,7 +283,7 @@ impl Serf {
         user_message(|out| query.encode(out))
     }
 
-    /// A member asks for a message. It gets it now, or when it is here.
+    /// Sends a requested message now, or as soon as it arrives.
     pub(crate) fn on_message_request(
         &mut self,
         cx: &mut Context,
@@ -295,7 +295,7 @@ impl Serf {
             Ok(offer) => offer,
             Err(refusal) => return cx.refuse(from, refusal),
         };
-        // Where it goes does not depend on what the datagram says.
+        // The destination comes from the member table, not from the datagram.
         let member = swim.members.get(query.source_node).filter(|member| member.status == Status::Alive);
         let Some(member) = member.filter(|member| *member.name() != *swim.me) else {
             return cx
@@ -318,8 +318,7 @@ impl Serf {
         }
     }
 
-    /// A message has arrived on a stream and was handled; `good`: nothing about it was refused. If it was offered,
-    /// it is kept for others.
+    /// Caches an offered message after it has arrived on a stream and was handled. `good`: no part of it was refused.
     pub(crate) fn on_arrived(&mut self, cx: &mut Context, swim: &mut Swim, message: &[u8], good: bool) {
         if self.large.as_ref().is_none_or(|large| large.messages.is_empty()) {
             return;
@@ -339,14 +338,14 @@ impl Serf {
         let kept = Message { size: offer.size, since: cx.now, stage, askers: askers.clone() };
         self.large.get_or_insert_default().keep(cx, offer.hash, kept);
         cx.timers.set(Key::Large(offer.hash), cx.now + KEEP);
-        // Its sender need not look after this node.
+        // Spares the originator a direct push to this node.
         let _ = self.send_response(cx, swim, &sender, Some(&[]));
         for to in askers.into_keys() {
             self.transfer(cx, swim, Transfer::new(to, frame.clone(), cx.now + KEEP));
         }
     }
 
-    /// The time of a message has come: to ask for it again, to look after others, or to forget it.
+    /// Handles a message's timer: repeats the request, starts the direct push, or evicts the message.
     pub(crate) fn on_large_due(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64) {
         let Some(message) = self.large_message(hash) else { return };
         match &mut message.stage {
@@ -370,13 +369,13 @@ impl Serf {
         self.release_large();
     }
 
-    /// Gives back the memory for large messages if there are none.
+    /// Frees the table if it is empty.
     pub(crate) fn release_large(&mut self) {
         self.large.take_if(|large| large.is_empty());
     }
 }
 
-/// Whom to ask for a message that has not come: its sender has it, but not all of a large cluster may ask that.
+/// Picks the target of a retry. The originator has the message, but cannot serve all of a large cluster.
 fn pick_source(cx: &mut Context, swim: &Swim, sender: &str, asks: usize) -> Option<SocketAddr> {
     let alive = swim.members.with_status(Status::Alive);
     let sender = swim.members.get(sender).filter(|member| member.status == Status::Alive);
@@ -385,7 +384,7 @@ fn pick_source(cx: &mut Context, swim: &Swim, sender: &str, asks: usize) -> Opti
     {
         return Some(sender.addr());
     }
-    // Members with a registry are certainly of this kind.
+    // Members with a registry are certainly Tidings members.
     let mut chosen = swim.members.random_marked(&mut cx.rng, 1, |member| *member.name() != *swim.me);
     if chosen.is_empty() {
         chosen = swim.members.random(&mut cx.rng, 1, |member| *member.name() != *swim.me);

@@ -1,4 +1,4 @@
-//! The queries under way: those this node asked, and those it may answer.
+//! State of running queries: those that this node sent, and those that it may answer.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -15,31 +15,29 @@ use crate::wire::serf_message as serf;
 
 /// Prefix of the queries that nodes answer by themselves.
 pub(crate) const INTERNAL_PREFIX: &str = "_serf_";
-/// The internal query anybody may ask.
+/// The only internal query that applications may send.
 pub(crate) const PING_QUERY: &str = "_serf_ping";
-/// Expressions of one query that are looked at; with more of them it is for nobody. Each takes a moment to
-/// compile, and a query of a single packet could bring thousands.
+/// A query with more expressions matches no member. Each takes time to compile, and one packet could carry thousands.
 pub(crate) const EXPRESSIONS_MAX: usize = 32;
 
-/// A query that is being answered.
 #[derive(Clone, Debug)]
 pub(crate) struct OpenQuery {
     pub(crate) started: Time,
     pub(crate) deadline: Time,
-    /// Members heard from; the first ack and the first response of each count.
+    /// Members that replied; only the first ack and the first response of each count.
     pub(crate) acks: BTreeSet<Name>,
     pub(crate) responses: BTreeSet<Name>,
-    /// Members that did not get it: it fits no datagram, and none of the ways for such messages reached them.
+    /// Members that a large query has not reached.
     pub(crate) unasked: BTreeSet<Name>,
-    /// Who has still to answer. Empty: the query lasts until its deadline.
+    /// Empty: the query lasts until its deadline.
     pub(crate) awaited: ExpectedReplies,
     pub(crate) asker: QueryPurpose,
 }
 
-/// For whom a query is asked.
+/// The consumer of a query's responses.
 #[derive(Clone, Debug)]
 pub(crate) enum QueryPurpose {
-    /// The application, told by [`Event::Answer`](crate::Event::Answer).
+    /// The application, through [`Event::Answer`](crate::Event::Answer).
     Application,
     /// A tally, which counts the responses.
     Tally(Box<dyn Tally>),

@@ -1,4 +1,4 @@
-//! Expressions in Go's syntax (RE2), told to the `regex` crate.
+//! Translates expressions in Go's syntax (RE2) for the `regex` crate.
 //!
 //! Both are of one family; where they read the same text differently, the text is rewritten:
 //!

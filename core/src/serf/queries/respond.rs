@@ -1,5 +1,4 @@
-//! Queries others ask: hearing them, acknowledging, answering, relaying
-//! (`core/docs/serf.md#queries`).
+//! Received queries: delivery, acks, responses and relays (`core/docs/serf.md#queries`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -31,15 +30,15 @@ use crate::wire::serf_message::{self as serf, SerfType};
 
 /// Peers relay for others from this gossip protocol on.
 const RELAY_SINCE: u8 = 5;
-/// Bytes that an answer may always have in a datagram, whatever packets are filled to: the original's limit.
+/// A response of this size may use a datagram at any packet size: Serf's limit.
 const DATAGRAM_MIN: usize = 1024;
-/// In clusters of more members than this, their large answers do not all begin at once.
+/// In larger clusters, large responses are staggered.
 const AT_ONCE: usize = 100;
 /// Time between two of them.
 const APART: Duration = Duration::from_millis(2);
 
 impl Serf {
-    /// A query was heard from `from`; whether it is worth passing on.
+    /// Handles a received query. Returns whether to forward it.
     pub(crate) fn on_query(
         &mut self,
         cx: &mut Context,
@@ -48,7 +47,7 @@ impl Serf {
         query: &serf::Query<'_>,
     ) -> bool {
         if query.name == large_messages::WANT && !tidings_only::emulates_serf(&cx.config) {
-            // No question to the cluster: it is neither remembered nor passed on.
+            // Addressed to this node alone: neither recorded nor forwarded.
             self.on_message_request(cx, swim, from, query);
             return false;
         }
@@ -68,13 +67,12 @@ impl Serf {
             _ => return false,
         }
         if swim.rings.age(cx) > cx.now.since(self.joined) {
-            // Members name to each other what they have heard lately. What this one was to change may have been changed
-            // since: a key that was removed would be there again.
+            // Digests brought a query from before the join. It could undo a later change, such as the removal of a key.
             return false;
         }
         cx.metrics.queries += 1;
         self.snapshot_query(cx, query.ltime);
-        // Passed on even by those it is not meant for: they may be on its way.
+        // Members that the filters exclude forward it too: they may be on its path.
         let pass_on = query.flags & serf::Query::NO_BROADCAST == 0;
         let mut expressions = 0;
         let meant = query.filters.iter().all(|condition| {
@@ -108,9 +106,9 @@ impl Serf {
         pass_on
     }
 
-    /// Whether a query with this deadline may be answered. If the table is full, it takes the place of one
-    /// that has been answered, or of the one that would keep its place longest: its asker alone says how
-    /// long that is, and a thousand that last for years must not keep all others out.
+    /// Makes room for a query with this deadline, if possible. A full table evicts an answered query, or the one with
+    /// the latest deadline: originators choose deadlines, and a thousand queries that last for years must not block all
+    /// others.
     pub(crate) fn has_room(&mut self, cx: &mut Context, deadline: Time) -> bool {
         if self.pending.len() < cx.config.queries.pending_max {
             return true;
@@ -174,8 +172,8 @@ impl Serf {
         (swim.message_max(cx) - 1).max(DATAGRAM_MIN)
     }
 
-    /// Bytes that an encoded answer may have. More than a datagram carries is for living members at their own
-    /// address: whoever forges a query must not send streams anywhere.
+    /// Size limit of an encoded response. It exceeds a datagram only for alive members at their known address, so that
+    /// a forged query cannot direct streams elsewhere.
     pub(crate) fn answer_max(cx: &Context, swim: &Swim, back: &ReturnAddress) -> usize {
         let limit = cx.config.queries.response_size_limit;
         let is_there = |member: &Member| member.status == Status::Alive && member.addr() == back.to;
@@ -186,7 +184,7 @@ impl Serf {
         }
     }
 
-    /// Sends a response (`Some`) or an ack (`None`) to whoever asked, and through relays.
+    /// Sends a response (`Some`) or an ack (`None`) to the originator, directly and through relays.
     pub(crate) fn send_response(
         &mut self,
         cx: &mut Context,
@@ -218,7 +216,7 @@ impl Serf {
         Ok(())
     }
 
-    /// Sends a response that fits no datagram. Agents of the original take it as well.
+    /// Sends a response that fits no datagram. Serf agents accept it too.
     fn respond_on_stream(
         &mut self,
         cx: &mut Context,
@@ -264,7 +262,7 @@ impl Serf {
         }
     }
 
-    /// Passes a response on for a member that cannot reach the asker directly.
+    /// Forwards a response for a member that may not reach the originator directly.
     pub(crate) fn on_relay(
         &mut self,
         cx: &mut Context,
@@ -278,7 +276,7 @@ impl Serf {
             return cx.refuse(from, Refusal::Other("a relay of more than a response may have"));
         }
         if relay.inner.first() != Some(&(SerfType::QueryResponse as u8)) {
-            // Nobody relays anything else; passed on it would seem to come from us.
+            // Only responses are relayed; anything else would seem to come from this node.
             return cx.refuse(from, Refusal::Other("a relay of something other than a response"));
         }
         if to != swim.addr {
@@ -291,8 +289,8 @@ impl Serf {
     }
 }
 
-/// Queries that end an agent of the original (`core/docs/serf.md#limits`). No agent asks them, and
-/// passed on they would end everybody behind us.
+/// Refuses queries that crash Serf agents (`core/docs/serf.md#limits`). No agent sends them, and forwarding one would
+/// crash all Serf members that it reaches.
 fn fatal_to_peers(query: &serf::Query<'_>) -> Option<Refusal> {
     if is_key_change(query.name) && query.payload.is_empty() {
         return Some(Refusal::Other("a key request without a key"));

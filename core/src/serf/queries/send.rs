@@ -1,4 +1,4 @@
-//! Queries this node asks: sending them, collecting what comes back (`core/docs/serf.md#queries`).
+//! Sending queries and collecting their responses (`core/docs/serf.md#queries`).
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -34,7 +34,7 @@ pub(crate) fn retry_filter<'a>(names: impl Iterator<Item = &'a Name> + Clone) ->
 }
 
 impl Serf {
-    /// The application asks the cluster.
+    /// Sends a query of the application.
     pub(crate) fn command_query(
         &mut self,
         cx: &mut Context,
@@ -51,8 +51,7 @@ impl Serf {
         }
     }
 
-    /// Asks the cluster on somebody's behalf. With a token, the command is answered before the
-    /// first answer can come.
+    /// Sends a query. With a token, the command's reply precedes the first response.
     pub(crate) fn ask(
         &mut self,
         cx: &mut Context,
@@ -107,7 +106,7 @@ impl Serf {
         }
         let id = QueryId { ltime: message.ltime, id: message.id };
         let deadline = cx.now + timeout;
-        // Whoever says how long it is to last wants to wait for those that are not known, too.
+        // An explicit time-out means waiting for unknown members too.
         let whole = !params.timeout.is_zero() || !matches!(asker, QueryPurpose::Application);
         let awaited = if whole { ExpectedReplies::default() } else { ExpectedReplies::new(swim, params) };
         let (acks, responses) = (BTreeSet::new(), BTreeSet::new());
@@ -138,7 +137,7 @@ impl Serf {
         response: &serf::QueryResponse<'_>,
     ) {
         let id = QueryId { ltime: response.ltime, id: response.id };
-        // Members may be more than once heard, but hardly more often than there are members.
+        // Bounds the responders, which can hardly outnumber the members.
         let most = 2 * swim.members.len() + 64;
         let Some(open) = self.open.get_mut(&id) else { return };
         if cx.now > open.deadline {
@@ -191,7 +190,7 @@ impl Serf {
         }
     }
 
-    /// A member is gone: nobody waits for its answers any more.
+    /// Stops waiting for the replies of a departed member.
     pub(crate) fn stop_expecting(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
         let over =
             self.open.iter_mut().filter_map(|(id, open)| open.awaited.drop_member(name).then_some(*id));
@@ -200,7 +199,7 @@ impl Serf {
         }
     }
 
-    /// A query's time is over (or nothing more is expected).
+    /// Closes a query, at its deadline or after its last expected reply.
     pub(crate) fn on_query_over(&mut self, cx: &mut Context, swim: &mut Swim, id: QueryId) {
         cx.timers.cancel(&Key::OpenQuery(id));
         let open = self.open.remove(&id);

@@ -45,7 +45,7 @@ impl Clone for Box<dyn Tally> {
     }
 }
 
-/// A key operation in the whole cluster, while it is counted.
+/// A cluster-wide key operation.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyVote {
     pub(crate) token: Token,
@@ -80,7 +80,7 @@ impl Tally for KeyVote {
     }
 }
 
-/// The vote about the own name.
+/// The vote on this node's name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NameVote {
     responses: usize,

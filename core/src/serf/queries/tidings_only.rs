@@ -1,7 +1,7 @@
-//! Queries that only nodes of this kind answer.
+//! Queries that only Tidings members answer.
 //!
-//! They are [internal](super::internal) queries with a filter by a tag that nobody has. Agents of the original do not
-//! pass it: they hand the query on and say nothing, not even in their log. Nodes of this kind know what is meant.
+//! They are [internal](super::internal) queries that filter by a tag that no member has. Serf agents forward them
+//! without a response or a log line. Tidings members recognise the filter.
 
 use alloc::string::String;
 
@@ -11,23 +11,23 @@ use crate::command::QueryParams;
 use crate::config::Config;
 use crate::wire::serf_message::Filter;
 
-/// The tag, and the value that nodes of this kind are taken to have.
+/// The tag and value that Tidings members have implicitly.
 const TAG: &str = "_tidings";
 const EXPRESSION: &str = "^1$";
 
-/// Whether it asks for nodes of this kind, and this is one.
+/// Whether the filter selects Tidings members, and this node acts as one.
 pub(crate) fn is_meant(config: &Config, filter: &Filter<'_>) -> bool {
     matches!(filter, Filter::Tag { tag, expr } if *tag == TAG && *expr == EXPRESSION)
         && !emulates_serf(config)
 }
 
-/// Whether this node stands in for an agent of the original, which knows of no others.
+/// Whether this node behaves like a Serf agent.
 #[cfg(feature = "testing")]
 pub(crate) const fn emulates_serf(config: &Config) -> bool {
     config.stranger
 }
 
-/// Whether this node stands in for an agent of the original: only tests have such.
+/// Only tests emulate Serf agents.
 #[cfg(not(feature = "testing"))]
 pub(crate) const fn emulates_serf(_: &Config) -> bool {
     false
@@ -38,7 +38,7 @@ pub(crate) fn filter() -> (String, String) {
     (String::from(TAG), String::from(EXPRESSION))
 }
 
-/// A query to nodes of this kind.
+/// A query to Tidings members.
 pub(crate) fn params(name: &str, payload: Bytes) -> QueryParams {
     let tags = alloc::vec![filter()];
     QueryParams { name: name.into(), payload, tags, ..QueryParams::default() }

@@ -1,4 +1,4 @@
-//! Messages that each go to one member on a stream of their own: so many at a time, and again if a stream fails.
+//! Sends messages to single members, one stream each, with bounded concurrency and retries.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -32,15 +32,15 @@ const PAUSE: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug)]
 pub(crate) struct Transfer {
     pub(crate) to: Name,
-    /// As a stream carries it, but not sealed.
+    /// The unencrypted stream frame.
     pub(crate) message: Bytes,
-    /// After that it is of no use.
+    /// When it expires.
     pub(crate) until: Time,
     /// The offer that the member answers if it has the message already.
     pub(crate) offer: Option<QueryId>,
-    /// The query that the message asks.
+    /// The query that the message carries.
     pub(crate) query: Option<QueryId>,
-    /// It is an answer, whose memory nobody else shares.
+    /// It is a response, whose memory is not shared.
     pub(crate) is_answer: bool,
     pub(crate) tries: u32,
 }
@@ -51,10 +51,9 @@ impl Transfer {
     }
 }
 
-/// All of them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transfers {
-    /// By the moment from which they may be sent, and in order.
+    /// By earliest send time, then in order of insertion.
     waiting: BTreeMap<(Time, u64), Transfer>,
     next: u64,
     under_way: BTreeMap<StreamId, Transfer>,
@@ -75,7 +74,7 @@ impl Transfers {
         self.len() < TRANSFERS_MAX && self.answer_bytes + answer <= ANSWER_BYTES_MAX
     }
 
-    /// Whether there was room for it.
+    /// Queues a transfer; returns whether there was room.
     pub(crate) fn push(&mut self, at: Time, transfer: Transfer) -> bool {
         if self.len() >= TRANSFERS_MAX {
             return false;
@@ -88,14 +87,14 @@ impl Transfers {
         true
     }
 
-    /// Accounts for one that is taken out.
+    /// Accounts for a removed transfer.
     fn taken(&mut self, transfer: &Transfer) {
         if transfer.is_answer {
             self.answer_bytes -= transfer.message.len();
         }
     }
 
-    /// One could not be sent. It is tried again, if not too often.
+    /// Requeues a failed transfer, up to the limit of tries.
     fn again(&mut self, cx: &mut Context, mut transfer: Transfer) {
         transfer.tries += 1;
         if transfer.tries < TRIES_MAX {
@@ -114,7 +113,7 @@ impl Serf {
         self.send_transfers(cx, swim);
     }
 
-    /// Opens streams for those that wait.
+    /// Opens streams for the due transfers.
     pub(crate) fn send_transfers(&mut self, cx: &mut Context, swim: &mut Swim) {
         let Serf { large: Some(large), open, .. } = self else { return };
         let transfers = &mut large.transfers;
@@ -144,12 +143,12 @@ impl Serf {
         }
     }
 
-    /// What is to be sent on a stream that stands now.
+    /// The message for a stream that has connected.
     pub(crate) fn transferred(&self, id: StreamId) -> Option<Bytes> {
         Some(self.large.as_ref()?.transfers.under_way.get(&id)?.message.clone())
     }
 
-    /// A stream is closed: by whoever has taken the message, or because it failed.
+    /// The receiver has closed a transfer's stream, or the stream has failed.
     pub(crate) fn on_transfer_over(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, failed: bool) {
         let Some(large) = &mut self.large else { return };
         let Some(transfer) = large.transfers.under_way.remove(&id) else { return };

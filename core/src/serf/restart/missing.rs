@@ -36,7 +36,7 @@ impl Serf {
             let intent = self.absent.as_ref().and_then(|absent| absent.intents.get(&name));
             let has_left =
                 intent.is_some_and(|it| it.kind == IntentKind::Leave) || self.pruned(&name).is_some();
-            // At the own address it is a former name of this node.
+            // At the local address it is a former name of this node.
             if has_left || addr == swim.addr || !allowed(cx, addr) {
                 self.snapshot_member(cx, swim, MemberEventKind::Leave, &member);
                 continue;
@@ -45,7 +45,7 @@ impl Serf {
             let member = self.set_status(cx, swim, &member, Status::Failed, ltime);
             swim.members.mark_departed(&name, cx.now, false);
             cx.metrics.members_failed += 1;
-            // It stays in the snapshot until it is reaped: a node that starts twice without a network still finds back.
+            // It stays in the snapshot until reaped, so a node that starts twice without a network can rejoin.
             self.deliver_member_event(cx, MemberEventKind::Failed, member);
         }
     }

@@ -10,10 +10,10 @@ use bytes::Bytes;
 
 use crate::lamport::LamportTime;
 
-/// Bytes of a line that is looked at: a name and an address are far shorter.
+/// Longer lines are ignored: a name and an address are far shorter.
 const LINE_MAX: usize = 1024;
 
-/// What a snapshot says.
+/// The contents of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// Members to try to rejoin through, ordered by name; the node itself may be among them.
@@ -26,22 +26,21 @@ pub struct Restored {
     pub query_clock: LamportTime,
     /// The node left, and no member was recorded since.
     pub left: bool,
-    /// Lines that mean nothing here, for a warning.
+    /// Number of unrecognised lines, for a warning.
     pub ignored: usize,
     /// Bytes read.
     pub size: u64,
     /// The log of registrations, as far as it can be read; empty if there is none.
     pub registrations: Bytes,
-    /// The last line is incomplete; it was dropped, and the file must be written afresh before
-    /// anything is appended.
+    /// The last line was incomplete and dropped. The file must be rewritten before anything is appended.
     pub torn: bool,
 }
 
 impl Restored {
-    /// Reads a whole file. Without `rejoin`, a `leave` makes everything before it forgotten; with
-    /// it, the line is passed over. More than `members_max` members are not taken.
+    /// Reads a complete file, with up to `members_max` members. A `leave` voids all earlier lines, unless `rejoin` is
+    /// set.
     ///
-    /// Every file can be read: a line that means nothing is counted and passed over.
+    /// Never fails: unrecognised lines are counted and skipped.
     #[must_use]
     pub fn read(file: &[u8], rejoin: bool, members_max: usize) -> Restored {
         let mut restored = Restored { size: file.len() as u64, ..Restored::default() };
@@ -71,7 +70,7 @@ impl Restored {
         restored
     }
 
-    /// Takes a line; `None`: it means nothing.
+    /// Applies a line; `None` if it is not recognised.
     fn take<'a>(
         &mut self,
         line: &'a str,
@@ -102,12 +101,12 @@ impl Restored {
     }
 }
 
-/// Lines that say nothing on purpose; old versions wrote coordinates.
+/// Lines that are skipped without a warning; old versions wrote coordinates.
 fn is_comment(line: &[u8]) -> bool {
     line.starts_with(b"#") || line.starts_with(b"coordinate: ")
 }
 
-/// A time that a cluster can have counted to.
+/// Parses a plausible Lamport time.
 fn time(text: &str) -> Option<LamportTime> {
     text.parse().ok().map(LamportTime).filter(|time| time.is_credible())
 }

@@ -1,8 +1,7 @@
-//! What survives a restart: who was alive, and the clocks (`core/docs/serf.md#snapshot`).
+//! The snapshot: alive members and clocks, for the next start (`core/docs/serf.md#snapshot`).
 //!
-//! The snapshot is a file of text lines that is only appended to, and written afresh when it has
-//! grown too long. Here it is decided what is written; somebody else writes it. Reading is in
-//! [`restore`](crate::serf::restart::restore).
+//! It is an append-only text file that is compacted when it grows too long. This module produces the lines, the driver
+//! writes them, and [`restore`](crate::serf::restart::restore) reads them.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -19,11 +18,11 @@ use crate::serf::events::delivered::{DeliveredEvents, EventId, write_note};
 use crate::serf::restart::restore::Restored;
 use crate::time::Time;
 
-/// Time between looks at the member clock, and between flushes.
+/// Time between writes of the member clock, and between flushes.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// A file up to this size is never written afresh.
+/// A file up to this size is never compacted.
 const SIZE_MIN: u64 = 128 << 10;
-/// Bytes of the file for each member alive before it is written afresh: twice a generous line.
+/// File size per alive member that triggers compaction: twice a generous line.
 const SIZE_PER_MEMBER: u64 = 256;
 
 /// Writes the snapshot of a running node.
@@ -40,7 +39,7 @@ pub struct Snapshot {
     clock: LamportTime,
     event_clock: LamportTime,
     query_clock: LamportTime,
-    /// Which events were told; `None`: only the time of the last one is recorded.
+    /// `None`: only the time of the last event is recorded.
     told: Option<DeliveredEvents>,
     /// Members and events are not recorded after a leave.
     left: bool,
@@ -50,14 +49,14 @@ pub struct Snapshot {
     size: u64,
     last_flush: Time,
     flush: bool,
-    /// The file must be written afresh, whatever its size.
+    /// The file must be rewritten, whatever its size.
     rewrite: bool,
     /// When to write the member clock; set while it has moved on.
     clock_due: Option<Time>,
 }
 
 impl Snapshot {
-    /// Goes on where the file read ended. With `rejoin`, members are remembered across a leave.
+    /// Continues the restored file. With `rejoin`, members are remembered across a leave.
     #[must_use]
     pub fn new(restored: &Restored, rejoin: bool, members_max: usize, now: Time) -> Self {
         Snapshot {
@@ -104,16 +103,16 @@ impl Snapshot {
         &self.alive
     }
 
-    /// Records from now on which events were told, beside those of earlier runs.
+    /// Starts to record delivered events, in addition to those of earlier runs.
     pub fn note_events(&mut self, earlier: DeliveredEvents) {
         self.told = Some(earlier);
     }
 
-    /// A user event was heard.
+    /// A user event was received.
     pub fn event(&mut self, now: Time, ltime: LamportTime) {
         match &mut self.told {
             _ if self.left => {}
-            // It is told later. Its time is taken, in case it is this node's own.
+            // It is delivered later. Record its time now, in case this node sent it.
             Some(told) if ltime > told.last_received() => {
                 told.on_received(ltime);
                 self.line(now, format_args!("# heard: {ltime}"));
@@ -126,7 +125,7 @@ impl Snapshot {
         }
     }
 
-    /// From this time on, events are for this node.
+    /// Records the first time whose events this node delivers.
     pub(crate) fn take_part(&mut self, now: Time, from: LamportTime) {
         let Some(told) = self.told.as_mut().filter(|told| !self.left && from > told.from()) else { return };
         told.advance_to(from);
@@ -138,20 +137,20 @@ impl Snapshot {
         }
     }
 
-    /// Whether an earlier run has told an event.
+    /// Whether an earlier run has delivered an event.
     pub(crate) fn was_told(&self, ltime: LamportTime, name: &str, payload: &[u8]) -> bool {
         self.told.as_ref().is_some_and(|told| !told.is_empty() && told.contains(ltime, name, payload))
     }
 
-    /// Whether an event is among those that are noted as told.
+    /// Whether an event is individually recorded as delivered.
     pub(crate) fn has_noted(&self, note: EventId) -> bool {
         self.told.as_ref().is_some_and(|told| told.is_noted(note))
     }
 
-    /// Some events are to be told: the lines that say so, which must be on disk before. Those before `oldest` never
-    /// come again. `None`: nothing is noted.
+    /// Records events as delivered, and returns the lines that must be on disk before delivery. Events before `oldest`
+    /// cannot arrive again. `None`: deliveries are not recorded.
     pub(crate) fn told(&mut self, oldest: LamportTime, notes: &[EventId]) -> Option<Bytes> {
-        // After a leave for good, the next run begins anew.
+        // After a leave without rejoin, the next run starts empty.
         let told = self.told.as_mut().filter(|_| !self.left || self.rejoin)?;
         let (mut lines, before) = (String::new(), self.event_clock);
         for note in notes {
@@ -160,7 +159,7 @@ impl Snapshot {
             self.event_clock = self.event_clock.max(note.0);
         }
         told.advance_to(oldest);
-        // For the original, and for older versions: events up to this are old.
+        // For Serf and older versions: events up to this time are old.
         if self.event_clock > before {
             let _ = writeln!(lines, "event-clock: {}", self.event_clock);
         }
@@ -189,14 +188,13 @@ impl Snapshot {
         self.flush = true;
     }
 
-    /// The node stops: what is pending goes down.
+    /// The node stops: flushes the pending lines.
     pub fn shutdown(&mut self, now: Time, clock: LamportTime) {
         self.write_clock(now, clock);
         self.flush = true;
     }
 
-    /// The member clock may have moved. Writes nothing yet: a clock in motion is written now and
-    /// then, at [`poll_timeout`](Self::poll_timeout).
+    /// Schedules a write of the member clock for [`poll_timeout`](Self::poll_timeout), if the clock has advanced.
     pub fn observe_clock(&mut self, now: Time, clock: LamportTime) {
         if self.clock_due.is_none() && last_seen(clock) > self.clock {
             self.clock_due = Some(now + INTERVAL);
@@ -216,8 +214,7 @@ impl Snapshot {
         }
     }
 
-    /// What is to be done with the file, if anything: the lines since the last call, or the whole
-    /// file afresh when it has grown too long.
+    /// The next write, if any: the lines since the last call, or the compacted file when it has grown too long.
     #[must_use]
     pub fn poll(&mut self) -> Option<Persist> {
         if self.pending.is_empty() && !self.flush && !self.rewrite {
@@ -236,8 +233,8 @@ impl Snapshot {
         Some(Persist::Append { lines: lines.into(), flush })
     }
 
-    /// The whole content in as few lines as it takes. It knows no `leave`: after one, it lists
-    /// nobody unless the node is to rejoin.
+    /// The complete content in the fewest lines. It has no `leave` line: after a leave it lists no members, unless the
+    /// node is to rejoin.
     #[must_use]
     pub fn compact(&self) -> Bytes {
         let mut lines = String::new();
@@ -273,7 +270,7 @@ impl Snapshot {
     }
 }
 
-/// The greatest time a clock has witnessed: it stands one behind.
+/// The greatest time that a clock has witnessed: one less than its value.
 fn last_seen(clock: LamportTime) -> LamportTime {
     LamportTime(clock.0.saturating_sub(1))
 }

@@ -1,5 +1,4 @@
-//! What the Serf layer remembers for the next start, what it learns from round trips, and how the
-//! node describes itself.
+//! The Serf layer's calls to the snapshot. Also coordinates on acks, and tag updates.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -23,7 +22,7 @@ use crate::timers::Tick;
 use crate::wire::limits::META_MAX;
 
 impl Serf {
-    /// Clocks stand behind what a snapshot recorded, and what it had heard is old
+    /// Advances the clocks past the snapshot's times, and treats earlier messages as old
     /// (`core/docs/serf.md#snapshot`).
     pub(crate) fn resume_from(&mut self, config: &Config, restored: &Restored) {
         self.clocks.member.resume(restored.clock);
@@ -36,7 +35,7 @@ impl Serf {
         };
         let mut told = config.events.told.as_deref().cloned().unwrap_or_default();
         if told.last_received() < restored.event_clock {
-            // Whoever read the file has not looked for notes.
+            // The adapter has not read the delivery records.
             told.advance_to(restored.event_clock.next());
         }
         self.clocks.event.resume(told.last_received());
@@ -92,7 +91,7 @@ impl Serf {
         }
     }
 
-    /// The member clock is written now and then.
+    /// Writes the member clock if that is due.
     pub(crate) fn on_snapshot_clock(&mut self, cx: &mut Context) {
         let clock = self.clocks.member.now();
         if let Some(snapshot) = &mut self.snapshot {
@@ -111,7 +110,7 @@ impl Serf {
         cx.timers.set_tick(Tick::SnapshotClock, snapshot.poll_timeout().unwrap_or(Time::MAX));
     }
 
-    /// A ping came back: where in the network are we? (`core/docs/serf.md#coordinates`)
+    /// Updates the coordinate from an ack (`core/docs/serf.md#coordinates`).
     pub(crate) fn on_round_trip(
         &mut self,
         cx: &mut Context,
@@ -131,12 +130,12 @@ impl Serf {
         }
     }
 
-    /// What acks carry: the own coordinate, from the very first, since somebody has to begin.
+    /// The local coordinate. Sent even before the first measurement, or no node could ever make one.
     pub(crate) fn ack_payload(&self) -> Option<[u8; PAYLOAD]> {
         self.coordinates.as_ref().map(|client| client.coordinate().payload())
     }
 
-    /// Changes the own tags: deletions first, then settings.
+    /// Changes this node's tags: deletions first, then insertions.
     pub(crate) fn update_tags(
         &mut self,
         cx: &mut Context,

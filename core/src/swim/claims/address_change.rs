@@ -1,13 +1,12 @@
-//! Names that go to another address (`core/docs/gossip.md#changed-addresses`).
+//! Whether a member's name may move to another address (`core/docs/gossip.md#changed-addresses`).
 //!
-//! A member that left, or died long enough ago, may come back at another address with nothing of what it
-//! knew. So its claim counts even at an incarnation that is not higher: the one exception to the rules
-//! of precedence. Without those rules claims may replace each other for ever: "here", "left", "there",
-//! "left" and "here" again at one incarnation, if nobody has the name any more who could refute. (In the
-//! original three packets set off a storm that does not end.) So the exception is made once: until the
-//! older claims must have died down, the name goes to another address only by a higher incarnation.
+//! A member that left, or died long enough ago, may return at another address without its state. So its claim counts
+//! even without a higher incarnation: the only exception to precedence. If no owner is left to refute, claims at one
+//! incarnation could then replace each other for ever: "here", "left", "there", "left", "here". (In memberlist three
+//! packets start an endless storm.) So the exception applies once: until older claims have died down, a further move
+//! needs a higher incarnation.
 //!
-//! The name of any other member is [contested](super::address_conflict).
+//! A claim to any other member's name is an [address conflict](super::address_conflict).
 
 use crate::context::Context;
 use crate::swim::Swim;
@@ -16,22 +15,22 @@ use crate::swim::table::claim::AliveClaim;
 use crate::swim::table::member::{Member, State};
 use crate::timers::Key;
 
-/// What a claim of a member's name at another address comes to.
+/// The verdict on a claim of a member's name at another address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AddressChange {
     /// The name goes to the other address.
     Valid,
-    /// The claim is older than another takeover of the name.
+    /// The claim predates another move of the name.
     Outdated,
-    /// The address that had the name is asked first.
+    /// The old address is being pinged.
     Pending,
     /// The member has not given up its name.
     Conflict,
 }
 
 impl Swim {
-    /// Whether another address may take over a member's name. A claim to the own name is valid if nobody is at
-    /// that address: then it only remains to refute it.
+    /// Decides whether another address may take over a member's name. A claim to this node's name is valid if that
+    /// address does not answer, and then only needs a refutation.
     pub(crate) fn takeover(
         &mut self,
         cx: &mut Context,
@@ -48,14 +47,14 @@ impl Swim {
         }
         match self.ping_holder(cx, member, claim) {
             Holder::Silent if newer || about_us => AddressChange::Valid,
-            // The member will say more as soon as it knows what was said before.
+            // The member will raise its incarnation once it learns the old one.
             Holder::Silent => AddressChange::Outdated,
             Holder::Asked => AddressChange::Pending,
             Holder::Unknown => AddressChange::Conflict,
         }
     }
 
-    /// Whether a member has left its name to whoever claims it.
+    /// Whether any address may claim the member's name.
     fn is_free(&self, cx: &Context, member: &Member) -> bool {
         let reclaim = cx.config.members.dead_reclaim;
         match member.state {
@@ -67,8 +66,7 @@ impl Swim {
         }
     }
 
-    /// A name goes to another address: not again at an incarnation that is not higher, for as long as SWIM
-    /// remembers members that are gone.
+    /// Requires a higher incarnation for the name's next move, for as long as SWIM remembers departed members.
     pub(crate) fn forbid_repeat(&self, cx: &mut Context, member: &Member) {
         cx.timers.set(taken_over(member), cx.now + cx.config.gossip.to_the_dead);
     }

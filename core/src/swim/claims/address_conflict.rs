@@ -1,12 +1,11 @@
 //! Names that are claimed at two addresses (`core/docs/gossip.md#changed-addresses`).
 //!
-//! A host that crashed may be back elsewhere under its old name before anybody has missed it; or two hosts may
-//! have been given one name. The address that had the name first tells which: it is asked whether the member is
-//! still there. If nothing answers, the name goes to the other address, by a higher incarnation, which the member
-//! issues when it has asked the same. If the member answers, the two are in conflict, as in the original.
+//! A crashed host may return at a new address before its failure is detected, or two hosts may share a name. Pings to
+//! the old address decide. Without an ack the name moves, at a higher incarnation that the member issues after the same
+//! test. With an ack the two are in conflict, as in memberlist.
 //!
-//! Both addresses may lead to one host, which now advertises the other one. So the question says who claims the
-//! name, before the ping, and whoever is that member does not answer.
+//! Both addresses may lead to one host, which now advertises the new one. So the claim precedes the ping in the packet,
+//! and the claimant itself does not answer.
 
 use alloc::collections::BTreeMap;
 use core::net::SocketAddr;
@@ -25,33 +24,33 @@ use crate::timers::Key;
 use crate::trace::Decision;
 use crate::wire::message::{Alive, Ping, Source};
 
-/// Names asked for at the same time, at most. Further claims are conflicts.
+/// Limit of names checked at a time. Further claims count as conflicts.
 pub(crate) const CONTESTS_MAX: usize = 64;
 /// Pings to the address that had the name. Most of them may be lost.
 const PINGS: u32 = 6;
 
-/// The names that are contested, or were a short time ago.
+/// Current and recent address conflicts, by name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressConflicts(BTreeMap<Name, AddressConflict>);
 
 #[derive(Clone, Debug)]
 struct AddressConflict {
-    /// The address that had the name first. For the own name: the other one.
+    /// The old address; for this node's name, the other address.
     asked: SocketAddr,
-    /// Number of the pings.
+    /// Sequence number of the pings.
     seq: u32,
     pings: u32,
     /// When the next step is due.
     due: Time,
-    /// Nothing has answered.
+    /// All pings timed out.
     silent: bool,
-    /// The name has gone to the other address.
+    /// The name has moved to the other address.
     moved: bool,
     /// The latest claim of the other address.
     claim: Claim,
 }
 
-/// A claim to a name, to be looked at again.
+/// A claim that is merged again after the pings.
 #[derive(Clone, Debug)]
 struct Claim {
     addr: SocketAddr,
@@ -72,14 +71,14 @@ impl Claim {
     }
 }
 
-/// What is known of the address that had a name first.
+/// The state of a name's old address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Holder {
-    /// It is being asked; the claim is looked at again then.
+    /// It is being pinged; the claim is merged again afterwards.
     Asked,
     /// It has not answered.
     Silent,
-    /// It cannot be asked now.
+    /// It cannot be pinged now.
     Unknown,
 }
 
@@ -88,12 +87,12 @@ impl AddressConflicts {
         self.0.len()
     }
 
-    /// Whether it is not known yet at which address the bearer of the name is.
+    /// Whether the member's address is still undecided.
     pub(crate) fn is_open(&self, name: &str) -> bool {
         self.0.get(name).is_some_and(|contest| !contest.moved)
     }
 
-    /// Whether another address that claims the name is being asked.
+    /// Whether pings for this name are running.
     pub(crate) fn is_asked(&self, name: &str) -> bool {
         self.0.get(name).is_some_and(|contest| !contest.silent)
     }
@@ -103,18 +102,18 @@ impl AddressConflicts {
     }
 }
 
-/// Time between two pings. The last one has two of these to be answered, so that all takes less than two time-outs.
+/// Time between pings. The last one waits twice as long, so the total stays below two probe time-outs.
 fn gap(cx: &Context) -> Duration {
     cx.config.probe.timeout / 4
 }
 
 impl Swim {
-    /// Whether it is not known yet if another living member has the name of this node.
+    /// Whether this node is checking if another live member has its name.
     pub(crate) fn is_name_contested(&self) -> bool {
         self.contests.is_asked(&self.me)
     }
 
-    /// What is known of the address that had the claimed name first; asks it if that is nothing.
+    /// Returns the state of the name's old address, and starts to ping it if that is unknown.
     pub(crate) fn ping_holder(
         &mut self,
         cx: &mut Context,
@@ -170,7 +169,7 @@ impl Swim {
         self.packets.finish(cx, contest.asked, false);
     }
 
-    /// The next step of a contest is due.
+    /// Takes the next step of an address conflict.
     pub(crate) fn on_contest(&mut self, cx: &mut Context, name: &Name) {
         let Some(contest) = self.contests.0.get_mut(name) else { return };
         if contest.silent {
@@ -179,14 +178,14 @@ impl Swim {
             return;
         }
         if self.stall.is_stalled() || cx.now.since(contest.due) > gap(cx) {
-            // This node was asleep or could not send: it has not asked in earnest.
+            // This node was paused or could not send, so its pings do not count.
             contest.pings = 0;
         }
         if contest.pings < PINGS {
             return self.ask(cx, name);
         }
         contest.silent = true;
-        // For as long as others may repeat what they knew.
+        // For as long as other members may repeat the old address.
         cx.timers.set(Key::AddressConflict(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         let (addr, claim) = (contest.asked, contest.claim.clone());
         cx.trace(|| Decision::Silent { member: name.clone(), addr });
@@ -198,7 +197,7 @@ impl Swim {
         );
     }
 
-    /// A name has gone to another address.
+    /// Records that a name has moved to another address.
     pub(crate) fn name_moved(&mut self, name: &Name) {
         if let Some(contest) = self.contests.0.get_mut(name) {
             contest.moved = true;
@@ -206,7 +205,7 @@ impl Swim {
         }
     }
 
-    /// The address that had a name has answered, if this is the number of its pings: both are there.
+    /// Reports a conflict if the ack is from a name's old address: both nodes are alive.
     pub(crate) fn on_holder_ack(&mut self, cx: &mut Context, seq: u32) {
         let asked = |(_, contest): &(&Name, &AddressConflict)| contest.seq == seq && !contest.silent;
         let Some(name) = self.contests.0.iter().find(asked).map(|(name, _)| name.clone()) else { return };

@@ -1,25 +1,22 @@
-//! How high an incarnation is believed: so that no forged one is the last word about its member.
+//! Bounds accepted incarnations, so that a member can always refute a forged one.
 
 use crate::swim::table::member::Incarnation;
 
-/// The highest incarnation that is believed whatever is held: half of the range. A member counts one
-/// step for each time it was accused, so a higher one is an error, an attack, or a member that
-/// contradicts what an attack made others believe.
+/// The highest incarnation that is always accepted: half the range. A member adds one per accusation, so a higher one
+/// is an error, an attack, or the refutation of an attack.
 pub(crate) const LAST_AT_ONCE: Incarnation = 1 << 31;
-/// The highest that is ever believed. Believed, one at the end of the range would wedge its member:
-/// nobody, not the member itself, could say anything newer.
+/// The highest incarnation ever accepted. At the end of the range not even the member could issue a newer one.
 const LAST_CREDIBLE: Incarnation = 3 << 30;
-/// Beyond [`LAST_AT_ONCE`] belief goes on from what is held by no more than this at once.
+/// Beyond [`LAST_AT_ONCE`], one claim raises the known incarnation by at most this much.
 const STEP_MAX: Incarnation = 1 << 16;
 // Above the last credible incarnation there is room to refute it.
 const _: () = assert!(LAST_AT_ONCE + STEP_MAX < LAST_CREDIBLE && LAST_CREDIBLE < Incarnation::MAX);
 
-/// The incarnation that a claim is taken for, with what is held of its member (0: nothing).
+/// The incarnation at which a claim is accepted, given the known one (0: none).
 ///
-/// A credible claim that is too far ahead counts as one at the farthest step allowed. A forger gains no
-/// more than by a smaller forgery; and if the claim is true, the member's next one is close to what is held
-/// then. Either way the member can refute, and those that heard the forgery come to hold the same as those
-/// that did not.
+/// A credible claim that is too far ahead is clamped. A forger gains no more than by a smaller forgery; if the claim is
+/// true, the member's next one is close to the clamped value. Either way the member can refute, and all members
+/// converge, whether they received the forgery or not.
 pub(crate) fn accepted_incarnation(
     held: impl FnOnce() -> Incarnation,
     claimed: Incarnation,
@@ -61,8 +58,7 @@ mod tests {
         }
     }
 
-    /// The member contradicts what was believed of it, and whoever holds anything of it, or nothing,
-    /// follows: at once, or when it is told again.
+    /// The member refutes the accepted claim, and every node follows: at once, or after a repetition.
     #[quickcheck]
     fn no_claim_is_the_last_word(held: u16, forged: Incarnation) -> bool {
         let ends = [LAST_AT_ONCE, LAST_CREDIBLE].map(|end| end - 1 + forged % 3);

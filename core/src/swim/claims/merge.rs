@@ -1,5 +1,4 @@
-//! What others say about members against what is held: the only place where a member's state
-//! changes (`core/docs/gossip.md#precedence`).
+//! Merges claims into the member table. Only this file changes a member's state (`core/docs/gossip.md#precedence`).
 
 use alloc::string::ToString;
 use core::net::SocketAddr;
@@ -33,7 +32,7 @@ impl Swim {
         self.merge_alive(cx, source, claim);
     }
 
-    /// Holds such a claim against what is known.
+    /// Merges an alive claim without counting it in the metrics.
     pub(crate) fn merge_alive(&mut self, cx: &mut Context, source: SocketAddr, claim: &AliveClaim<'_>) {
         let about_us = *claim.name == *self.me;
         if about_us && self.leaving {
@@ -85,15 +84,13 @@ impl Swim {
         }
     }
 
-    /// A peer's state describes a member otherwise than is held, at the same incarnation: two processes
-    /// of that name, one after the other, issued it, or a packet was damaged. Neither description is newer,
-    /// so both would stay until the member hears the wrong one and refutes it. In the original that takes a
-    /// push/pull with the right peer, half an hour in a cluster of 50. So the node that compares the two
-    /// sends both to the member.
+    /// Sends a member both claims if a peer's state describes it differently at the same incarnation, as after a
+    /// restart or a damaged packet. Neither claim is newer, so both persist until the member receives the wrong one and
+    /// refutes it. In memberlist that takes a push/pull with the right peer: half an hour with 50 members.
     ///
-    /// A suspect is not told: it refutes the suspicion in any case, which replaces both.
+    /// Suspects are skipped: their refutation replaces both claims anyway.
     fn request_refutation(&mut self, cx: &mut Context, member: &Member, claim: &AliveClaim<'_>) {
-        // Most claims are old news in a datagram, and end here.
+        // Most claims are duplicates in a datagram, and end here.
         if !matches!(cx.cause, Cause::Stream(_)) || member.state != State::Alive {
             return;
         }
@@ -137,7 +134,7 @@ impl Swim {
         Ok(())
     }
 
-    /// The incarnation that a claim about a member is taken for; refuses the claim if there is none.
+    /// The incarnation at which a claim is accepted; refuses the claim if there is none.
     fn believed(&self, cx: &mut Context, name: &str, claimed: Incarnation) -> Option<Incarnation> {
         let held = || self.members.get(name).map_or(0, |member| member.incarnation);
         let believed = incarnation_limit::accepted_incarnation(held, claimed);
@@ -180,7 +177,7 @@ impl Swim {
         }
     }
 
-    /// A member is said to be suspect.
+    /// Applies a suspect message.
     pub(crate) fn apply_suspect(&mut self, cx: &mut Context, accusation: &Accusation<'_>) {
         cx.metrics.suspect_in += 1;
         let Some(incarnation) = self.believed(cx, accusation.node, accusation.incarnation) else { return };
@@ -207,8 +204,7 @@ impl Swim {
         self.on_accuser_counted(cx, &name, accusation);
     }
 
-    /// Another accusation of a member that is suspect already. Most messages about a failure are such,
-    /// and most of them repeat what is known.
+    /// Handles a further accusation of a suspect. Most messages about a failure end here, mostly as duplicates.
     fn confirm(&mut self, cx: &mut Context, accusation: &Accusation<'_>) {
         debug_assert!(self.suspicions.get(accusation.node).is_some(), "a suspect has a suspicion");
         if accusation.flag == Some(Flag::Restart) {
@@ -252,7 +248,7 @@ impl Swim {
         }
     }
 
-    /// A member is said to be dead or, if it says so itself, has left.
+    /// Applies a dead message. One from the member itself means that it has left.
     pub(crate) fn apply_dead(
         &mut self,
         cx: &mut Context,
@@ -293,7 +289,7 @@ impl Swim {
         self.suspicions.names().map(|name| &**name)
     }
 
-    /// A suspicion has run out without a refutation.
+    /// A suspicion has timed out without a refutation.
     pub(crate) fn on_suspicion_over(&mut self, cx: &mut Context, name: &str) {
         // It ends with the state that it was about.
         let suspicion = self.suspicions.get(name);
@@ -304,7 +300,7 @@ impl Swim {
         );
         let Some(member) = member else { return };
         if let Some(until) = self.stall.deaf_until(cx) {
-            // What refutes it may have come meanwhile, and waits to be read.
+            // A refutation may be waiting in the receive buffer.
             return cx.timers.set(Key::Suspicion(member.identity.name.clone()), until);
         }
         let confirmations = suspicion.map_or(0, Suspicion::confirmations);
@@ -352,7 +348,7 @@ impl Swim {
         self.assert_self(cx, None);
     }
 
-    /// Puts the own record in at the own incarnation and tells everyone.
+    /// Marks this node alive at its current incarnation, and gossips that.
     pub(crate) fn assert_self(&mut self, cx: &mut Context, waiter: Option<Waiter>) {
         let me = self.me.clone();
         let Some(member) = self.own_record() else { return };
@@ -384,14 +380,14 @@ impl Swim {
         self.members.get(name).map_or_else(|| name.into(), |member| member.identity.name.clone())
     }
 
-    /// A member that is about to be told of, as it stands in the table.
+    /// The table's record of a member that is about to be gossiped.
     fn to_tell(&self, name: &str) -> Option<Member> {
         let member = self.members.get(name).cloned();
         debug_assert!(member.is_some(), "{name} was put into the table before it is told of");
         member
     }
 
-    /// Tells everybody that a member is alive.
+    /// Gossips a member's alive message.
     fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
         let Some(member) = self.to_tell(name) else { return };
         let bytes = self.alive(cx, &member);
@@ -441,7 +437,7 @@ impl Swim {
     }
 }
 
-/// Whether a claim about a member takes the place of what is held of it.
+/// Whether a claim overrides the member's known state.
 fn overrides_held(cx: &Context, state: State, incarnation: Incarnation, member: &Member) -> bool {
     let (claim, held) = (
         VersionedState { state, incarnation },
@@ -453,14 +449,13 @@ fn overrides_held(cx: &Context, state: State, incarnation: Incarnation, member: 
         || accuses_the_left && bug!(cx, SuspectsTheLeft)
 }
 
-/// The two kinds of accusation.
 #[derive(Clone, Copy, Debug)]
 enum Accuse {
     Suspect,
     Dead,
 }
 
-/// Why the member with this meta is of another cluster, if it is.
+/// The refusal for a member whose meta names another data centre.
 pub(crate) fn foreign(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
     let ours = &cx.config.members.datacenter;
     let theirs = foreign_datacenter(meta, ours)?;

@@ -6,31 +6,30 @@
 //! | suspect | alive, if `i >= j` |
 //! | dead, or left | alive and suspect, if `i >= j` |
 //!
-//! Only the member itself issues incarnations. So an accusation holds until the member contradicts it,
-//! and nobody else can.
+//! Only the member itself issues incarnations, so only it can refute an accusation.
 
 use crate::swim::table::member::{Incarnation, State};
 
-/// What is said or held of a member.
+/// A member's claimed or known state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct VersionedState {
     pub(crate) state: State,
     pub(crate) incarnation: Incarnation,
 }
 
-/// Whether a claim takes the place of what is held.
+/// Whether a claim overrides the member's known state.
 pub(crate) const fn overrides(claim: VersionedState, held: VersionedState) -> bool {
     let (i, j) = (claim.incarnation, held.incarnation);
     match claim.state {
         State::Alive => i > j,
         State::Suspect => i >= j && matches!(held.state, State::Alive),
         State::Dead | State::Left => i >= j && matches!(held.state, State::Alive | State::Suspect),
-        // It is never said: each node forgets for itself.
+        // Never sent: each node forgets on its own.
         State::Forgotten => false,
     }
 }
 
-/// The incarnation at which a member contradicts what was said of it.
+/// The incarnation at which a member refutes an accusation.
 pub(crate) const fn refutation(own: Incarnation, accused: Incarnation) -> Incarnation {
     let highest = if own > accused { own } else { accused };
     highest.saturating_add(1)

@@ -1,5 +1,6 @@
-//! Whoever accuses a member at an incarnation that it has left behind has missed its refutation, and is told
-//! (`core/docs/gossip.md#refuting`). In the original it learns of it by a push/pull, or declares the member dead before.
+//! An accusation at an outdated incarnation shows that its sender missed the refutation. This node sends it the
+//! member's current alive message (`core/docs/gossip.md#refuting`). In memberlist the accuser needs a push/pull, and
+//! may declare the member dead first.
 
 use alloc::sync::Arc;
 
@@ -11,43 +12,42 @@ use crate::trace::Cause;
 use crate::wire::compound::Compound;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 
-/// What the sender of the packet being read has missed.
+/// Refutations that the sender of the current packet has missed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingRefutations {
-    /// `None`: nothing.
+    /// `None`: there are none.
     to: Option<Arc<Identity>>,
     alive: Compound,
 }
 
 impl Swim {
-    /// Takes down that an accusation is older than the incarnation `held`, if it came from the accuser itself. Others have
-    /// it from somebody.
+    /// Queues a refutation if the accusation is older than `held` and came directly from the accuser.
     pub(crate) fn queue_refutation(&mut self, cx: &Context, accusation: &Accusation<'_>, held: Incarnation) {
-        // Most accusations that do not count are no older, but repeated.
+        // Most ineffective accusations are duplicates, not outdated.
         if accusation.incarnation >= held {
             return;
         }
         let Cause::Packet(from) = cx.cause else { return };
-        // Told by chance, an accusation reaches many, who would all answer; on rings it may not reach its member.
+        // In random gossip many members get an accusation, and all would answer; on rings it may miss the accused.
         let answers = *accusation.node == *self.me || cx.config.gossip.rings;
         if !answers || accusation.node == accusation.from {
             return;
         }
         let accuser = self.members.known(accusation.from).filter(|accuser| accuser.addr() == from);
         let Some(accuser) = accuser.map(|accuser| accuser.identity.clone()) else { return };
-        // An accusation raises the incarnation held: only that of a member held alive is surely one it gave itself.
+        // Accusations raise the known incarnation: only an alive member's was certainly issued by itself.
         let accused = self.members.known(accusation.node).filter(|accused| accused.state == State::Alive);
         let Some(accused) = accused.cloned() else { return };
         let (alive, room) = (self.alive(cx, &accused), self.room(cx, CRC_OVERHEAD));
         let corrections = &mut self.packets.scratch().corrections;
-        // What fits no more, the accuser hears when it says it again, or with a push/pull.
+        // If it does not fit, the accuser gets it after its next accusation, or by push/pull.
         if corrections.alive.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + alive.len() <= room {
             corrections.alive.push(&alive);
             corrections.to = Some(accuser);
         }
     }
 
-    /// Tells the sender of the packet that was read what it has missed.
+    /// Sends the queued refutations to the sender of the packet just read.
     pub(crate) fn send_refutations(&mut self, cx: &mut Context) {
         let Some(to) = self.packets.scratch().corrections.to.take() else { return };
         let scratch = self.packets.scratch();

@@ -1,5 +1,4 @@
-//! Local health: how far this node trusts its own view of the others
-//! (`core/docs/gossip.md#local-health`).
+//! Local health: Lifeguard's score of this node's own slowness (`core/docs/gossip.md#local-health`).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -11,15 +10,15 @@ use crate::trace::Decision;
 
 /// The health score: 0 is best; it never reaches [`Awareness::max`](crate::config::Awareness::max).
 ///
-/// Each point is for something that this node should have heard. Whom it should have heard it from is remembered:
-/// if others miss that member as well, it was not this node's fault.
+/// Each point is a missed message, recorded with its expected sender. If other members suspect that sender too, this
+/// node was not at fault.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Awareness {
-    /// `None`: nothing.
+    /// `None`: the score is 0.
     missed: Option<Box<Missed>>,
 }
 
-/// From whom something is missing. In a box, since a healthy node misses nothing.
+/// The expected senders. Boxed, since a healthy node has none.
 #[derive(Clone, Debug)]
 struct Missed(Vec<Option<Name>>);
 
@@ -40,7 +39,7 @@ impl Awareness {
         });
     }
 
-    /// This node did not hear what it should have heard from each of these.
+    /// Adds a point for each member whose message was missed.
     pub(crate) fn on_missed(&mut self, cx: &mut Context, from: impl IntoIterator<Item = Option<Name>>) {
         let most = cx.config.awareness.max as usize - 1;
         self.change(cx, |missed| {
@@ -49,7 +48,7 @@ impl Awareness {
         });
     }
 
-    /// A member is dead or suspect, and not only for this node.
+    /// Removes the points for a member that others also consider suspect or dead.
     pub(crate) fn on_gone(&mut self, cx: &mut Context, name: &str) {
         self.change(cx, |missed| missed.retain(|from| from.as_deref() != Some(name)));
     }

@@ -1,8 +1,7 @@
-//! A checkup: some members are pinged several times, by small datagrams, by full ones and over a stream, to know how
-//! they are reached now (`core/docs/serf.md#evidence`).
+//! Diagnostic probe: pings some members with small datagrams, full datagrams and TCP, to test their reachability
+//! (`core/docs/serf.md#evidence`).
 //!
-//! Serf's members take part: a full datagram is a ping with an ack behind it that answers nothing, which they pass
-//! over in silence.
+//! It works with Serf members: a full datagram is a ping padded with an unsolicited ack, which they ignore.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -22,38 +21,38 @@ use crate::wire::limits::{COMPOUND_PART_OVERHEAD, CRC_OVERHEAD};
 use crate::wire::member::{CRC_SINCE, STREAM_PING_SINCE};
 use crate::wire::message::{Ack, Ping, Source, Suspect};
 
-/// Members tried at a time. In a cluster that is not larger everybody tries everybody.
+/// Limit of targets. Up to this cluster size every member probes all others.
 const TARGETS_MAX: usize = 12;
-/// Of them those with whom there was trouble, and those that failed, at most.
+/// Limits of targets from the trouble log, and of failed targets.
 const TROUBLED_MAX: usize = 4;
 const FAILED_MAX: usize = 2;
-/// Members that are gone among which failed ones are looked for.
+/// Departed members that are searched for failed ones.
 const GONE_MAX: usize = 64;
 /// Small and full datagrams sent to each.
 pub(crate) const ROUNDS: u8 = 3;
-/// Questions that wait for the outcome at most.
+/// Limit of queries that wait for the outcome.
 pub(crate) const WAITING_MAX: usize = 16;
-/// The number that no ping has: they count from 1.
+/// An unused sequence number: they start at 1.
 const NO_PING: u32 = 0;
 /// Bytes of an ack beside its payload.
 const ACK_OVERHEAD: usize = 24;
 
-/// Members that are being tried.
+/// A running diagnostic probe.
 #[derive(Clone, Debug)]
 pub(crate) struct DiagnosticProbe {
     pub(crate) targets: Vec<Target>,
     pings: Vec<Sent>,
     /// Rounds that were sent.
     round: u8,
-    /// The time of day, and when it was told.
+    /// The time of day, and when the driver reported it.
     clock: Option<(Duration, Time)>,
     /// What the driver has reported about the host.
     pub(crate) network: HostNetwork,
-    /// Who is to be told what comes of it.
+    /// Queries that wait for the outcome.
     pub(crate) waiting: Vec<QueryId>,
 }
 
-/// A member that is tried.
+/// The results for one member.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) identity: Arc<Identity>,
@@ -61,7 +60,7 @@ pub(crate) struct Target {
     pub(crate) small: u8,
     pub(crate) full: u8,
     pub(crate) stream: StreamTrial,
-    /// The number of the ping on a stream that is awaited.
+    /// Sequence number of the pending TCP ping.
     on_stream: Option<u32>,
     pub(crate) slowest: Duration,
     /// It has pinged this node since.
@@ -92,7 +91,7 @@ impl DiagnosticProbe {
 }
 
 impl Swim {
-    /// Tries some members, unless that is under way; whether the asker will be told the outcome.
+    /// Starts a diagnostic probe unless one is running. Returns whether the query will get the outcome.
     pub(crate) fn check_up(&mut self, cx: &mut Context, asker: QueryId) -> bool {
         if let Some(checkup) = &mut self.checkup {
             let has_room = checkup.waiting.len() < WAITING_MAX;
@@ -120,7 +119,7 @@ impl Swim {
         true
     }
 
-    /// Members to try: some with whom there was trouble, some that failed, and others by lot.
+    /// Selects targets: some from the trouble log, some failed ones, the rest at random.
     fn to_try(&self, cx: &mut Context) -> Vec<Arc<Identity>> {
         let me = &self.me;
         let identity = |member: &Member| member.identity.clone();
@@ -140,7 +139,7 @@ impl Swim {
         chosen
     }
 
-    /// The next round is due, or the time of the last one is over: then it is told what has come of it.
+    /// Sends the next round, or returns the outcome after the last one.
     pub(crate) fn on_checkup(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
         let mut checkup = self.checkup.take()?;
         if checkup.round == ROUNDS {
@@ -190,7 +189,7 @@ impl Swim {
         self.packets.finish(cx, target.addr, target.versions.protocol_max >= CRC_SINCE);
     }
 
-    /// An ack that nobody else waits for; whether it answers a ping of a checkup.
+    /// Handles an otherwise unexpected ack; returns whether it belongs to the diagnostic probe.
     pub(crate) fn on_checkup_ack(&mut self, cx: &mut Context, seq: u32) -> bool {
         let Some(checkup) = &mut self.checkup else { return false };
         let Some(place) = checkup.pings.iter().position(|sent| sent.seq == seq) else { return false };
@@ -210,11 +209,11 @@ impl Swim {
         true
     }
 
-    /// Something has happened to the stream of a ping: it stands, was answered, or has failed.
+    /// The stream of a ping has connected, was answered, or has failed.
     pub(crate) fn on_stream_trial(&mut self, cx: &mut Context, seq: u32, outcome: StreamTrial) {
         let Some(checkup) = &mut self.checkup else { return };
         let Some(target) = checkup.targets.iter_mut().find(|it| it.on_stream == Some(seq)) else { return };
-        // One that stood and then fails was not answered.
+        // A failure after connecting counts as unanswered.
         if !(target.stream == StreamTrial::Unanswered && outcome == StreamTrial::Silent) {
             target.stream = outcome;
         }
@@ -224,7 +223,7 @@ impl Swim {
         self.end_checkup_early(cx);
     }
 
-    /// Questions that wait for the checkup under way.
+    /// Number of queries that wait for the diagnostic probe.
     pub(crate) fn checkup_waits(&self) -> usize {
         self.checkup.as_ref().map_or(0, |checkup| checkup.waiting.len())
     }
@@ -235,7 +234,7 @@ impl Swim {
         }
     }
 
-    /// Somebody pings this node.
+    /// Records a ping from another member.
     pub(crate) fn note_heard(&mut self, cx: &mut Context, from: &str) {
         cx.notes.heard(from);
         if let Some(checkup) = &mut self.checkup
@@ -245,7 +244,7 @@ impl Swim {
         }
     }
 
-    /// The driver tells the time of day.
+    /// The driver reports the time of day.
     pub(crate) fn on_clock(&mut self, cx: &Context, time: Duration) {
         if let Some(checkup) = &mut self.checkup {
             checkup.clock = Some((time, cx.now));
@@ -257,7 +256,7 @@ fn has(chosen: &[Arc<Identity>], name: &str) -> bool {
     chosen.iter().any(|known| *known.name == *name)
 }
 
-/// Whether a member with whom there was trouble should be there.
+/// Whether a member from the trouble log should be reachable.
 fn is_tried(member: &Member) -> bool {
     matches!(member.status, Status::Alive | Status::Leaving | Status::Failed)
 }

@@ -30,7 +30,7 @@ fn doubt(cx: &Context, member: &Member) -> Option<SuspectInfo> {
 }
 
 impl Swim {
-    /// Time for a probe: the next one begins, unless one is still under way.
+    /// Starts the next probe, unless one is running.
     pub(crate) fn on_probe_tick(&mut self, cx: &mut Context) {
         let is_fast = self.has_fast_detection() && self.others_alive();
         let mut next = cx.now + cx.config.probe.interval / if is_fast { 2 } else { 1 };
@@ -38,7 +38,7 @@ impl Swim {
             (self.probing.current, self.walk) = Default::default();
         }
         if let Some(probe) = &self.probing.current {
-            // The original's ticker fires again as soon as an overlong probe is over.
+            // memberlist's ticker fires again as soon as an overlong probe ends.
             next = probe.deadline.max(cx.now);
             cx.timers.set_tick(Tick::Probe, next);
             return;
@@ -94,8 +94,8 @@ impl Swim {
         self.ping(cx, target.identity.addr, &target.identity.name, seq, doubt(cx, target));
     }
 
-    /// Sends a ping, for this node or for another. A suspect is told of the suspicion in the same packet,
-    /// so that it can refute at once (Lifeguard's buddy system).
+    /// Sends a ping, for this node or another. A suspect gets the suspicion in the same packet, so that it can refute
+    /// at once (Lifeguard's buddy system).
     fn ping(&mut self, cx: &mut Context, to: SocketAddr, node: &str, seq: u32, doubted: Option<SuspectInfo>) {
         let me = self.me.clone();
         let ping = Ping { node, seq, source: Source::new(self.addr, &me) };
@@ -109,12 +109,12 @@ impl Swim {
         self.packets.finish(cx, to, crc);
     }
 
-    /// Whether a member is suspect and to be told so with its ping.
+    /// The suspicion to send with a ping to this member, if any.
     pub(crate) fn suspect_info(&self, cx: &Context, node: &str) -> Option<SuspectInfo> {
         doubt(cx, self.members.known(node)?)
     }
 
-    /// The ack is late: ask helpers and, at the same time, try a stream.
+    /// The ack is late: starts indirect probes and a TCP ping.
     pub(crate) fn on_probe_late(&mut self, cx: &mut Context) {
         // The socket may have been stalled until the probe was over, as in `on_probe_end`.
         let Some(mut probe) = self.probing.current.take() else { return };
@@ -163,7 +163,7 @@ impl Swim {
         }
     }
 
-    /// The probe's time is over without an ack.
+    /// The probe has timed out without an ack by UDP.
     pub(crate) fn on_probe_end(&mut self, cx: &mut Context) {
         let Some(probe) = self.probing.current.take() else { return };
         if probe.acked_by_stream {
@@ -203,7 +203,7 @@ impl Swim {
         cx.trace(|| Decision::ProbeEnded { target, seq, result });
     }
 
-    /// The stream of the running probe, or of a checkup, brought the target's ack.
+    /// An ack arrived over TCP, for the running probe or a diagnostic probe.
     pub(crate) fn on_stream_ack(&mut self, cx: &mut Context, seq: u32) {
         match self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
             Some(probe) => probe.acked_by_stream = true,
@@ -211,14 +211,13 @@ impl Swim {
         }
     }
 
-    /// Answers a ping, if this node is meant.
-    /// The ack carries `payload`.
+    /// Answers a ping addressed to this node. The ack carries `payload`.
     pub(crate) fn on_ping(&mut self, cx: &mut Context, from: SocketAddr, ping: &Ping<'_>, payload: &[u8]) {
         if !ping.node.is_empty() && *ping.node != *self.me {
             return cx.refuse(from, self.not_this_node(ping.node));
         }
         if self.own_claim_heard {
-            // Whoever asks wants to know whether somebody else of this name is there.
+            // The sender is testing whether another node has this name.
             return;
         }
         self.note_heard(cx, ping.source.node);
@@ -246,10 +245,9 @@ impl Swim {
         }
     }
 
-    /// The member behind a ping, if it is held dead or left. It is told so with its ack and can refute at
-    /// once, as a suspect can that is pinged. A member that restarted without its old state needs that:
-    /// those that hold a higher incarnation of it ignore its claims, and gossip does not go to members that
-    /// left. (In the original it learns of it by a push/pull, in the end.)
+    /// The record of a ping's sender, if it is dead or left here. The ack carries it, so that the member can refute at
+    /// once. A member that restarted without state needs that: nodes with a higher incarnation ignore its claims, and
+    /// members that left get no gossip. (In memberlist it takes a push/pull.)
     fn dead_record(&self, cx: &Context, node: &str) -> Option<Member> {
         if !cx.config.suspicion.buddy {
             return None;
@@ -278,7 +276,7 @@ impl Swim {
         self.ping(cx, SocketAddr::new(request.target, port), request.node, seq, doubted);
     }
 
-    /// A ping sent for somebody else was not answered in time.
+    /// A ping sent for another member has timed out.
     pub(crate) fn on_forward_over(&mut self, cx: &mut Context, seq: u32) {
         let forward = self.probing.forwards.get_mut(&seq);
         debug_assert!(forward.is_some(), "the deadline of a forwarded ping is cancelled with its ack");
@@ -295,8 +293,7 @@ impl Swim {
         }
     }
 
-    /// An ack: for the running probe, or for a ping sent for somebody else. Returns the round trip
-    /// where it was measured.
+    /// Handles an ack for the running probe or a forwarded ping. Returns the round trip if it was measured.
     pub(crate) fn on_ack(&mut self, cx: &mut Context, from: SocketAddr, seq: u32) -> Option<RoundTrip> {
         if let Some(probe) = self.probing.current.take_if(|probe| probe.seq == seq) {
             self.awareness.on_success(cx);
@@ -324,7 +321,7 @@ impl Swim {
         None
     }
 
-    /// A helper says that it did not reach the target either.
+    /// A helper reports that it did not reach the target either.
     pub(crate) fn on_nack(&mut self, from: SocketAddr, seq: u32) {
         if let Some(probe) = self.probing.current.as_mut().filter(|probe| probe.seq == seq) {
             let helper = probe.silent.iter().position(|(addr, _)| *addr == from);

@@ -24,10 +24,10 @@ pub(crate) struct Probe {
     pub(crate) seq: u32,
     pub(crate) sent: Time,
     pub(crate) deadline: Time,
-    /// Helpers were asked; an ack no longer tells the round-trip time.
+    /// Indirect probes have started; an ack no longer measures the round-trip time.
     pub(crate) late: bool,
     pub(crate) nacks_expected: u8,
-    /// The helpers that have not said yet that they failed too, of those who would.
+    /// Helpers whose nack is still expected.
     pub(crate) silent: Vec<(SocketAddr, Name)>,
     pub(crate) stream: Option<StreamId>,
     pub(crate) acked_by_stream: bool,
@@ -40,16 +40,15 @@ pub(crate) struct Probe {
 /// A ping sent on behalf of another member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ForwardedPing {
-    /// The asker's address, and the number of its own probe.
+    /// The requester's address and sequence number.
     pub(crate) to: SocketAddr,
     pub(crate) seq: u32,
-    /// Say so when the target does not answer.
+    /// Send a nack if the target does not answer.
     pub(crate) nack: bool,
-    /// An ack that comes until then is still passed on.
+    /// An ack is forwarded until this time.
     pub(crate) until: Time,
 }
 
-/// Failure detection's own state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProbeState {
     pub(crate) current: Option<Probe>,
@@ -62,7 +61,6 @@ pub(crate) struct ProbeState {
 }
 
 impl ProbeState {
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.forwards.shrink_to(0);
         self.suspects.shrink_to(0);
@@ -79,7 +77,7 @@ impl ProbeState {
     }
 }
 
-/// What an ack told about its sender.
+/// A measured round trip to a member.
 #[derive(Clone, Debug)]
 pub(crate) struct RoundTrip {
     pub(crate) name: Name,

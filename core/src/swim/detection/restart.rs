@@ -14,7 +14,7 @@ use crate::timers::Key;
 const EXEMPT_TIME: Duration = Duration::from_secs(30);
 
 impl Swim {
-    /// Announces that this process is about to end, and that another one will take its place.
+    /// Announces that this process is about to be replaced by a new one.
     pub(crate) fn announce_restart(&mut self, cx: &mut Context) {
         if self.has_fast_detection() && !self.leaving {
             set_restarting(cx, &self.me, true);

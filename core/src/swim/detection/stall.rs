@@ -1,6 +1,6 @@
-//! A socket that takes nothing: the running probe and gossip wait, as tasks that block in a send
-//! do; suspicions go on. Once it takes datagrams again, all that waited is due at once, and a probe
-//! whose time is over has failed (Lifeguard's experiments block members in this way).
+//! A blocked socket: the running probe and gossip wait, like tasks that block in a send, while suspicions continue.
+//! When it unblocks, all deferred work is due, and a probe past its deadline has failed. Lifeguard's experiments block
+//! members in this way.
 
 use smallvec::SmallVec;
 
@@ -12,14 +12,14 @@ use crate::timers::Tick;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stall {
     stalled: bool,
-    /// Since when this node has been able to hear; `None`: always.
+    /// When the last stall ended; `None`: there was none.
     heard_since: Option<Time>,
     held: SmallVec<[Tick; 4]>,
 }
 
 impl Stall {
-    /// Whether this work has to wait; then it is remembered. One probe may begin, its ping in hand:
-    /// `probing` says whether it has.
+    /// Defers a tick that needs the blocked socket, and returns whether it did. One probe may start; `probing` is
+    /// whether it has.
     pub(crate) fn holds(&mut self, tick: Tick, probing: bool) -> bool {
         let sends = match tick {
             Tick::ProbeLate | Tick::ProbeEnd | Tick::Gossip | Tick::Rings => true,
@@ -33,12 +33,12 @@ impl Stall {
         holds
     }
 
-    /// The process did not get to run until now, or its socket took nothing.
+    /// The process was paused, or its socket blocked, until now.
     pub(crate) const fn on_awake(&mut self, now: Time) {
         self.heard_since = Some(now);
     }
 
-    /// When this node will have heard what others said while it could not; `None`: it has.
+    /// When this node will have read what arrived during the stall; `None`: it has.
     pub(crate) fn deaf_until(&self, cx: &Context) -> Option<Time> {
         let grace = cx.config.suspicion.hearing?;
         Some(self.last_stalled(cx.now)? + grace).filter(|until| *until > cx.now)
@@ -53,7 +53,7 @@ impl Stall {
         self.stalled
     }
 
-    /// The socket takes nothing any more, or takes datagrams again: then all that waited is due.
+    /// The socket blocks or unblocks. Unblocking makes all deferred ticks due.
     pub(crate) fn set(&mut self, cx: &mut Context, stalled: bool) {
         self.stalled = stalled;
         if !stalled {

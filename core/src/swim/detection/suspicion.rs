@@ -45,8 +45,8 @@ impl ClosedPort {
 }
 
 impl Suspicion {
-    /// A suspicion raised by `from` in a cluster of so many `members` that are there. (The original counts the
-    /// dead as well, and waits for their word.)
+    /// A suspicion raised by `from` among `members` live members. (memberlist counts the dead too, and waits for their
+    /// confirmations.)
     pub(crate) fn new(config: &config::Config, members: usize, from: Arc<str>, now: Time) -> Self {
         let (min, max) = bounds(config, members);
         let needed = needed(&config.suspicion, members);
@@ -92,9 +92,9 @@ impl Suspicion {
         self.closed_port.is_some_and(|port| port.witnesses > 0 && !port.is_proven())
     }
 
-    /// An accusation has been on its way for so long: the suspicion began by then, but no more than a quarter of the
-    /// shortest time-out before this node heard of it. So it runs out everywhere at the same time, and no forged age
-    /// ends it early. Returns whether that is earlier than was known.
+    /// Moves the start back by the age of an accusation, so that the suspicion times out at all members at the same
+    /// moment. The shift is at most a quarter of the minimum time-out, so a forged age cannot end it early. Returns
+    /// whether the start moved.
     pub(crate) fn backdate(&mut self, now: Time, age: Duration) -> bool {
         let began = now.before(age.min(self.min / 4));
         let earlier = began < self.start;
@@ -102,7 +102,7 @@ impl Suspicion {
         earlier
     }
 
-    /// Counts an accuser; whether that was news.
+    /// Adds an accuser; returns whether it counted.
     pub(crate) fn confirm(&mut self, from: Arc<str>, is_witness: bool) -> bool {
         let news = self.would_confirm(&from, is_witness);
         if news {
@@ -138,7 +138,7 @@ impl Suspicion {
         self.confirmations() > 0
     }
 
-    /// Whether others suspect the member as well, or there are too few of them to ask.
+    /// Whether others suspect the member as well, or there are too few to confirm.
     pub(crate) fn is_attested(&self) -> bool {
         self.needed == 0 || self.has_confirmation()
     }
@@ -150,7 +150,7 @@ impl Suspicion {
         proven.map_or(deadline, |port| deadline.min(port.since + port.timeout))
     }
 
-    /// When it is first looked at whether enough members are left to confirm it.
+    /// When to first check whether enough members are left to confirm it.
     pub(crate) fn first_look(&self) -> Time {
         self.deadline().min(self.start + self.min)
     }

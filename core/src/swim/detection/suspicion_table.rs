@@ -1,9 +1,7 @@
-//! All members under suspicion, and what the end of one means for the others
-//! (`core/docs/gossip.md#suspicion`).
+//! All suspicions, and their timers (`core/docs/gossip.md#suspicion`).
 //!
-//! A suspicion waits for the word of others, and there may be fewer of them than when it began: members that die
-//! one after the other, or at once, confirm nothing. So from the shortest time-out on, it is looked at whether enough
-//! are left that could still speak.
+//! A suspicion waits for confirmations, but the members that could give them may die meanwhile. So from the minimum
+//! time-out on, this node checks whether enough of them are left.
 
 use core::time::Duration;
 
@@ -23,7 +21,7 @@ use crate::trace::Decision;
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicions {
     by_name: HashMap<Name, Suspicion, foldhash::fast::FixedState>,
-    /// How many of them somebody has confirmed. Counted as it changes: after a mass failure, each suspicion asks.
+    /// Number of confirmed suspicions. Cached, since each suspicion reads it after a mass failure.
     confirmed: usize,
 }
 
@@ -51,7 +49,7 @@ impl Suspicions {
         debug_assert!(before.is_none(), "a member is under one suspicion at a time");
     }
 
-    /// An accusation is so old already; whether the suspicion began earlier than was known.
+    /// Backdates a suspicion by an accusation's age; returns whether its start moved.
     pub(crate) fn began(&mut self, name: &str, now: Time, age: Duration) -> bool {
         self.by_name.get_mut(name).is_some_and(|suspicion| suspicion.backdate(now, age))
     }
@@ -70,19 +68,18 @@ impl Suspicions {
         Some(name)
     }
 
-    /// Members that at least two others hold suspect, this one aside.
+    /// Number of confirmed suspicions other than this one.
     fn confirmed_beside(&self, suspicion: &Suspicion) -> usize {
         self.confirmed - usize::from(suspicion.has_confirmation())
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.by_name.shrink_to(0);
     }
 }
 
 impl Swim {
-    /// Whether a member is gone, or suspect by more than one word: then its silence says nothing about this node.
+    /// Whether a member has departed or is a confirmed suspect. Its silence then does not affect local health.
     pub(crate) fn is_suspected_by_others(&self, name: &str) -> bool {
         self.members.known(name).is_none_or(|member| match member.state {
             State::Alive => false,
@@ -139,14 +136,14 @@ impl Swim {
         resumed.map(|at| at + listen_time).max(Some(suspicion.first_look()))
     }
 
-    /// A suspicion has lasted for its shortest time at least: it is over, or is looked at again.
+    /// After the minimum time-out: ends the suspicion, or schedules another check.
     pub(crate) fn on_suspicion_due(&mut self, cx: &mut Context, name: &Name) {
         if let Some(earliest) = self.review_suspicion(cx, name).filter(|earliest| *earliest > cx.now) {
             return cx.timers.set(Key::Suspicion(name.clone()), earliest);
         }
         if let Some(suspicion) = self.suspicions.get(name).filter(|suspicion| suspicion.deadline() > cx.now) {
-            // Who is suspect by one member's word alone may well speak: a slow member suspects many, and must not
-            // take that for a reason to be quick.
+            // Unconfirmed suspects count as confirmers: a slow member suspects many, which must not shorten its
+            // time-outs.
             let there =
                 self.members.trie().live().saturating_sub(self.suspicions.confirmed_beside(suspicion));
             if !suspicion.lacks_confirmers(&cx.config.suspicion, there) {

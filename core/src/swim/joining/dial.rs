@@ -19,7 +19,7 @@ use crate::timers::Key;
 use crate::wire::frame::{FrameDecoder, Side};
 
 impl Swim {
-    /// Opens a stream; says why if it may not.
+    /// Opens a stream, or returns why it cannot.
     pub(crate) fn dial(
         &mut self,
         cx: &mut Context,
@@ -54,7 +54,7 @@ impl Swim {
         id
     }
 
-    /// Opens the stream of a request. How many there may be is for the caller to know.
+    /// Opens the stream of a request. The caller bounds their number.
     pub(crate) fn dial_request(&mut self, cx: &mut Context, to: SocketAddr, until: Time) -> StreamId {
         self.streams.requests += 1;
         self.open_stream(cx, to, Purpose::Request, until)
@@ -77,7 +77,7 @@ impl Swim {
         let _ = self.dial(cx, member.addr(), Purpose::Reconnect);
     }
 
-    /// A peer opened a stream; whether there is room for it.
+    /// Accepts a peer's stream, or closes it if the table is full.
     pub(crate) fn accept(&mut self, cx: &mut Context, id: StreamId, from: SocketAddr) {
         cx.metrics.streams_accepted += 1;
         let full = self.streams.gossiping() >= cx.config.stream.open_max
@@ -107,7 +107,7 @@ impl Swim {
         self.close_stream(cx, id);
     }
 
-    /// A stream did what it was for. `itself`: this node was at the other end, too.
+    /// A stream has completed. `itself`: this node was at both ends.
     pub(crate) fn stream_done(&mut self, cx: &mut Context, id: StreamId, itself: bool) {
         match self.close_stream(cx, id) {
             Some(Stream { purpose: Purpose::Join { id }, .. }) if itself => self.joined_itself(cx, id),
@@ -141,7 +141,7 @@ impl Swim {
         }
     }
 
-    /// What arrived on a stream of the registry cannot be taken.
+    /// Refuses the input on a registry stream, and fails the stream.
     pub(crate) fn refuse_stream(&mut self, cx: &mut Context, id: StreamId, refusal: Refusal) {
         let Some(stream) = self.streams.open.get(&id) else { return };
         let reason = refusal.to_string();
@@ -149,7 +149,7 @@ impl Swim {
         self.stream_failed(cx, id, &reason);
     }
 
-    /// A stream's time is over.
+    /// A stream has timed out.
     pub(crate) fn on_stream_over(&mut self, cx: &mut Context, id: StreamId) {
         let stream = self.streams.open.get(&id);
         debug_assert!(stream.is_some(), "the deadline of a stream is cancelled when it closes");

@@ -20,7 +20,7 @@ use crate::timers::Key;
 const ADDRESSES_MAX: usize = 256;
 
 impl Swim {
-    /// Whether this node knows nobody yet and joins without wanting what was said before.
+    /// Whether this node is still alone, and is joining without replay.
     pub(crate) fn awaits_first_state(&self) -> bool {
         self.joins.joins.values().any(|join| !join.replay) && self.members.trie().live() <= 1
     }
@@ -63,7 +63,7 @@ impl Swim {
         Ok(())
     }
 
-    /// Whether the join wants old events.
+    /// Whether the join replays old events.
     pub(crate) fn join_replays(&self, id: JoinId) -> bool {
         self.joins.joins.get(&id).is_some_and(|join| join.replay)
     }
@@ -138,7 +138,7 @@ impl Swim {
         self.join_on(cx, join_id);
     }
 
-    /// In a round of the search for the cluster, only those are asked who are not known.
+    /// Adds the seed addresses at which no live member is known.
     fn add_strangers(&self, join: &mut Join, addrs: Vec<SocketAddr>) {
         let (strangers, itself) = self.unknown_addresses(addrs);
         join.itself |= itself;
@@ -159,7 +159,7 @@ impl Swim {
         self.join_on(cx, id);
     }
 
-    /// One address is this node's own: that it answers means nothing.
+    /// One address is this node's own, which does not count as a contact.
     pub(crate) fn joined_itself(&mut self, cx: &mut Context, id: JoinId) {
         if let Some(join) = self.joins.running(id) {
             join.running -= 1;
@@ -190,8 +190,8 @@ fn with_zone(host_port: &str, bare: &str, default_port: u16) -> Option<JoinStep>
     (named && ip.parse::<Ipv6Addr>().is_ok()).then(|| JoinStep::Resolve { host: host.to_string(), port })
 }
 
-/// Reads `[node-name/]host[:port]`; IPv6 addresses with a port stand in brackets. The name is a
-/// remark: whoever answers at the address is joined, as in the original.
+/// Parses `[node-name/]host[:port]`; IPv6 addresses with a port need brackets. As in memberlist the name is ignored:
+/// any node at the address is joined.
 fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
     let host_port = address.split_once('/').map_or(address, |(_, rest)| rest);
     if let Ok(addr) = host_port.parse::<SocketAddr>() {
@@ -215,7 +215,7 @@ fn parse(address: &str, default_port: u16) -> Result<JoinStep, String> {
             "address {address}: '{host}' is no host name; give host, host:port or [v6]:port"
         ));
     }
-    // Systems read `010` in such a number as eight, and some numbers as whole addresses.
+    // Resolvers read `010` as octal, and some single numbers as complete addresses.
     if host
         .rsplit('.')
         .next()

@@ -12,7 +12,6 @@ use crate::input::ResolveId;
 /// Joins under way at the same time, at most.
 pub(crate) const JOINS_MAX: usize = 64;
 
-/// Names one join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct JoinId(pub(crate) u64);
 
@@ -32,7 +31,7 @@ pub(crate) struct Join {
     pub(crate) first_only: bool,
     /// Announce the join to the cluster when it worked.
     pub(crate) announce: bool,
-    /// It is a round of the search for the cluster: only where no member is known to be anybody is asked.
+    /// A round of the seed search, which skips the addresses of known members.
     pub(crate) seeds: bool,
     pub(crate) todo: VecDeque<JoinStep>,
     pub(crate) running: usize,
@@ -42,7 +41,6 @@ pub(crate) struct Join {
     pub(crate) failures: Vec<JoinFailure>,
 }
 
-/// How a join went.
 #[derive(Clone, Debug)]
 pub(crate) struct JoinOutcome {
     pub(crate) token: Token,
@@ -53,7 +51,6 @@ pub(crate) struct JoinOutcome {
     pub(crate) failures: Vec<JoinFailure>,
 }
 
-/// The joins under way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Joins {
     pub(crate) joins: BTreeMap<JoinId, Join>,
@@ -74,14 +71,12 @@ impl Joins {
         join
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         give_back(&mut self.joins);
         give_back(&mut self.resolving);
     }
 }
 
-/// What a join asks for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JoinRequest {
     pub(crate) token: Token,

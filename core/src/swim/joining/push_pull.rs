@@ -1,5 +1,4 @@
-//! Full-state exchange: when it happens, what is sent, how it is merged
-//! (`core/docs/gossip.md#pushpull`).
+//! Push/pull: its schedule, its member list, and the merge (`core/docs/gossip.md#pushpull`).
 
 use alloc::string::ToString;
 use core::net::SocketAddr;
@@ -26,7 +25,7 @@ fn scale(members: usize) -> u32 {
     if members <= SMALL {
         return 1;
     }
-    // ceil(log2(members) - log2(32)) + 1, in whole numbers.
+    // ceil(log2(members) - log2(32)) + 1, in integers.
     (members - 1).ilog2() + 1 - SMALL.ilog2() + 1
 }
 
@@ -38,14 +37,14 @@ impl Swim {
         cx.timers.set_tick(Tick::PushPull, first);
     }
 
-    /// Time between exchanges by turn, which grows with the cluster; `None`: there are none.
+    /// The push/pull interval, which grows with the cluster; `None`: disabled.
     pub(crate) fn exchange_interval(&self, cx: &Context) -> Option<Duration> {
         cx.config.push_pull.interval.map(|interval| interval.saturating_mul(scale(self.members.known_len())))
     }
 
-    /// This node has joined. Those who joined elsewhere at the same moment, as after a power cut, have
-    /// not heard of it, nor it of them: it asks somebody again once that is known to all others. Exchanges
-    /// by turn stay as they are planned, so that those who came together do not all have them together.
+    /// Schedules an extra push/pull after a join, once it has spread: nodes that join elsewhere at the same moment, as
+    /// after a power cut, miss each other. The periodic push/pull is not rescheduled, so that such nodes do not
+    /// synchronise.
     pub(crate) fn exchange_after_join(&self, cx: &mut Context) {
         if cx.config.push_pull.interval.is_none() {
             return;
@@ -55,14 +54,14 @@ impl Swim {
         cx.timers.set_tick(Tick::AfterJoin, at);
     }
 
-    /// Time to exchange state with somebody.
+    /// Runs the periodic push/pull.
     pub(crate) fn on_push_pull_tick(&mut self, cx: &mut Context) {
         let Some(interval) = self.exchange_interval(cx) else { return };
         cx.timers.set_tick(Tick::PushPull, cx.now + interval);
         self.exchange(cx);
     }
 
-    /// Exchanges state with somebody.
+    /// Starts a push/pull with a random alive member.
     pub(crate) fn exchange(&mut self, cx: &mut Context) {
         if self.leaving {
             return;
@@ -72,22 +71,21 @@ impl Swim {
             .members
             .random(&mut cx.rng, 1, |member| member.state == State::Alive && *member.name() != *me);
         if let Some(peer) = peer.first() {
-            // A full table of streams skips this turn; the next comes by itself.
+            // If the stream table is full, this push/pull is skipped.
             let _ = self.dial(cx, peer.identity.addr, Purpose::Sync);
         }
     }
 
-    /// Has a member that hides this one take it back.
+    /// Reintroduces this node to a member that hides it.
     ///
-    /// An agent of the original that has pruned a living member shows it again only when it sees it go and come back.
-    /// So this node tells it both, in one state, where nobody else hears of the first.
+    /// A Serf agent that has pruned a live member shows it again only after it leaves and returns. So this node sends
+    /// both in one push/pull, where no other member sees the leave.
     pub(crate) fn return_to(&mut self, cx: &mut Context, peer: SocketAddr) {
         // Without a free stream, it is tried again.
         let _ = self.dial(cx, peer, Purpose::Return);
     }
 
-    /// Raises the own incarnation, so that the state to be sent says that this node is back; what it was before that:
-    /// gone.
+    /// Raises this node's incarnation for that push/pull. Returns the `left` record that precedes the new one.
     pub(crate) fn come_back(&mut self) -> Option<Member> {
         let own = self.own_record().filter(|_| !self.leaving)?;
         let gone =
@@ -97,7 +95,7 @@ impl Swim {
         Some(gone)
     }
 
-    /// Whether all members that are there keep a registry, so that none is an agent of the original.
+    /// Whether all live members have a registry, so that none is a Serf agent.
     pub(crate) fn all_keep_registry(&self) -> bool {
         self.others_with_registry() + 1 >= self.members.trie().live()
     }
@@ -107,7 +105,7 @@ impl Swim {
         self.members.trie().iter().filter_map(PushNode::of)
     }
 
-    /// Whether everybody on both sides speaks a version that everybody alive understands.
+    /// Checks that all members of both sides use versions that all alive members understand.
     pub(crate) fn verify_versions<'a>(
         &self,
         remote: impl Iterator<Item = PushNode<'a>> + Clone,
@@ -170,7 +168,7 @@ impl Swim {
                     let said = Accusation::new(node.name, node.name, node.incarnation);
                     self.apply_dead(cx, &said, None);
                 }
-                // A state is hearsay: it only raises suspicion, so that the member can refute.
+                // A peer's state is second-hand: it only raises a suspicion, so that the member can refute.
                 State::Suspect | State::Dead | State::Forgotten => {
                     let said = Accusation::new(node.name, &me, node.incarnation);
                     self.apply_suspect(cx, &said);
@@ -181,7 +179,7 @@ impl Swim {
 }
 
 impl<'a> PushNode<'a> {
-    /// What a state says of a member; `None`: nothing, since SWIM has forgotten it.
+    /// A member's push/pull record; `None` if SWIM has forgotten it.
     pub(crate) fn of(member: &'a Member) -> Option<Self> {
         let identity = member.identity();
         (member.state != State::Forgotten).then(|| PushNode {
@@ -196,7 +194,7 @@ impl<'a> PushNode<'a> {
     }
 }
 
-/// The range of versions that everybody alive understands.
+/// The range of versions that all alive members understand.
 #[derive(Clone, Copy, Debug)]
 struct Common {
     protocol: (u8, u8),

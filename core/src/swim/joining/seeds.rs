@@ -1,10 +1,8 @@
-//! Seeds: addresses at which this node finds its cluster, however late either of them comes
-//! (`core/docs/gossip.md#seeds`).
+//! Seed addresses, at which this node finds its cluster whichever starts first (`core/docs/gossip.md#seeds`).
 //!
-//! One member that answered is not the whole cluster: hosts that start together, on a network that is not
-//! there yet, may each have found another part of it, or only themselves. So the search never ends. What a
-//! round costs is a look-up for each host name, and a connection to each address found where no member is
-//! known to live; in a whole cluster there is none.
+//! One contact is not enough: hosts that start together before their network is up may each find a different part of
+//! the cluster, or only themselves. So the search never ends. A round costs a look-up per host name and a connection
+//! per address without a known live member, of which a complete cluster has none.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -24,14 +22,13 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// The time after the first round that found no member; then it doubles up to the interval. Hosts and networks that start
 /// together are mostly there a moment later.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
-/// In company, a round comes after at most so many intervals.
+/// Maximum number of intervals between rounds, once other members are known.
 const INTERVALS_MAX: u32 = 4;
 
-/// The search as it stands.
 #[derive(Clone, Debug)]
 pub(crate) struct SeedSearch {
     seeds: Seeds,
-    /// Rounds that ended in company, in a row.
+    /// Consecutive rounds that ended with other members known.
     rounds: u32,
     /// Rounds that found no member, in a row.
     failed: u32,
@@ -39,8 +36,7 @@ pub(crate) struct SeedSearch {
     running: bool,
 }
 
-/// How many intervals pass between two rounds: one while the node is alone; then more and more, since whoever
-/// is missing looks for this node as well.
+/// Intervals between two rounds: one while the node is alone, then a growing number, since missing members search too.
 const fn intervals(alone: bool, rounds: u32) -> u32 {
     if alone || rounds == 0 {
         1
@@ -52,7 +48,7 @@ const fn intervals(alone: bool, rounds: u32) -> u32 {
 }
 
 impl Swim {
-    /// Looks for the cluster at these addresses from now on; at none if there are none.
+    /// Replaces the seed addresses; an empty list ends the search.
     pub(crate) fn set_seeds(&mut self, cx: &mut Context, seeds: Seeds) {
         if seeds.addresses.is_empty() {
             self.search = None;
@@ -71,13 +67,13 @@ impl Swim {
             return;
         };
         let addresses = search.seeds.addresses.clone();
-        // Two parts that meet tell each other everything, as after a partition.
+        // Two parts of a cluster exchange all events, as after a partition.
         let replay = search.seeds.replay || company;
         let wish =
             JoinRequest { token: Token(0), replay, first_only: false, announce: !company, seeds: true };
         let running = self.join(cx, wish, &addresses).is_ok();
         if !running {
-            // As many joins as there may be are under way.
+            // The join table is full.
             self.plan_round(cx);
         }
         if let Some(search) = &mut self.search {
@@ -107,12 +103,12 @@ impl Swim {
             true => (0, search.failed.saturating_add(1)),
             false => (search.rounds.saturating_add(1), 0),
         };
-        // Hosts that started together must not all come again together.
+        // Jitter, for hosts that started together.
         cx.timers.set_tick(Tick::Seeds, cx.now + wait + cx.rng.part_of(interval / 8));
         Some(wait)
     }
 
-    /// A member is gone. Whoever is alone then looks for others without delay: they may be back elsewhere.
+    /// Brings the next round forward if the last peer has departed: members may be back at other addresses.
     pub(crate) fn seek_if_alone(&mut self, cx: &mut Context) {
         let Some(search) = &self.search else { return };
         let soon = cx.now + search.seeds.interval.max(INTERVAL_MIN);
@@ -121,10 +117,10 @@ impl Swim {
         }
     }
 
-    /// Of these addresses, those at which neither this node nor a member that is there is known to be; and whether
-    /// this node is at one of them.
+    /// The addresses that belong neither to this node nor to a live member, and whether this node's was among those
+    /// given.
     pub(crate) fn unknown_addresses(&self, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
-        // An address of IPv6 may have been given with its zone, which members do not tell.
+        // An IPv6 seed address may have a zone, which members do not advertise.
         let place = |addr: SocketAddr| (addr.ip(), addr.port());
         let mut wanted: BTreeSet<_> = addrs.iter().copied().map(place).collect();
         let itself = wanted.remove(&place(self.addr));

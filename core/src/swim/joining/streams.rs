@@ -14,7 +14,7 @@ use crate::wire::frame::FrameDecoder;
 /// What a stream is for.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
-    /// A peer opened it; what it wants is in its first message.
+    /// A peer opened it; its first message shows the purpose.
     Accepted,
     /// Push/pull to enter a cluster.
     Join { id: JoinId },
@@ -34,7 +34,6 @@ pub(crate) enum Purpose {
     Ping { seq: u32, node: String },
 }
 
-/// An open stream.
 #[derive(Clone, Debug)]
 pub(crate) struct Stream {
     pub(crate) peer: SocketAddr,
@@ -43,7 +42,6 @@ pub(crate) struct Stream {
     pub(crate) decoder: Box<FrameDecoder>,
 }
 
-/// All open streams.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Streams {
     pub(crate) open: HashMap<StreamId, Stream, foldhash::fast::FixedState>,
@@ -61,7 +59,7 @@ impl Streams {
         self.open.get_mut(&id)
     }
 
-    /// Says what an open stream is for, now that its first message is known.
+    /// Sets a stream's purpose after its first message.
     pub(crate) fn set_purpose(&mut self, id: StreamId, purpose: Purpose) {
         let stream = self.open.get_mut(&id);
         debug_assert!(stream.is_some(), "a message is handled before anything can close its stream");
@@ -90,7 +88,7 @@ impl Streams {
         }
     }
 
-    /// Keeps account of a decoder that held `before` bytes and now holds `after`.
+    /// Accounts for a decoder whose buffer changed from `before` to `after` bytes.
     pub(crate) fn account(&mut self, before: usize, after: usize) {
         self.buffered = (self.buffered + after).saturating_sub(before);
     }

@@ -1,4 +1,4 @@
-//! How an update leaves: on the rings to members that are told so, by the queue to all others.
+//! Broadcasts an update: by ring gossip to members on the rings, through the queue to all others.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,11 +17,11 @@ use crate::swim::table::members::Name;
 use crate::timers::Tick;
 use crate::trace::Cause;
 
-/// A confirmation that ends a suspicion within this time is told at once.
+/// A confirmation that ends a suspicion within this time is sent at once.
 const SOON: Duration = Duration::from_secs(2);
 
 impl Swim {
-    /// How many updates of a class wait to be told.
+    /// Number of queued updates of a class.
     pub(crate) fn waiting(&self, class: Class) -> usize {
         self.gossip.len(class).max(self.rings.waiting(class))
     }
@@ -31,24 +31,24 @@ impl Swim {
         classes.iter().all(|class| self.rings.waiting(*class) == 0 && !self.gossip.has_unsent(*class))
     }
 
-    /// Waiters whose updates have been told to everybody, in both ways if there are members of either kind.
+    /// Takes the waiters whose updates are done in both ring gossip and random gossip.
     pub(crate) fn take_done(&mut self) -> Vec<Waiter> {
         let mut done = self.gossip.take_done();
         done.retain(|waiter| !self.rings.awaits(*waiter));
         done
     }
 
-    /// Whether everybody who is there is told on the rings.
+    /// Whether all live members are on the rings.
     pub(crate) fn all_on_rings(&self, cx: &Context) -> bool {
         cx.config.gossip.rings && self.members.view().on_rings() == self.members.trie().live()
     }
 
-    /// Whether the queue is needed: somebody is there who is not told on the rings, or nobody is there yet.
+    /// Whether a live member is not on the rings, or this node is still alone.
     fn needs_queue(&self, cx: &Context) -> bool {
         !self.all_on_rings(cx) || !self.others_alive()
     }
 
-    /// Tells everybody what `from` says about a member, given as it stands in the table by now.
+    /// Broadcasts the claim of `from` about a member, given as its updated record.
     pub(crate) fn broadcast_member(
         &mut self,
         cx: &mut Context,
@@ -90,7 +90,7 @@ impl Swim {
     fn priority(&self, cx: &Context, member: &Member) -> Priority {
         let ends_soon = |suspicion: &Suspicion| suspicion.deadline() < cx.now + SOON;
         match member.state {
-            // A suspicion runs out everywhere at the same time.
+            // A suspicion times out at all members at once.
             State::Dead => Priority::DigestOnly,
             State::Left => Priority::Immediate,
             State::Suspect if self.suspicions.get(member.name()).is_some_and(ends_soon) => {
@@ -100,13 +100,13 @@ impl Swim {
         }
     }
 
-    /// Whether this node is the first to say it: of itself, or of a member that did not answer it.
+    /// Whether this node originates the update: about itself, or after a failed probe.
     fn is_origin(&self, cx: &Context, member: &Member) -> bool {
         *member.name() == *self.me || member.state == State::Suspect && cx.cause == Cause::Timer
     }
 
-    /// What need not be asked for any more: who learns of a death knows the suspicions as well; who learns that a
-    /// member lives, what it refutes; and enough confirmations are enough.
+    /// Marks superseded updates as seen, so that they are not requested: suspicions after a death or enough
+    /// confirmations, accusations after their refutation.
     fn supersede(&mut self, cx: &mut Context, name: &Name, state: State, incarnation: Incarnation) {
         let (states, incarnation) = match state {
             State::Alive => (&[State::Suspect, State::Dead][..], incarnation.saturating_sub(1)),
@@ -121,7 +121,7 @@ impl Swim {
         }
     }
 
-    /// Tells everybody a message of the Serf layer.
+    /// Broadcasts a Serf message.
     pub(crate) fn broadcast(
         &mut self,
         cx: &mut Context,
@@ -152,8 +152,8 @@ impl Swim {
         }
     }
 
-    /// Tells all members with a registry a change of it; `first`: it is this node's own. Returns how many changes
-    /// were dropped because the queue is full.
+    /// Broadcasts a registry change to the members with a registry. Returns how many changes were dropped because the
+    /// queue is full.
     pub(crate) fn spread_change(
         &mut self,
         cx: &mut Context,
@@ -180,8 +180,8 @@ impl Swim {
         if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) }
     }
 
-    /// Whether everybody is told on the rings. What is queued is dropped then: it has been told there, too, and must
-    /// not come after what is newer.
+    /// Returns whether ring gossip reaches all members. If so, clears the queue: its updates were sent on the rings
+    /// too, and must not follow newer ones.
     pub(crate) fn retire_queue(&mut self, cx: &mut Context) -> bool {
         let leaves = !self.needs_queue(cx);
         if leaves && !self.gossip.is_empty() {

@@ -1,24 +1,23 @@
-//! How often messages are sent, by the size of the cluster (`core/docs/gossip.md#dissemination`).
+//! Retransmit limits by cluster size (`core/docs/gossip.md#dissemination`).
 
 use crate::config;
 
-/// The transmit limit in a cluster of `members` (`core/docs/gossip.md#dissemination`).
+/// The retransmit limit in a cluster of `members`.
 pub(crate) fn transmit_limit(config: &config::Gossip, members: usize) -> u32 {
     config.fixed_limit.unwrap_or_else(|| config.retransmit_mult.saturating_mul(decades(members + 1)))
 }
 
-/// The transmit limit of a change of the registry among `members` that keep one: a whole round more.
+/// The retransmit limit of a registry change among `members` with a registry: one round more.
 ///
-/// Of `n` members that tell `c` others each, a change misses about `n * e^-c`, and whoever misses
-/// one waits until states are compared. The limit of 8 copies leaves out somebody in one change of
-/// 50 among 60 members; that is enough for what SWIM says, which is said again, but hundreds of
-/// checks may change at once and are told once. Each round more makes that rarer by `e^3`, or 20
-/// times: one in 1,000. It costs each member one more copy of the change to three others.
+/// If `n` members send `c` copies each, about `n * e^-c` miss a change and must wait for anti-entropy. With 8 copies
+/// and 60 members, one change in 50 misses a member. That suffices for SWIM's messages, which recur, but hundreds of
+/// checks may change together and are gossiped once. An extra round makes a miss `e^3` or 20 times rarer, one in 1,000,
+/// for three more copies per member.
 pub(crate) fn change_limit(config: &config::Gossip, members: usize) -> u32 {
     transmit_limit(config, members).saturating_add(config.nodes as u32)
 }
 
-/// `ceil(log10(n))`, computed in whole numbers.
+/// `ceil(log10(n))`, in integers.
 pub(crate) fn decades(n: usize) -> u32 {
     n.saturating_sub(1).checked_ilog10().map_or(0, |log| log + 1)
 }

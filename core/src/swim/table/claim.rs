@@ -1,4 +1,4 @@
-//! What is claimed of members, by themselves and by others.
+//! Claims about members: decoded alive, suspect and dead messages.
 
 use alloc::sync::Arc;
 use core::net::SocketAddr;
@@ -20,7 +20,7 @@ pub(crate) struct AliveClaim<'a> {
     pub(crate) is_restarting: bool,
 }
 
-/// A claim that a member is suspect, dead or (by itself) gone.
+/// A claim that a member is suspect or dead or, from the member itself, has left.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Accusation<'a> {
     pub(crate) node: &'a str,
@@ -30,7 +30,6 @@ pub(crate) struct Accusation<'a> {
 }
 
 impl<'a> Accusation<'a> {
-    /// One without a flag.
     pub(crate) const fn new(node: &'a str, from: &'a str, incarnation: Incarnation) -> Self {
         Accusation { node, from, incarnation, flag: None }
     }

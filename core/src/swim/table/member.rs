@@ -14,37 +14,36 @@ use crate::trie::Record;
 
 pub use crate::wire::member::{Incarnation, State, Status, Versions};
 
-/// What a member says of itself: made by [`Identity::new`], immutable from then on, and shared by
-/// all views that agree on it.
+/// A member's description of itself. Made by [`Identity::new`], immutable, and shared by all views that agree on it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// Hash of all that follows, so that a change of state need not look at it again.
+    /// Cached hash of the other fields, so that a change of state need not rehash them.
     digest: u64,
     /// Unique name.
     pub name: Arc<str>,
-    /// Where its gossip port is.
+    /// Its gossip address.
     pub addr: SocketAddr,
-    /// The encoded tags and whatever stands behind them, at most 512 bytes, relayed unchanged.
+    /// The encoded tags and any trailing markers, at most 512 bytes, forwarded unchanged.
     pub meta: Bytes,
     /// Protocol versions.
     pub versions: Versions,
-    /// Whether the meta says that it keeps a registry.
+    /// Whether the meta has the registry marker.
     registry: bool,
-    /// Whether the meta says that it is told on the rings.
+    /// Whether the meta has the marker of ring gossip.
     rings: bool,
     /// Whether the meta has the marker of fast failure detection.
     fast_detection: bool,
-    /// Where its places on the rings follow from, the same at all members.
+    /// Hash of the name that determines its ring positions, the same at all members.
     pub(crate) place: u64,
 }
 
 impl Identity {
-    /// Puts together what a member says of itself.
+    /// Creates an identity, and reads the markers in its meta.
     #[must_use]
     pub fn new(name: Arc<str>, addr: SocketAddr, meta: Bytes, versions: Versions) -> Self {
         let mut digest = hash::bytes(0, name.as_bytes());
         digest = hash::mix(digest, hash::bytes(1, &meta));
-        // An address is told apart by its family as well: 0 and 1 stand for 4 and 6.
+        // The address family counts too: 0 for IPv4, 1 for IPv6.
         let (family, [high, low], scope) = match addr {
             SocketAddr::V4(v4) => (0, [0, u64::from(v4.ip().to_bits())], 0),
             SocketAddr::V6(v6) => {
@@ -69,13 +68,13 @@ impl Identity {
         Tags::decode(&self.meta)
     }
 
-    /// Whether it keeps a registry and understands ours.
+    /// Whether it has a compatible registry.
     #[must_use]
     pub const fn keeps_registry(&self) -> bool {
         self.registry
     }
 
-    /// Whether it is told [on the rings](crate::config::Gossip::rings).
+    /// Whether it takes part in [ring gossip](crate::config::Gossip::rings).
     #[must_use]
     pub const fn on_rings(&self) -> bool {
         self.rings
@@ -87,7 +86,7 @@ impl Identity {
         self.registry && takes_requests(&self.meta)
     }
 
-    /// Whether it certainly keeps none. (Of some that do, the tags leave no room to say so.)
+    /// Whether it certainly has no registry. (Long tags may leave no room for the marker.)
     #[must_use]
     pub fn lacks_registry(&self) -> bool {
         !self.registry && is_without(&self.meta)
@@ -107,13 +106,13 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// A member: who it is, and what is thought of it.
+/// A member's identity, with its state and status at this node.
 ///
 /// Two members are equal when everything a view records of them is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub(crate) identity: Arc<Identity>,
-    /// Keyed hash of the name: the place in the view.
+    /// Keyed hash of the name: its position in the view.
     pub(crate) hash: u64,
     pub(crate) status_ltime: LamportTime,
     pub(crate) incarnation: Incarnation,
@@ -133,25 +132,25 @@ impl Member {
         &self.identity.name
     }
 
-    /// Where its gossip port is.
+    /// Its gossip address.
     #[must_use]
     pub fn addr(&self) -> SocketAddr {
         self.identity.addr
     }
 
-    /// What it says of itself.
+    /// Its description of itself.
     #[must_use]
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
     }
 
-    /// What SWIM thinks of it.
+    /// Its state in SWIM.
     #[must_use]
     pub const fn state(&self) -> State {
         self.state
     }
 
-    /// What the application should think of it.
+    /// Its status for the application.
     #[must_use]
     pub const fn status(&self) -> Status {
         self.status
@@ -203,7 +202,7 @@ impl Record for Member {
         matches!(self.state, State::Alive | State::Suspect)
     }
 
-    /// Whether it is told what is new in the registry.
+    /// Whether it gets registry changes.
     fn marked(&self) -> bool {
         self.live() && self.identity.keeps_registry()
     }

@@ -1,4 +1,4 @@
-//! The table of members: one persistent view, and beside it what only a few members have.
+//! The member table: a persistent view, and side tables for departed members and successors.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -15,10 +15,10 @@ use crate::time::Time;
 use crate::trie::{Pool, Record as _, Trie};
 use crate::view::View;
 
-/// Up to so many members are drawn from one by one.
+/// Up to this many members, random selection shuffles all of them.
 const FEW: usize = 32;
 
-/// A member's name, shared by everything that speaks of it.
+/// A member's name, shared by reference.
 pub(crate) type Name = Arc<str>;
 
 /// What is remembered of a member that is dead, left or forgotten by SWIM.
@@ -26,7 +26,7 @@ pub(crate) type Name = Arc<str>;
 pub(crate) struct Departed {
     /// Since when.
     pub(crate) since: Time,
-    /// Its place among those still told (the recently dead), if it is one of them.
+    /// Its index among the recently dead, if it is one of them.
     told: Option<usize>,
 }
 
@@ -39,9 +39,9 @@ pub(crate) struct Members {
     /// Members by status.
     statuses: [usize; 5],
     departed: BTreeMap<Name, Departed>,
-    /// The recently dead, who are still told what is new.
+    /// Dead members that still get gossip.
     recently_dead: Vec<Name>,
-    /// The next members on the rings: of all, and of those with a registry. `None` until somebody asks.
+    /// Cached ring successors: among all members, and among those with a registry.
     successors: [Option<Arc<Successors>>; 2],
     /// The last result of [`ring_neighbour`](Self::ring_neighbour): all that an idle node needs of its successors.
     neighbour: Option<Arc<Identity>>,
@@ -54,7 +54,7 @@ pub(crate) struct Members {
 pub(crate) struct Lent {
     /// So that equal views share their memory.
     pub(crate) pool: Pool<Member>,
-    /// So that not each node looks for its place among all others.
+    /// So that each node need not scan all members for its successors.
     order: RingOrder,
 }
 
@@ -72,14 +72,13 @@ impl Members {
         }
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.successors = [None, None];
         give_back(&mut self.departed);
         self.recently_dead.shrink_to(0);
     }
 
-    /// A table that starts from a view in which everybody is alive.
+    /// A table that starts from a view in which all members are alive.
     pub(crate) fn converged(view: &View, me: Name) -> Self {
         let mut statuses = [0; 5];
         statuses[Status::Alive as usize] = view.len();
@@ -129,7 +128,7 @@ impl Members {
         self.trie().len()
     }
 
-    /// Puts a member in, or in place of what was known of it. The only writer of the table.
+    /// Inserts or replaces a member. The only writer of the table.
     pub(crate) fn put(&mut self, member: Member) {
         self.known += usize::from(member.state != State::Forgotten);
         self.statuses[member.status as usize] += 1;
@@ -140,7 +139,6 @@ impl Members {
         }
     }
 
-    /// Takes a member out.
     pub(crate) fn remove(&mut self, name: &str) {
         if let Some(old) = self.view.remove(name, self.lent.as_mut().map(|lent| &mut lent.pool)) {
             self.neighbour = None;
@@ -155,7 +153,7 @@ impl Members {
         self.statuses[old.status as usize] -= 1;
     }
 
-    /// Remembers that a member is gone; a dead one is still told what is new for a while.
+    /// Records a member's departure. A dead member still gets gossip for a while.
     pub(crate) fn mark_departed(&mut self, name: &Name, now: Time, tell: bool) {
         self.clear_departed(name);
         let told = tell.then(|| {
@@ -165,13 +163,12 @@ impl Members {
         self.departed.insert(name.clone(), Departed { since: now, told });
     }
 
-    /// Forgets that a member was gone.
     pub(crate) fn clear_departed(&mut self, name: &str) {
         self.stop_gossip_to(name);
         self.departed.remove(name);
     }
 
-    /// The member is dead for so long that it is told nothing more.
+    /// Removes a member from the recently dead.
     pub(crate) fn stop_gossip_to(&mut self, name: &str) {
         let Some(place) = self.departed.get_mut(name).and_then(|gone| gone.told.take()) else { return };
         self.recently_dead.swap_remove(place);
@@ -184,12 +181,12 @@ impl Members {
         }
     }
 
-    /// Since when a member is gone.
+    /// When a member departed.
     pub(crate) fn departed(&self, name: &str) -> Option<Departed> {
         self.departed.get(name).copied()
     }
 
-    /// Everyone who is gone, by name.
+    /// All departed members, by name.
     pub(crate) fn all_gone(&self) -> impl ExactSizeIterator<Item = (&Name, &Departed)> {
         self.departed.iter()
     }
@@ -227,7 +224,7 @@ impl Members {
         self.successors[usize::from(with_registry)].get_or_insert_with(find).clone()
     }
 
-    /// A member is about to be put in: it may be one of the next ones, or have been.
+    /// Invalidates the cached successors if writing this member changes them.
     fn shift_successors(&mut self, member: &Member) {
         if self.successors.iter().all(Option::is_none) {
             return;
@@ -250,9 +247,8 @@ impl Members {
         }
     }
 
-    /// The members that a round of `count` tells: live ones, and at most one that died recently, with a
-    /// chance equal to the share of the dead. Drawn one by one like the living, the dead of a mass failure
-    /// would take the copies that the survivors need.
+    /// Draws `count` gossip targets: live members, and at most one recently dead, with a probability equal to the share
+    /// of the dead. Drawn like live ones, the dead of a mass failure would use up the survivors' copies.
     pub(crate) fn gossip_targets(
         &self,
         rng: &mut Rng,
@@ -271,8 +267,8 @@ impl Members {
         audience
     }
 
-    /// Members that died recently, drawn so that each gets as many copies as a living one gets by rounds that tell
-    /// `count`: if one lives after all, it hears of its death.
+    /// Draws recently dead members so that each gets as many copies as a live one at a fan-out of `count`. One that is
+    /// in fact alive thus learns of its death.
     pub(crate) fn dead_targets(&self, rng: &mut Rng, count: usize) -> SmallVec<[Member; 2]> {
         let mut dead: SmallVec<[Member; 2]> = SmallVec::new();
         if self.recently_dead.is_empty() {
@@ -318,8 +314,7 @@ impl Members {
         mut accept: impl FnMut(&Member) -> bool,
     ) -> SmallVec<[Member; 4]> {
         let mut chosen: SmallVec<[Member; 4]> = SmallVec::new();
-        // Few members: all of them in random order, so that none is missed by chance. A dozen may be those
-        // told lately, whom a round of gossip does not take.
+        // Few members: shuffle all, so that none is missed by chance. Gossip may reject a dozen as recent targets.
         let mut ranks: SmallVec<[usize; FEW]> = SmallVec::new();
         let few = total <= FEW;
         if few {
@@ -347,9 +342,8 @@ impl Members {
 
 /// The order in which members are probed: a walk through the view in the order of `hash XOR mask`.
 ///
-/// Each pass draws a mask and starts at a uniformly random member. Every member present throughout
-/// a pass is visited exactly once, whoever joins or leaves meanwhile; two visits are at most
-/// `2n - 1` steps apart. Nothing is stored but the cursor.
+/// Each pass draws a mask and starts at a uniformly random member. Every member present throughout a pass is visited
+/// exactly once, despite joins and leaves; two visits are at most `2n - 1` steps apart. Only the cursor is stored.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProbeOrder {
     pass: Option<Pass>,
@@ -367,7 +361,7 @@ struct Pass {
 impl ProbeOrder {
     /// The next live member that is not `me`; `None` when there is no other.
     pub(crate) fn next(&mut self, members: &Members, rng: &mut Rng, me: &str) -> Option<Member> {
-        // Oneself is one step; with somebody else alive a pass has another.
+        // This node takes one step; a pass has another if any other member is alive.
         for _ in 0..4 {
             let member = match self.step(members) {
                 Some(member) => member,

@@ -1,7 +1,7 @@
-//! A member's meta: its tags, whether it keeps a registry, its data centre, and how it is told what is new.
+//! A member's meta: its tags, and markers for its registry, data centre and way of gossip.
 //!
-//! Behind the map of tags stand markers of members that have such things to say. Real Serf agents pass a
-//! meta on as it is and decode no further than the end of the map, so that they neither show them nor log them.
+//! The markers follow the map of tags. Serf agents forward a meta unchanged and stop decoding at the end of the map, so
+//! they neither show nor log them.
 
 use alloc::vec::Vec;
 
@@ -14,20 +14,18 @@ use crate::wire::msgpack::{Dialect, Reader, Writer};
 const TAGS_MAGIC: u8 = 0xff;
 /// What begins the marker: a byte that no MessagePack value begins with, and a letter.
 const PREFIX: [u8; 2] = [0xc1, b'T'];
-/// What the member understands; 0: there is no registry. Behind it may stand the name of the data centre, a text,
-/// and behind that what later versions add.
+/// The registry version; 0: no registry. The data centre may follow as a string, then fields of later versions.
 const VERSION: u8 = 1;
 /// From this version on members take requests of others, beside all that version 1 does.
 const REQUESTS: u8 = 2;
-/// The marker of a member that is told on the rings, with the version that it understands. Older versions read no
-/// further than the first marker.
+/// The marker of ring gossip, with its version. Older releases read only the first marker.
 const RINGS: [u8; 3] = [0xc1, b'E', 1];
 /// The same marker of a member that also takes part in fast failure detection.
 const FAST_DETECTION: [u8; 3] = [RINGS[0], RINGS[1], 2];
 /// First Serf protocol whose metas hold a map.
 const TAGS_PROTOCOL: u8 = 3;
 
-/// What a node with this configuration understands.
+/// The registry version for this configuration.
 const fn version(config: &Config) -> u8 {
     match (config.registry.enabled, config.requests.enabled) {
         (false, _) => 0,
@@ -68,7 +66,7 @@ fn marker(version: u8, datacenter: &str) -> Vec<u8> {
     marker
 }
 
-/// What stands behind the tags of a meta, if these bytes are in it.
+/// The bytes after the tags, if the meta contains this prefix.
 fn extension(meta: &[u8], wanted: [u8; 2]) -> Option<&[u8]> {
     // Nearly always answered by the first or the last bytes.
     let Some((&TAGS_MAGIC, map)) = meta.split_first() else { return None };
@@ -80,12 +78,12 @@ fn extension(meta: &[u8], wanted: [u8; 2]) -> Option<&[u8]> {
     Some(reader.rest())
 }
 
-/// What stands in the marker of a meta, from the version on.
+/// The content of the registry marker, from the version on.
 fn marked(meta: &[u8]) -> Option<&[u8]> {
     extension(meta, PREFIX)?.strip_prefix(&PREFIX)
 }
 
-/// Whether the member with this meta is told on the rings.
+/// Whether the member with this meta takes part in ring gossip.
 pub(crate) fn is_on_rings(meta: &[u8]) -> bool {
     has_marker(meta, RINGS)
 }
@@ -97,7 +95,7 @@ pub(crate) fn has_fast_detection(meta: &[u8]) -> bool {
 
 /// Whether a meta has this marker, in this version or a later one.
 fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
-    // No text holds the first byte, so the marker is found without reading what stands before it.
+    // The first byte never occurs in UTF-8, so a search needs no parsing.
     let is_marker = |bytes: &[u8]| bytes[..2] == [first, letter] && bytes[2] >= version;
     extension(meta, [first, letter]).is_some_and(|rest| rest.windows(3).any(is_marker))
 }
@@ -105,7 +103,7 @@ fn has_marker(meta: &[u8], [first, letter, version]: [u8; 3]) -> bool {
 /// The data centre that a member with this meta names, if it is another one than `own`; `None` as well where
 /// either names none.
 pub(crate) fn foreign_datacenter<'a>(meta: &'a [u8], own: &str) -> Option<&'a str> {
-    // Nearly all members end in the own name, with the length of a short text before it.
+    // Fast path: nearly all metas end in the local data centre, as a short string.
     let named = meta.strip_suffix(&FAST_DETECTION).or_else(|| meta.strip_suffix(&RINGS)).unwrap_or(meta);
     let before = named.strip_suffix(own.as_bytes()).and_then(<[u8]>::last);
     if own.is_empty() || own.len() < 32 && before == Some(&(0xa0 | own.len() as u8)) {

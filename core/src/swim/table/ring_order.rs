@@ -1,4 +1,4 @@
-//! Where everybody stands on the rings, sorted once for all nodes of a simulator.
+//! The order of all members on the rings, sorted once for all nodes of a simulator.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,16 +10,16 @@ use crate::trie::Trie;
 
 /// A view with more differences does without the order.
 const CHANGES_MAX: usize = 64;
-/// After so many of them it is made anew: sorting takes as long as some dozen looks at all members.
+/// The order is rebuilt after this many such views: sorting costs some dozen scans of all members.
 const STRANGE_MAX: u32 = 16;
 
-/// The members of one view in the order of each ring. What other views have otherwise is taken into account, so that
-/// it serves all nodes of a cluster: a hundred thousand of them cannot each look at all others.
+/// The members of one view in the order of each ring. It serves other views through their differences, since a hundred
+/// thousand nodes cannot each scan all members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RingOrder {
     members: Trie<Member>,
     identities: Vec<Arc<Identity>>,
-    /// By ring: where each stands, and its place among the identities.
+    /// By ring: each member's position, and its index in `identities`.
     rings: [Vec<(u64, u32)>; RINGS],
     /// Views since then that had too many differences.
     strange: u32,
@@ -59,7 +59,7 @@ impl RingOrder {
         })
     }
 
-    /// Who is not, or not as before, on the rings of these members, and who is new there.
+    /// The identities that this view removes from the rings, and those that it adds.
     fn changes(&self, members: &Trie<Member>) -> (Vec<u64>, Vec<Arc<Identity>>) {
         let (mut gone, mut new) = (Vec::new(), Vec::new());
         self.members.diff(members, |old, now| {

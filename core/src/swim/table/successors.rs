@@ -1,4 +1,4 @@
-//! Whom a member tells: the next members on rings that all members order alike.
+//! Gossip targets: the member's successors on hash rings, whose order is the same at all members.
 
 use alloc::sync::Arc;
 
@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 use crate::hash;
 use crate::swim::table::member::{Identity, Member};
 
-/// Rings on which the next member is told what is new: so many copies reach everybody.
+/// Rings whose successor gets updates; each member receives this many copies.
 pub(crate) const FANOUT: usize = 3;
 /// All rings: on those behind the first [`FANOUT`] the next member gets digests.
 pub(crate) const RINGS: usize = 7;
@@ -22,27 +22,27 @@ struct Successor {
 
 /// The next member on each ring, all of them different; fewer in small clusters.
 ///
-/// Found by one pass over the view, and again only when one of them is gone or a newcomer stands closer.
+/// Found by one scan of the view, repeated only when one of them departs or a new member is closer.
 #[derive(Clone, Debug)]
 pub(crate) struct Successors {
     me: u64,
     found: SmallVec<[Successor; RINGS]>,
 }
 
-/// Where the member of a place ([`Identity::place`]) stands on a ring.
+/// The position on a ring for an [`Identity::place`].
 pub(crate) fn on_ring(place: u64, ring: usize) -> u64 {
     hash::mix(place, ring as u64 + 1)
 }
 
-/// How far `to` is ahead of `from` on a ring, where both are places of members.
+/// How far `to` is ahead of `from` on a ring; both are ring hashes.
 fn ahead(from: u64, to: u64, ring: usize) -> u64 {
     on_ring(to, ring).wrapping_sub(on_ring(from, ring))
 }
 
 impl Successors {
-    /// Those of the member at the place `me` among `members`, which may hold that member itself.
+    /// The successors of the ring hash `me` among `members`, which may include that member.
     pub(crate) fn find<'m>(me: u64, members: impl Iterator<Item = &'m Member>) -> Self {
-        // Of the nearest on a ring as many may be taken already as there are rings before it.
+        // Each earlier ring may have taken one of the nearest members.
         let mut nearest: [SmallVec<[(u64, &Member); RINGS]>; RINGS] = Default::default();
         for member in members.filter(|member| member.identity.place != me) {
             for (ring, nearest) in nearest.iter_mut().enumerate() {
@@ -61,7 +61,7 @@ impl Successors {
         })
     }
 
-    /// Those of the member at the place `me`, if `next` finds the nearest on a ring that is none of those given.
+    /// The successors of the ring hash `me`. `next` finds the nearest member on a ring that is not taken.
     pub(crate) fn by(me: u64, next: impl Fn(usize, &dyn Fn(u64) -> bool) -> Option<Arc<Identity>>) -> Self {
         let mut found: SmallVec<[Successor; RINGS]> = SmallVec::new();
         for ring in 0..RINGS {
@@ -73,7 +73,7 @@ impl Successors {
         Successors { me, found }
     }
 
-    /// Whether they would be others once this member is there, or says something else of itself.
+    /// Whether adding or updating this member changes the successors.
     pub(crate) fn change_with(&self, member: &Member) -> bool {
         let place = member.identity.place;
         let closer = |(ring, held): (usize, &Successor)| ahead(self.me, place, ring) <= held.ahead;
@@ -85,12 +85,12 @@ impl Successors {
         self.found.iter().any(|held| held.identity.place == member.identity.place)
     }
 
-    /// Those who are told what is new.
+    /// The successors that get updates.
     pub(crate) fn targets(&self) -> impl Iterator<Item = &Arc<Identity>> {
         self.found.iter().take(FANOUT).map(|held| &held.identity)
     }
 
-    /// Who gets a digest when it is this turn. In a small cluster, where all are told, these get them as well.
+    /// The target of a digest, round robin. In a small cluster the gossip targets get digests too.
     pub(crate) fn digest_target(&self, turn: usize) -> Option<&Arc<Identity>> {
         let (told, others) = self.found.split_at(self.found.len().min(FANOUT));
         let turns = self.found.len().clamp(1, RINGS - FANOUT);
@@ -101,7 +101,7 @@ impl Successors {
         self.found.is_empty()
     }
 
-    /// Whether all of them keep a registry: then they are those among the members that keep one, too.
+    /// Whether all of them have a registry, and so are the successors for registry changes too.
     pub(crate) fn keep_registries(&self) -> bool {
         self.found.iter().all(|held| held.identity.keeps_registry())
     }
@@ -141,7 +141,7 @@ mod tests {
         members.successors().found.iter().map(|held| held.identity.name.to_string()).collect()
     }
 
-    /// Whoever comes, goes or changes: those remembered are those that a look at all members finds.
+    /// After any change of members, the cached successors equal those of a full scan.
     #[quickcheck]
     fn they_are_remembered_as_long_as_they_are_right(steps: Vec<(u8, u8, bool)>) {
         let mut members = Members::new(7, "me".into());
@@ -155,7 +155,7 @@ mod tests {
         }
     }
 
-    /// Whoever came, went or changed since the order was made, and also when it is made anew.
+    /// After any change of members, and after a rebuild.
     #[quickcheck]
     fn the_order_of_all_leads_to_the_same(steps: Vec<(u8, u8, bool)>) {
         let mut members = Members::new(7, "me".into());

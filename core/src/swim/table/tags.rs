@@ -85,15 +85,14 @@ impl Tags {
         1 + head_len(self.len(), 15) + texts
     }
 
-    /// Decodes a member's meta. Whatever it holds gives tags: without a map they are the `role`
-    /// alone, of a broken map those before the fault, and texts that are not UTF-8 are shown with
-    /// replacement characters. Bytes behind the map are ignored.
+    /// Decodes a member's meta, and never fails. A meta without a map is the `role` alone, a broken map gives the tags
+    /// before the fault, and invalid UTF-8 becomes replacement characters. Bytes after the map are ignored.
     #[must_use]
     pub fn decode(meta: &[u8]) -> Self {
         Self::decode_prefix(meta).0
     }
 
-    /// As [`decode`](Self::decode), and the bytes behind the map: empty if there is no whole map.
+    /// As [`decode`](Self::decode), and returns the bytes after the map: empty without a complete map.
     #[must_use]
     pub fn decode_prefix(meta: &[u8]) -> (Self, &[u8]) {
         let mut tags = Tags::new();

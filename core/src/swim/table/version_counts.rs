@@ -1,4 +1,4 @@
-//! How many members speak which versions, so that a merge need not ask them all.
+//! Member counts by protocol versions, so that a merge need not scan all members.
 
 use smallvec::SmallVec;
 
@@ -48,7 +48,7 @@ impl VersionCounts {
         }
     }
 
-    /// What is spoken, and whether anybody who is alive speaks it.
+    /// The versions in use, and whether an alive member uses each.
     pub(crate) fn kinds(&self) -> impl Iterator<Item = (Versions, bool)> {
         self.kinds.iter().map(|kind| (kind.versions, kind.alive > 0))
     }

@@ -1,4 +1,4 @@
-//! User events remembered against repetition.
+//! Deduplication of user events.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -15,14 +15,14 @@ use crate::serf::events::delivered::fingerprint;
 /// different nodes share a time.
 pub const EVENTS_PER_TIME_MAX: usize = 512;
 
-/// So many events of one time are compared one by one: that costs less than a fingerprint.
+/// Up to this many events of one time are compared directly, which is cheaper than a fingerprint.
 const FEW: usize = 8;
 
 /// Bytes an event is charged for besides its name and payload: its entry, its fingerprint and the two
 /// reference counts.
 const EVENT_OVERHEAD: usize = size_of::<EventBody>() + size_of::<u64>() + 48;
 
-/// The content of a user event, sharing its memory with whoever it was delivered to.
+/// The content of a user event. It shares its memory with the delivered event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventBody {
     /// Its name.
@@ -37,12 +37,12 @@ impl EventBody {
     }
 }
 
-/// The events of one Lamport time, in the order in which they came.
+/// The events of one Lamport time, in order of arrival.
 #[derive(Clone, Debug, Default)]
 struct Moment {
     events: Vec<EventBody>,
-    /// Of each a fingerprint: when half a cluster sends at once, hundreds share a time, and each of
-    /// them is heard a dozen times.
+    /// Their fingerprints. When half a cluster sends at once, hundreds of events share a time, and each is received a
+    /// dozen times.
     prints: Vec<u64>,
 }
 
@@ -63,15 +63,15 @@ impl Moment {
     }
 }
 
-/// A number by which nearly all events that differ can be told apart; it stays within this process.
+/// A fast fingerprint that never leaves this process.
 fn print_of(name: &str, payload: &[u8]) -> u64 {
     foldhash::fast::FixedState::default().hash_one((name, payload))
 }
 
-/// User events remembered against repetition and for newcomers, who get them by push/pull.
+/// Recent user events, for deduplication and for new members, which get them by push/pull.
 ///
-/// Holds at most as many times as configured, [`EVENTS_PER_TIME_MAX`] events under each, and the
-/// configured bytes in all, where the oldest time goes first. Empty, it has no memory of its own.
+/// Bounded by the configured number of times, [`EVENTS_PER_TIME_MAX`] events per time, and the configured bytes; the
+/// oldest time is evicted first. Allocates nothing while empty.
 #[derive(Clone, Debug)]
 pub struct EventBuffer {
     window: Window,
@@ -98,7 +98,7 @@ impl EventBuffer {
         self.window.min
     }
 
-    /// The oldest time that is not too old.
+    /// The oldest time within the window.
     pub(crate) fn oldest(&self, clock: LamportTime) -> LamportTime {
         self.window.oldest(clock)
     }
@@ -157,7 +157,7 @@ impl EventBuffer {
         })
     }
 
-    /// Bytes remembered, with what their administration takes.
+    /// Bytes stored, including overhead.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -169,7 +169,7 @@ impl EventBuffer {
         self.times.is_empty()
     }
 
-    /// How many Lamport times something is remembered under.
+    /// Number of Lamport times with entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.times.len()
@@ -335,7 +335,7 @@ mod tests {
                 }
             };
             let agrees = offer(&mut buffer, &mut clock, ltime, &std::format!("{name}")) == expected;
-            // The original also shows slots that are too old by now; every receiver drops them.
+            // Serf also sends slots that are too old by now; every receiver drops them.
             let shown = buffer.slots().enumerate().all(|(slot, shown)| match ring.get(&(slot as u64)) {
                 Some((ltime, names)) if clock <= SIZE || *ltime >= clock - SIZE => {
                     shown.is_some_and(|(t, events)| t.0 == *ltime && events.len() == names.len())

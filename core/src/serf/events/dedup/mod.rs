@@ -1,10 +1,9 @@
-//! What was heard already: user events and queries remembered against repetition
-//! (`core/docs/serf.md#user-events`).
+//! Deduplication of user events and queries (`core/docs/serf.md#user-events`). Internal: public only for benchmarks and
+//! released programs.
 //!
-//! The original keeps a ring with a slot for each Lamport time modulo its size. A time is too old
-//! once the clock has moved a whole ring past it, so two times that are both young enough never
-//! share a slot, and a map ordered by time says the same as the ring while it takes memory only
-//! for what it holds.
+//! Serf uses a ring with a slot for each Lamport time modulo its size. A time is too old once the clock is a full ring
+//! ahead, so two valid times never share a slot. A map ordered by time is therefore equivalent, and needs memory only
+//! for its entries.
 
 mod events;
 mod queries;

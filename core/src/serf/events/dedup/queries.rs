@@ -1,4 +1,4 @@
-//! Queries remembered against repetition.
+//! Deduplication of queries.
 
 use alloc::collections::BTreeMap;
 use alloc::collections::btree_map::Entry;
@@ -8,10 +8,9 @@ use smallvec::SmallVec;
 use super::window::{DedupResult, Window};
 use crate::lamport::LamportTime;
 
-/// Queries remembered against repetition, by Lamport time and number.
+/// Recent queries, by Lamport time and ID.
 ///
-/// Holds at most as many times as configured and `per_time_max` numbers under each. Empty, it has
-/// no memory of its own.
+/// Bounded by the configured number of times and `per_time_max` IDs per time. Allocates nothing while empty.
 #[derive(Clone, Debug)]
 pub struct QueryBuffer {
     window: Window,
@@ -59,7 +58,7 @@ impl QueryBuffer {
         self.times.is_empty()
     }
 
-    /// How many Lamport times something is remembered under.
+    /// Number of Lamport times with entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.times.len()

@@ -1,35 +1,34 @@
-//! The times that are told apart, and what comes of offering something to a buffer.
+//! The deduplication window, and the result of a check for duplicates.
 
 use crate::lamport::LamportTime;
 
-/// What came of offering something to a buffer.
+/// The result of offering a message to a buffer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum DedupResult<T> {
-    /// It is new and now remembered: deliver it and pass it on.
+    /// It is new and now recorded: deliver and forward it.
     Fresh(T),
-    /// It was heard already.
+    /// It was received before.
     Duplicate,
-    /// It is older than what is remembered, or its time cannot be true.
+    /// It is older than the window, or its time is implausible.
     TooOld,
-    /// It is from before the time this node takes part in.
+    /// It predates this node's participation.
     BeforeMin,
-    /// It could not be remembered within the bounds, so it must not be delivered either: it would
-    /// be delivered again with each repetition.
+    /// The buffer has no room for it. It must not be delivered, or each duplicate would be delivered too.
     Full,
 }
 
 #[doc(hidden)]
 pub use self::DedupResult as Heard;
 
-/// The times a buffer still tells apart.
+/// The Lamport times for which a buffer detects duplicates.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Window {
     /// Lamport times remembered.
     pub(super) size: u64,
     /// Earlier ones are not for this node.
     pub(super) min: LamportTime,
-    /// Earlier ones were dropped for their memory and count as too old.
+    /// Earlier ones were evicted and count as too old.
     pub(super) floor: LamportTime,
 }
 
@@ -38,13 +37,13 @@ impl Window {
         Window { size: (size as u64).max(1), min: LamportTime(0), floor: LamportTime(0) }
     }
 
-    /// The oldest time to keep once `ltime` is in, or why it is not let in.
+    /// The oldest time to retain once `ltime` is added, or why it is refused.
     pub(super) fn admit<T>(
         &self,
         clock: LamportTime,
         ltime: LamportTime,
     ) -> Result<LamportTime, DedupResult<T>> {
-        // A clock that has witnessed `ltime` stands behind it; hold with callers that forgot to.
+        // A clock that has witnessed `ltime` is past it; tolerate callers that skipped that step.
         let oldest = self.oldest(clock.max(ltime.next()));
         if ltime < self.min {
             Err(DedupResult::BeforeMin)
@@ -55,7 +54,7 @@ impl Window {
         }
     }
 
-    /// The oldest time that is not too old.
+    /// The oldest time within the window.
     pub(super) fn oldest(&self, clock: LamportTime) -> LamportTime {
         self.floor.max(LamportTime(clock.0.saturating_sub(self.size)))
     }

@@ -1,5 +1,5 @@
-//! The broadcast queue and its pace: which updates ride in the next packet, and when the next round
-//! of packets leaves (`core/docs/gossip.md#dissemination`).
+//! The broadcast queues of random gossip: which updates fill the next packet, and when the next round is due
+//! (`core/docs/gossip.md#dissemination`).
 
 mod queue;
 mod schedule;
@@ -23,11 +23,10 @@ pub(crate) use self::queue::Waiter;
 use self::queue::{Broadcast, Queue, Rank, Slot, Subject};
 use self::schedule::{Next, RoundSchedule};
 
-/// Of a message's copies, one in this many is left to ride on pings and acks. With fewer copies than
-/// that, as below ten members, none can be spared.
+/// One in this many copies of a message is reserved for piggybacking. With fewer copies, as below ten members, none is.
 const TAIL_FRACTION: u32 = 6;
 
-/// Bytes of changes of the registry that wait at most.
+/// Size limit of the queued registry changes.
 const CHANGES_BYTES_MAX: usize = 1 << 20;
 
 /// The kinds of updates, in the order they are taken into packets.
@@ -37,9 +36,7 @@ pub(crate) enum Class {
     Member,
     /// Join and leave intents.
     Intent,
-    /// Queries.
     Query,
-    /// User events.
     Event,
     /// Changes of the registry, for members that keep one.
     Registry,
@@ -63,27 +60,27 @@ impl Class {
 #[derive(Clone, Debug, Default)]
 struct RegistryQueue {
     queue: Queue,
-    /// Where the change of a topic stands.
+    /// The slot of each topic's change.
     places: BTreeMap<u64, Slot>,
     /// Bytes of all of them.
     bytes: usize,
-    /// Hashes of the members told last, oldest first.
+    /// Hashes of the recent targets, oldest first.
     told_lately: Vec<u64>,
 }
 
-/// What is waiting to be told, by class.
+/// The queued broadcasts, by class.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BroadcastQueues {
     /// Those of [`Class::COMMON`].
     queues: [Queue; 4],
-    /// Where a member's broadcast stands in the first queue.
+    /// The slot of each member's broadcast in the first queue.
     about: HashMap<Arc<str>, Slot, foldhash::fast::FixedState>,
     /// Those of the registry; `None` while there are none.
     changes: Option<Box<RegistryQueue>>,
     next_id: u64,
-    /// Messages somebody waits for.
+    /// Number of messages with a waiter.
     waiters: usize,
-    /// Waiters whose broadcast is done, until the node asks.
+    /// Waiters whose broadcast is done, until the node takes them.
     done: Vec<Waiter>,
     pace: RoundSchedule,
 }
@@ -114,7 +111,7 @@ impl BroadcastQueues {
         }
     }
 
-    /// The members told last what is new in the registry, while something is.
+    /// The recent targets of registry changes, while any are queued.
     pub(crate) fn registry_told_lately(&mut self) -> Option<&mut Vec<u64>> {
         self.changes.as_mut().map(|changes| &mut changes.told_lately)
     }
@@ -123,18 +120,17 @@ impl BroadcastQueues {
         self.is_silent(Class::ALL)
     }
 
-    /// Whether none of these classes has anything to tell.
+    /// Whether the queues of these classes are empty.
     pub(crate) fn is_silent(&self, classes: &[Class]) -> bool {
         classes.iter().all(|class| self.len(*class) == 0)
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self) {
         self.queues.iter_mut().for_each(|queue| give_back(&mut queue.order));
         self.about.shrink_to(0);
     }
 
-    /// Queues an update about a member, in place of an older one.
+    /// Queues an update about a member, replacing an older one.
     pub(crate) fn push_member(
         &mut self,
         cx: &mut Context,
@@ -187,14 +183,14 @@ impl BroadcastQueues {
         self.prune(cx, class, depth_max);
     }
 
-    /// Drops messages from the end of a queue that is too long, which are lost to some members; how many.
+    /// Truncates a queue, and counts the dropped messages as lost. Returns their number.
     pub(crate) fn prune(&mut self, cx: &mut Context, class: Class, depth_max: usize) -> usize {
         let dropped = self.shorten(cx, class, depth_max);
         cx.metrics.broadcasts_dropped += dropped as u64;
         dropped
     }
 
-    /// Drops messages from the end of a queue until it holds at most `depth_max`; how many.
+    /// Truncates a queue to `depth_max`. Returns the number of dropped messages.
     fn shorten(&mut self, cx: &mut Context, class: Class, depth_max: usize) -> usize {
         let mut dropped = 0;
         while self.len(class) > depth_max {
@@ -258,36 +254,33 @@ impl BroadcastQueues {
         }
     }
 
-    /// The updates that these waited for have been told otherwise.
+    /// Completes waiters whose updates were sent on the rings.
     pub(crate) fn done(&mut self, waiters: impl IntoIterator<Item = Waiter>) {
         self.done.extend(waiters);
     }
 
-    /// Drops everything: no member is left that is reached in this way.
+    /// Drops all broadcasts, when no member needs random gossip.
     pub(crate) fn clear(&mut self, cx: &mut Context) {
         for class in Class::ALL {
             self.shorten(cx, *class, 0);
         }
     }
 
-    /// Whether what somebody waits for is still queued.
+    /// Whether the waiter's broadcast is still queued.
     pub(crate) fn awaits(&self, waiter: Waiter) -> bool {
         self.waiters > 0 && self.queues.iter().any(|queue| queue.awaits(waiter))
     }
 
-    /// Whether there are waiters whose broadcast is done.
     pub(crate) fn has_done(&self) -> bool {
         !self.done.is_empty()
     }
 
-    /// Waiters whose broadcast is done.
     pub(crate) fn take_done(&mut self) -> Vec<Waiter> {
         core::mem::take(&mut self.done)
     }
 
-    /// Adds messages to a packet that has `free` bytes left; returns how many. Each counts as sent
-    /// once; `limits` says for each class after how many times they are done. `classes` are those
-    /// the target understands.
+    /// Adds messages of the `classes` that the target understands to a packet with `free` bytes left; returns how many.
+    /// Each counts as one transmission towards its class's limit.
     pub(crate) fn fill(
         &mut self,
         cx: &mut Context,
@@ -332,7 +325,7 @@ impl BroadcastQueues {
         }
     }
 
-    /// A round has been sent: when the next one leaves. A packet has room for a message of `message_max`.
+    /// Schedules the next round. `message_max` is the largest message that fits a packet.
     pub(crate) fn round_done(&mut self, cx: &mut Context, limits: Limits, message_max: usize) {
         if cx.config.gossip.updates_per_packet != Some(0) && self.has_unsent_that_fits(message_max) {
             self.pace.gap = cx.config.gossip.eager_gap;
@@ -353,24 +346,21 @@ impl BroadcastQueues {
         first.is_some_and(|(rank, _)| rank.transmits == 0)
     }
 
-    /// Whether a message waits that nobody has been told, though a packet has room for it: those of the
-    /// last round were full.
+    /// Whether a message is unsent only because the last round's packets were full.
     fn has_unsent_that_fits(&self, message_max: usize) -> bool {
         let next = |class: &Class| self.queue(*class)?.fitting(message_max, 0);
         Class::ALL.iter().filter_map(next).any(|(rank, _)| rank.transmits == 0)
     }
 
-    /// Whether the round under way still has something to tell to members that understand these
-    /// classes.
+    /// Whether the current round still has messages of these classes to send.
     pub(crate) fn is_round_due(&self, cx: &Context, limits: Limits, classes: &[Class]) -> bool {
         !self.is_silent(classes) && (self.pace.late || self.is_urgent(cx, limits, classes))
     }
 
-    /// Whether somebody waits for a message, or one has been sent so rarely that not everybody may
-    /// have it.
+    /// Whether a message has a waiter, or was sent too rarely to have reached all members.
     ///
-    /// The last copies of each message are for stragglers. They ride for nothing on the pings and
-    /// acks of the next probe interval, so that being prompt costs no packet more.
+    /// The last copies of a message are for stragglers. They are piggybacked during the next probe interval, so that
+    /// eager gossip costs no extra packets.
     fn is_urgent(&self, cx: &Context, limits: Limits, classes: &[Class]) -> bool {
         let ride = cx.config.gossip.eager && cx.config.gossip.piggyback && self.waiters == 0;
         classes.iter().any(|&class| {
@@ -382,7 +372,7 @@ impl BroadcastQueues {
     }
 }
 
-/// After how many transmissions a message is done.
+/// The retransmit limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) member: u32,

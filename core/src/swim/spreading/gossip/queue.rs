@@ -18,7 +18,7 @@ pub(super) enum Subject {
 /// Names the wait for a broadcast, which ends when that was sent often enough or is dropped.
 pub(crate) type Waiter = u64;
 
-/// The place of a message in its queue: least sent first, then longest, then newest.
+/// A message's sort key: least sent first, then longest, then newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     pub(super) transmits: u32,
@@ -40,7 +40,7 @@ pub(super) struct Broadcast {
 /// Which broadcast of a queue; stays the same from its first transmission to its last.
 pub(super) type Slot = u32;
 
-/// Broadcasts stay where they are; what moves as they are sent is their rank.
+/// Broadcasts stay in their slots; a transmission changes only their rank.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Queue {
     pub(super) order: BTreeMap<Rank, Slot>,
@@ -93,7 +93,7 @@ impl Queue {
         self.free.push(slot);
         let broadcast = self.slots[slot as usize].take();
         if self.free.len() == self.slots.len() {
-            // Nothing is left: busier times are over.
+            // Frees the memory of an empty queue.
             (self.slots, self.free) = (Vec::new(), Vec::new());
         }
         broadcast

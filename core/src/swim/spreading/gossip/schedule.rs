@@ -1,4 +1,4 @@
-//! When rounds of gossip leave (`core/docs/gossip.md#dissemination`).
+//! The schedule of random gossip (`core/docs/gossip.md#dissemination`).
 
 use core::time::Duration;
 
@@ -6,39 +6,38 @@ use crate::context::Context;
 use crate::time::Time;
 use crate::timers::Tick;
 
-/// When rounds leave. With nothing to tell there are none.
+/// When rounds are sent. There are none while the queues are empty.
 ///
-/// The original has a round each interval. Ours sends a fresh update at once, then again after
-/// gaps that double until they reach the interval: the same copies, earlier. Whatever arrives
-/// within a gap shares the next round, and the last copies wait for packets that leave anyway.
-/// Gaps begin anew once an interval at most: news that never ends would otherwise cost a round for
-/// each, with next to nothing in it. Only when there is more news than a round's packets hold, as when
-/// a thousand join at once, do rounds follow each other at the shortest gap until all has been told.
+/// memberlist sends a round each interval. Tidings sends a new update at once, then after gaps that double up to the
+/// interval: the same copies, earlier. Updates within a gap share the next round, and the last copies are piggybacked.
+/// The gap is reset at most once per interval, or a steady flow would cost a nearly empty round per update. Only if
+/// updates overflow a round's packets, as when a thousand members join, do rounds follow at the shortest gap until all
+/// are sent.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoundSchedule {
-    /// Rounds at the slow pace fall on whole intervals after this moment.
+    /// Regular rounds fall on multiples of the interval after this time.
     phase: Time,
     last_round: Option<Time>,
     pub(super) gap: Duration,
-    /// When gaps may begin anew.
+    /// When the gap may be reset again.
     hurry_from: Time,
-    /// The next round is for the last copies, which found no packet to ride on.
+    /// The next round is for last copies that could not be piggybacked.
     pub(super) late: bool,
 }
 
 /// When another round is worth its packets.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Next {
-    /// Nothing is left to tell.
+    /// The queues are empty.
     Never,
-    /// Only last copies are left: give them time to ride on other packets.
+    /// Only last copies are left: wait for a chance to piggyback them.
     Late,
-    /// At the running pace.
+    /// After the current gap.
     Soon,
 }
 
 impl RoundSchedule {
-    /// A pace whose slow rounds fall on whole intervals after `phase`.
+    /// A schedule whose regular rounds are aligned to `phase`.
     pub(super) fn new(phase: Time) -> Self {
         RoundSchedule { phase, ..RoundSchedule::default() }
     }
@@ -75,7 +74,7 @@ impl RoundSchedule {
         cx.timers.set_tick(Tick::Gossip, at);
     }
 
-    /// The next whole interval after now.
+    /// The time of the next regular round.
     fn next_whole(&self, cx: &Context) -> Time {
         let interval = crate::time::nanos(cx.config.gossip.interval);
         let passed = crate::time::nanos(cx.now.since(self.phase));

@@ -1,8 +1,8 @@
-//! How old an update is, as far as its packets say.
+//! The age of an update, as packets report it.
 
 use core::time::Duration;
 
-/// Time since an update was first said, without the time on the way, and the members that passed it on.
+/// Time since an update originated, excluding network latency, and its number of hops.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Age {
     pub(crate) time: Duration,
@@ -10,12 +10,12 @@ pub(crate) struct Age {
 }
 
 impl Age {
-    /// As a packet says it.
+    /// Milliseconds and hops, as in a packet.
     pub(super) fn said(self) -> (u16, u8) {
         (u16::try_from(self.time.as_millis()).unwrap_or(u16::MAX), self.hops)
     }
 
-    /// As it was said in a packet, one member later.
+    /// The age in a received packet, plus one hop.
     pub(super) fn heard(millis: u16, hops: u8) -> Self {
         Age { time: Duration::from_millis(millis.into()), hops: hops.saturating_add(1) }
     }

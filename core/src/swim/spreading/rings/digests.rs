@@ -1,4 +1,4 @@
-//! Digests: who has which updates, and who lacks them.
+//! Digests: advertising recent updates, and requesting missing ones.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,13 +22,13 @@ use crate::wire::message::malformed;
 
 /// IDs in one digest at most.
 const IDS_MAX: usize = 160;
-/// IDs in a digest that rides on a ping or an ack.
+/// Limit of IDs in a piggybacked digest.
 const RIDING_MAX: usize = 64;
-/// Bytes of the messages with what is given and its ages, beside IDs and ages.
+/// Fixed bytes of the `given` and `ages` messages.
 const GIVEN_OVERHEAD: usize = 2 * (COMPOUND_PART_OVERHEAD + 3);
 
 impl Swim {
-    /// Names what was learned lately to the next member in turn.
+    /// Advertises recent updates to the next digest target.
     pub(super) fn remind_next(&mut self, cx: &mut Context, state: &mut State) {
         state.store.expire(cx.now);
         let named = state.store.digest(cx.now, state.pace.young(cx.now), PACKETS_MAX * IDS_MAX);
@@ -53,8 +53,8 @@ impl Swim {
         }
     }
 
-    /// Sends what was put together for a member on the rings. A flipped bit would make another update of one that is
-    /// given, and all would tell it on: hence a checksum.
+    /// Sends the assembled packet with a checksum: a flipped bit would create a new update, which all members would
+    /// forward.
     pub(in crate::swim) fn finish_ring_packet(&mut self, cx: &mut Context, to: &Identity) {
         self.packets.finish(cx, to.addr, to.versions.protocol_max >= CRC_SINCE);
     }
@@ -65,8 +65,7 @@ impl Swim {
         (room / ID_LEN).clamp(1, IDS_MAX)
     }
 
-    /// Puts a digest behind a ping or an ack that has `free` bytes left, to a member on the rings that understands
-    /// these classes.
+    /// Appends a digest of these classes to a ping or an ack that has `free` bytes left.
     pub(in crate::swim) fn piggyback_digest(&mut self, cx: &Context, classes: &[Class], free: usize) {
         let Some(state) = &mut self.rings.state else { return };
         let room = free.saturating_sub(COMPOUND_PART_OVERHEAD + digest::overhead(&self.me));
@@ -77,7 +76,7 @@ impl Swim {
         }
     }
 
-    /// A member says what it has or lacks, or how old its updates are.
+    /// Handles a `have`, `want`, `given` or `ages` message.
     pub(crate) fn on_digest(&mut self, cx: &mut Context, from: SocketAddr, body: &[u8]) {
         if !cx.config.gossip.rings {
             return cx.refuse(from, Refusal::UnknownSerfType(digest::TYPE));
@@ -94,14 +93,14 @@ impl Swim {
         }
     }
 
-    /// A live member on the rings: only at its own address digests are believed and requests answered, so that a
-    /// forged sender makes nobody a target.
+    /// Looks up a live member on the rings. Replies go only to its known address, so a forged sender cannot redirect
+    /// them.
     fn on_the_rings(&self, name: &str) -> Option<Arc<Identity>> {
         self.members.known(name).filter(|member| member.is_on_rings()).map(|member| member.identity.clone())
     }
 
     fn on_have(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
-        // Before this node knows old events from new ones it takes none: then it will be reminded again.
+        // Before its first push/pull this node cannot recognise old events. Later digests repeat the IDs.
         if self.awaits_first_state() || *name == *self.me || bug!(cx, NeverAsks) {
             return;
         }
@@ -122,7 +121,7 @@ impl Swim {
         }
     }
 
-    /// Asks once more for what has not come.
+    /// Repeats the unanswered requests.
     pub(super) fn retry_requests(&mut self, cx: &mut Context, state: &mut State) {
         for (name, missing) in state.wants.due(cx.now) {
             if let Some(member) = self.on_the_rings(&name) {
@@ -131,10 +130,10 @@ impl Swim {
         }
     }
 
-    /// A member lacks updates.
+    /// Sends a member the updates that it requests.
     fn on_want(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
         let (Some(member), Some(state)) = (self.on_the_rings(name), &self.rings.state) else { return };
-        // Of one that was replaced there is nothing to say: other digests name the newer one.
+        // A replaced update has no content; other digests advertise the newer one.
         let update = |id| {
             let entry = state.store.get(id);
             let age = entry.map_or_else(Age::default, |entry| entry.age(cx.now));

@@ -1,4 +1,4 @@
-//! Updates that others have named and this node has not heard: whom to ask, and when again.
+//! Advertised updates that this node lacks: where to request them, and when to retry.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,23 +10,23 @@ use super::recent::{Id, is_death};
 use crate::swim::table::members::Name;
 use crate::time::Time;
 
-/// Updates asked for at most; of more the next digest reminds.
+/// Limit of missing updates; the next digest repeats any others.
 pub(crate) const WANTED_MAX: usize = 4096;
-/// How often an update is asked for.
+/// Limit of requests per update.
 const TRIES: u32 = 8;
-/// After how long it is asked for again, at first; from the third try on twice as long each time.
+/// First retry interval; it doubles from the third try on.
 const AGAIN: Duration = Duration::from_millis(15);
-/// How long a death is waited for that others know already.
+/// Delay before an advertised death is requested.
 const DEATH_AFTER: Duration = Duration::from_millis(300);
 
-/// Members remembered that have named an update: whoever did last may be gone, or not know this node.
+/// Sources remembered per update: the latest may have failed, or not know this node.
 const NAMERS_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
 struct MissingUpdate {
-    /// Who has named it, the latest last.
+    /// The members that advertised it, the latest last.
     sources: SmallVec<[Name; NAMERS_MAX]>,
-    /// Who was asked last.
+    /// The target of the last request.
     asked: Option<Name>,
     tries: u32,
     next: Time,
@@ -41,7 +41,7 @@ impl MissingUpdate {
         self.sources.push(name.clone());
     }
 
-    /// Whom to ask now: the latest who has named it, but nobody twice in a row if there is a choice.
+    /// The latest source, but not the same one twice in a row if there is a choice.
     fn next_asked(&mut self) -> Option<Name> {
         let other = self.sources.iter().rev().find(|name| self.asked.as_ref() != Some(name));
         self.asked = other.or(self.sources.last()).cloned();
@@ -49,13 +49,12 @@ impl MissingUpdate {
     }
 }
 
-/// Updates that are missing.
 #[derive(Clone, Debug)]
 pub(super) struct MissingUpdates {
     missing: BTreeMap<Id, MissingUpdate>,
-    /// When to ask again, at the earliest.
+    /// The earliest retry.
     pub(super) next: Time,
-    /// Who has given something since this node asked last.
+    /// A source that has answered since the last retry.
     gives: Option<Name>,
 }
 
@@ -72,12 +71,12 @@ impl MissingUpdates {
         self.missing.len()
     }
 
-    /// A member has an update that this node lacks. Whether to ask at once.
+    /// Records that a member has a missing update. Returns whether to request it at once.
     pub(super) fn add(&mut self, now: Time, id: Id, from: &Name) -> bool {
         if let Some(want) = self.missing.get_mut(&id) {
             want.add_namer(from);
             if want.tries > 0 {
-                // Whoever was asked before may have nothing to say, however often that was.
+                // The new source gets a try, however often earlier ones failed.
                 want.tries = want.tries.min(TRIES - 1);
                 want.next = want.next.min(now + AGAIN);
                 self.next = self.next.min(want.next);
@@ -95,16 +94,16 @@ impl MissingUpdates {
         tries > 0
     }
 
-    /// An update is here, or nobody has it any more.
+    /// Stops requesting an update that has arrived or is no longer available.
     pub(super) fn settle(&mut self, id: Id) {
         if let Some(MissingUpdate { asked: Some(name), .. }) = self.missing.remove(&id) {
             self.gives = Some(name);
         }
     }
 
-    /// What to ask whom again. What was asked for often enough is given up: other digests will name it.
+    /// The due retries by source. Drops updates at the limit of tries; other digests will advertise them.
     pub(super) fn due(&mut self, now: Time) -> BTreeMap<Name, Vec<Id>> {
-        // An answer has room for a part of what was asked for. Who gives one has the rest.
+        // A reply may hold only some of the requested updates; its sender has the rest.
         if let Some(gives) = self.gives.take() {
             for want in self.missing.values_mut().filter(|want| want.sources.contains(&gives)) {
                 want.tries = want.tries.min(1);
@@ -128,7 +127,7 @@ impl MissingUpdates {
 mod tests {
     use super::*;
 
-    /// Who is asked when it is time.
+    /// The targets of the next retry.
     fn asked(wants: &mut MissingUpdates) -> Vec<Name> {
         let now = wants.next;
         wants.due(now).into_keys().collect()
@@ -157,7 +156,7 @@ mod tests {
         }
         wants.add(Time::ZERO, 2, &other);
         assert_eq!(asked(&mut wants), [other]);
-        // Nobody names it any more.
+        // No member advertises it any more.
         assert!(asked(&mut wants).is_empty() && wants.is_empty() && wants.next == Time::MAX);
     }
 }

@@ -1,8 +1,7 @@
-//! Gossip on rings: everybody gets three copies of an update, and short digests find what was lost
-//! (`core/docs/gossip.md#rings`).
+//! Ring gossip: each member gets three copies of an update, and digests repair losses (`core/docs/gossip.md#rings`).
 //!
-//! Targets are not drawn but follow from the members' names. Random ones leave out `e^-c` of the members with `c`
-//! copies, whenever one stops.
+//! Targets follow from the members' names. Random targets would miss `e^-c` of the members with `c` copies, for any
+//! `c`.
 
 mod age;
 mod digests;
@@ -33,15 +32,15 @@ pub(crate) use self::schedule::Priority;
 pub(crate) use crate::swim::table::ring_order::RingOrder;
 pub(crate) use crate::swim::table::successors::Successors;
 
-/// Something to be told on the rings.
+/// An update to send on the rings.
 #[derive(Clone, Debug)]
 pub(crate) struct GossipUpdate {
     pub(crate) id: Id,
     pub(crate) class: Class,
-    /// What it is about, if a newer update takes its place.
+    /// Its subject, if newer updates replace it.
     pub(crate) topic: Option<u64>,
     pub(crate) bytes: Bytes,
-    /// This node is the first to say it: a few more are told.
+    /// This node is the originator, and uses a larger fan-out.
     pub(crate) is_origin: bool,
     pub(crate) priority: Priority,
     /// Since when it is known, if that is not now.
@@ -50,7 +49,7 @@ pub(crate) struct GossipUpdate {
     pub(crate) depth_max: usize,
 }
 
-/// What a node has to do with the rings; nothing while it has heard nothing new for some seconds.
+/// The state of ring gossip; freed after some seconds without updates.
 #[derive(Clone, Debug)]
 pub(crate) struct Rings {
     state: Option<Box<State>>,
@@ -60,15 +59,15 @@ pub(crate) struct Rings {
 #[derive(Clone, Debug)]
 struct State {
     store: RecentUpdates,
-    /// What the next rounds tell, by class.
+    /// The updates for the next rounds, by class.
     waiting: [VecDeque<Id>; Class::ALL.len()],
-    /// Who waits until an update is told, and has had time to reach everybody.
+    /// Waiters, with the time by which their update should have reached all members.
     waiters: VecDeque<(Time, Waiter)>,
     wants: MissingUpdates,
     pace: RingSchedule,
-    /// How old the next messages of the packet being read are.
+    /// Ages of the remaining messages in the current packet.
     ages: VecDeque<Age>,
-    /// How old the one being read is.
+    /// Age of the current message.
     age: Age,
 }
 
@@ -85,7 +84,7 @@ impl State {
         }
     }
 
-    /// Whether nothing is left to be told, named or asked for.
+    /// Whether nothing is left to send, advertise or request.
     fn is_over(&mut self, now: Time) -> bool {
         self.store.expire(now);
         self.store.is_empty() && !self.is_waiting() && self.wants.is_empty() && self.waiters.is_empty()
@@ -95,7 +94,7 @@ impl State {
         self.waiting.iter().any(|queue| !queue.is_empty())
     }
 
-    /// Has the node come back when the next thing is to be done.
+    /// Sets the timer to the earliest deadline.
     fn plan(&self, cx: &mut Context) {
         let waited = self.waiters.front().map_or(Time::MAX, |(until, _)| *until);
         cx.timers.set_tick(Tick::Rings, self.pace.next().min(self.wants.next).min(waited));
@@ -111,17 +110,16 @@ impl Rings {
         self.state.get_or_insert_with(|| Box::new(State::new(cx, self.hash_seed)))
     }
 
-    /// Gives back memory that busier times needed.
     pub(crate) fn release_memory(&mut self, now: Time) {
         self.state.take_if(|state| state.is_over(now));
     }
 
-    /// Whether anything was learned lately.
+    /// Whether there are recent updates.
     pub(crate) fn has_news(&self) -> bool {
         self.state.as_ref().is_some_and(|state| !state.store.is_empty())
     }
 
-    /// Whether what somebody waits for may still be under way.
+    /// Whether the waiter's update may still be spreading.
     pub(crate) fn awaits(&self, waiter: Waiter) -> bool {
         self.state.as_ref().is_some_and(|state| state.waiters.iter().any(|(_, awaited)| *awaited == waiter))
     }
@@ -131,17 +129,17 @@ impl Rings {
         self.state.as_ref().map_or(0, |state| state.waiting[class as usize].len())
     }
 
-    /// How many updates are kept, and how many are missing.
+    /// Numbers of stored and of missing updates.
     pub(crate) fn holdings(&self) -> (usize, usize) {
         self.state.as_ref().map_or((0, 0), |state| (state.store.len(), state.wants.len()))
     }
 
-    /// Whether an update is known, or nothing that it could say counts any more.
+    /// Whether an update is known or superseded.
     pub(crate) fn knows(&self, id: Id) -> bool {
         self.state.as_ref().is_some_and(|state| state.store.has(id))
     }
 
-    /// A packet begins. It has not said yet how old its updates are.
+    /// Clears the ages of the previous packet.
     pub(crate) fn begin_packet(&mut self) {
         if let Some(state) = &mut self.state {
             state.ages.clear();
@@ -155,20 +153,20 @@ impl Rings {
         }
     }
 
-    /// How long ago somebody first said what is being read.
+    /// The age of the message being read.
     pub(crate) fn age(&self, cx: &Context) -> Duration {
         let state = self.state.as_ref().filter(|_| matches!(cx.cause, Cause::Packet(_)));
         state.map_or(Duration::ZERO, |state| state.age.time)
     }
 
-    /// Takes in something to be told. A newer update about the same takes the place of an older one.
+    /// Queues an update, replacing an older one of the same topic.
     pub(crate) fn add(&mut self, cx: &mut Context, news: &GossipUpdate, waiter: Option<Waiter>) {
         let state = self.state(cx);
         if state.is_over(cx.now) {
-            // As if its memory had been given back meanwhile.
+            // As if the state had been freed meanwhile.
             state.pace = RingSchedule::new(&cx.config.gossip);
         }
-        // Whoever accuses this node is told that it lives.
+        // A refutation must also go to the accuser.
         let from =
             if let (Cause::Packet(from), false) = (&cx.cause, news.is_origin) { Some(*from) } else { None };
         let mut age = if from.is_some() { state.age } else { Age::default() };
@@ -184,7 +182,7 @@ impl Rings {
             let queue = &mut state.waiting[news.class as usize];
             queue.push_back(news.id);
             if queue.len() > news.depth_max {
-                // Digests name it all the same.
+                // Digests still advertise it.
                 queue.pop_front();
                 cx.metrics.broadcasts_dropped += 1;
             }
@@ -194,7 +192,7 @@ impl Rings {
         state.plan(cx);
     }
 
-    /// An update is known, though there is nothing to tell of it.
+    /// Records an update as known, without sending it.
     pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {
         let state = self.state(cx);
         state.wants.settle(id);

@@ -1,4 +1,4 @@
-//! What was learned lately, by ID: for digests, and for those who ask.
+//! Recent updates by ID, for digests and requests.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -17,18 +17,18 @@ use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::{Incarnation, State};
 use crate::time::Time;
 
-/// How long an update is kept after it was learned.
+/// How long an update is stored.
 const KEPT: Duration = Duration::from_secs(9);
-/// Updates kept at most; the oldest go first.
+/// Limit of stored updates; the oldest are evicted.
 pub(crate) const STORED_MAX: usize = 8192;
 /// Bytes of them at most.
 const BYTES_MAX: usize = 4 << 20;
-/// Digests that name an update, beside those on pings and acks.
+/// Digests that advertise an update, besides piggybacked ones.
 const NAMED: u8 = 4;
-/// The age of the updates that digests on pings and acks name: younger ones are under way.
+/// Ages of the updates in piggybacked digests: younger ones are still spreading.
 const RIDING: core::ops::Range<Duration> = Duration::from_millis(60)..Duration::from_secs(3);
 
-/// Stands for an update, the same at all members. Its last bits say what it may be about.
+/// Identifies an update at all members. Its lowest bits give the kind.
 pub(crate) type Id = u64;
 
 const KIND: Id = 0b111;
@@ -36,15 +36,15 @@ const ALIVE: Id = 0;
 const SUSPECT: Id = 1;
 const MESSAGE: Id = 2;
 const DEAD: Id = 3;
-/// The bits that stand for who suspects; none: whoever does.
+/// The bits for the accuser; zero matches any accuser.
 const ACCUSER: Id = 0xff << 3;
 
-/// The ID of a message that all members pass on as it is.
+/// The ID of a message that members forward unchanged.
 pub(crate) fn id_of_message(message: &[u8]) -> Id {
     hash::bytes(3, message) & !KIND | MESSAGE
 }
 
-/// The ID of an update about a member, whoever says it.
+/// The ID of an update about a member, independent of its originator.
 pub(crate) fn id_of_member(name: &str, state: State, incarnation: Incarnation) -> Id {
     let id = hash::mix(hash::bytes(4, name.as_bytes()), incarnation.into()) & !(KIND | ACCUSER);
     id | match state {
@@ -60,35 +60,34 @@ pub(crate) fn id_of_suspicion(name: &str, incarnation: Incarnation, from: &str) 
     id_of_member(name, State::Suspect, incarnation) | accuser << ACCUSER.trailing_zeros()
 }
 
-/// Whether an update says that a member is dead: nearly all find that out by themselves.
+/// Whether an update reports a death, which nearly all members detect themselves.
 pub(super) const fn is_death(id: Id) -> bool {
     id & KIND == DEAD
 }
 
-/// An update as it is kept.
+/// A stored update.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) class: Class,
-    /// Empty: it is known, but not kept, or a newer one took its place.
+    /// Empty if the update was only marked as seen, or was replaced.
     pub(super) bytes: Bytes,
-    /// What it is about, if a newer update takes its place.
+    /// Its subject, if newer updates replace it.
     topic: Option<u64>,
     learned: Time,
     pub(super) origin: Origin,
     /// It waits for the next round.
     waits: bool,
-    /// Digests that have named it.
+    /// Number of digests that advertised it.
     advertised: u8,
 }
 
 impl Entry {
-    /// Whether digests name it. What came with another member's whole state is no news to most, and those that are
-    /// told of it name it; a death is told to nobody.
+    /// Whether digests advertise it. Updates from a push/pull are old to most members, and left to those that get them
+    /// by gossip. Deaths spread only by digest.
     fn is_named(&self, id: Id) -> bool {
         !self.bytes.is_empty() && (self.origin.from.is_some() || self.origin.first || is_death(id))
     }
 
-    /// How old it is now.
     pub(super) fn age(&self, now: Time) -> Age {
         self.origin.age.after(now.since(self.learned))
     }
@@ -97,9 +96,9 @@ impl Entry {
 /// Where an update comes from.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
-    /// Whose packet brought it; `None`: this node says it, or it came otherwise.
+    /// The sender of its packet; `None` if it did not come in a packet.
     pub(super) from: Option<SocketAddr>,
-    /// This node is the first to say it.
+    /// This node is the originator.
     pub(super) first: bool,
     /// Its age when it was learned.
     pub(super) age: Age,
@@ -116,7 +115,7 @@ pub(super) struct RecentUpdates {
     /// The latest updates about a member or a key of the registry.
     topics: Hashed<SmallVec<[Id; 2]>>,
     bytes: usize,
-    /// So many of the oldest were named by digests often enough.
+    /// Number of oldest updates that were advertised often enough.
     settled: usize,
     /// Where the next digest on a ping or an ack begins.
     turn: usize,
@@ -143,12 +142,12 @@ impl RecentUpdates {
         self.order.len()
     }
 
-    /// Whether an update is known, or nothing that it could say counts any more.
+    /// Whether an update is known or superseded.
     pub(super) fn has(&self, id: Id) -> bool {
         self.entries.contains_key(&id) || id & KIND == SUSPECT && self.entries.contains_key(&(id & !ACCUSER))
     }
 
-    /// Keeps an update; of a topic only the latest. Returns whether it has to be put into the next round.
+    /// Stores an update, replacing older ones of its topic. Returns whether to queue it for the next round.
     pub(super) fn add(&mut self, now: Time, news: &GossipUpdate, origin: Origin) -> bool {
         let GossipUpdate { id, class, topic, .. } = *news;
         self.expire(now);
@@ -168,7 +167,7 @@ impl RecentUpdates {
         let waited = match self.entries.get_mut(&id) {
             // It was forgotten in between, by this node alone.
             Some(known) if !origin.first && len > 0 && known.bytes == entry.bytes => return false,
-            // Another member says the same.
+            // The same update from another originator.
             Some(known) => {
                 self.bytes -= known.bytes.len();
                 let (waited, named) = (known.waits, known.advertised);
@@ -188,7 +187,7 @@ impl RecentUpdates {
         !waited
     }
 
-    /// Remembers that an update is known, though it is not kept.
+    /// Records an update's ID without its content.
     pub(super) fn see(&mut self, now: Time, id: Id) {
         self.expire(now);
         if !self.entries.contains_key(&id) {
@@ -204,14 +203,14 @@ impl RecentUpdates {
         }
     }
 
-    /// An update was told in a round.
+    /// Records that a round has sent the update.
     pub(super) fn mark_sent(&mut self, id: Id) {
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.waits = false;
         }
     }
 
-    /// Lets go of what a newer update has replaced, but not of its ID.
+    /// Frees the content of a replaced update, but retains its ID.
     fn empty(&mut self, id: Id) {
         if let Some(entry) = self.entries.get_mut(&id) {
             self.bytes -= entry.bytes.len();
@@ -234,7 +233,6 @@ impl RecentUpdates {
         }
     }
 
-    /// Forgets what is too old.
     pub(super) fn expire(&mut self, now: Time) {
         while self.order.front().is_some_and(|(learned, _)| *learned + KEPT <= now) {
             self.drop_oldest();
@@ -244,16 +242,15 @@ impl RecentUpdates {
         }
     }
 
-    /// An update, if it is kept.
+    /// An update whose content is stored.
     pub(super) fn get(&self, id: Id) -> Option<&Entry> {
         self.entries.get(&id).filter(|entry| !entry.bytes.is_empty())
     }
 
-    /// The next digest: updates older than `young` that were not named often enough, `max` at most. Each of them
-    /// counts as named.
+    /// The next digest: up to `max` updates older than `young` that still need advertising. Counts each as advertised.
     pub(super) fn digest(&mut self, now: Time, young: Duration, max: usize) -> Vec<(Id, Class)> {
         let end = self.order.partition_point(|(learned, _)| now.since(*learned) >= young);
-        // They are named in the order in which they were learned: those named often enough stand first.
+        // Updates are advertised in order of arrival, so the finished ones come first.
         let is_settled =
             |(_, id): &(Time, Id)| self.entries.get(id).is_none_or(|entry| entry.advertised >= NAMED);
         self.settled += self.order.range(self.settled.min(end)..end).take_while(|it| is_settled(it)).count();
@@ -272,18 +269,18 @@ impl RecentUpdates {
         named
     }
 
-    /// Whether there is anything that digests have to name.
+    /// Whether any update still needs advertising.
     pub(super) fn has_unadvertised(&self) -> bool {
         let last = self.order.back().and_then(|(_, id)| self.entries.get(id));
         last.is_some_and(|entry| entry.advertised < NAMED)
     }
 
-    /// What rides on a ping or an ack: updates that everybody should have, `max` at most, in turn.
+    /// The next piggybacked digest: up to `max` updates that all members should have, round robin.
     pub(super) fn piggybacked(&mut self, now: Time, max: usize, classes: &[Class]) -> Vec<Id> {
         let older = |age| self.order.partition_point(|(learned, _)| now.since(*learned) >= age);
         let (start, end) = (older(RIDING.end), older(RIDING.start));
         let len = end - start;
-        // Many may have been replaced: a packet is not worth a look at all of them.
+        // Many may have been replaced; one packet is not worth a full scan.
         let looked = len.min(2 * max);
         let turn = if len > looked { self.turn % len } else { 0 };
         self.turn = turn + looked;
@@ -340,7 +337,7 @@ mod tests {
         }
         assert_eq!(named(&mut store, at(40)), [10]);
         assert!(named(&mut store, at(50)).is_empty() && !store.has_unadvertised());
-        // From another member's whole state.
+        // From a push/pull.
         let origin = Origin { from: None, first: false, age: Age::default() };
         assert!(store.add(at(50), &news(18, None, 5), origin) && named(&mut store, at(100)).is_empty());
         store.expire(at(9_010));
@@ -359,7 +356,7 @@ mod tests {
         add(&mut store, at(1), &news(alive, Some(1), 5));
         assert!(suspicions.iter().all(|id| store.has(*id) && store.get(*id).is_none()));
         assert!(store.get(alive).is_some());
-        // A suspicion by whomever need not be asked for once it is settled.
+        // Once a suspicion is settled, no accuser's message is requested.
         store.see(at(2), id_of_member("n2", State::Suspect, 1));
         assert!(store.has(id_of_suspicion("n2", 1, "c")) && !store.has(id_of_suspicion("n2", 2, "c")));
     }

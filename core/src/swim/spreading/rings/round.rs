@@ -1,4 +1,4 @@
-//! A round: what is new goes once to the next member on each ring.
+//! A round of ring gossip: each update is sent once to the successor on each ring.
 
 use alloc::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::wire::limits::{COMPOUND_PART_OVERHEAD, COMPOUND_PARTS_MAX, CRC_OVERHE
 
 /// Packets of a round to one member at most; the rest waits for the next one.
 pub(super) const PACKETS_MAX: usize = 4;
-/// Members that are told beside the next ones on the rings by who is the first to say something.
+/// Random targets that the originator adds to its successors.
 const ORIGIN_FANOUT: usize = 4;
 
 /// Updates in a packet at most: one part is for their ages.
@@ -58,15 +58,15 @@ impl Swim {
         self.rings.state = Some(state);
     }
 
-    /// Tells the next members what is new.
+    /// Sends the queued updates to the successors.
     fn send_round(&mut self, cx: &mut Context, state: &mut State) {
         let successors = self.members.successors();
         if successors.is_empty() {
             if self.others_alive() {
-                // Those who are there are told in the other way.
+                // All live members get random gossip instead.
                 state.waiting.iter_mut().for_each(|queue| queue.clear());
             }
-            // Otherwise a newcomer, which is news itself, will hear all of it.
+            // Otherwise the updates wait for a new member, whose arrival triggers a round.
             return state.pace.on_round(cx.now, false);
         }
         let news = self.take_round(cx, state);
@@ -102,8 +102,8 @@ impl Swim {
         state.pace.on_round(cx.now, state.is_waiting());
     }
 
-    /// The next members for updates of these classes. Where only some members keep a registry, its changes have
-    /// rings of their own.
+    /// The successors for updates of these classes. If only some members have a registry, its changes use separate
+    /// rings.
     pub(super) fn rings_of(
         &mut self,
         mut classes: impl Iterator<Item = Class>,
@@ -127,7 +127,7 @@ impl Swim {
         let room = self.room_for_news(cx);
         let (mut packets, mut free, mut parts) = (0, 0, 0);
         let [members, intents, others @ ..] = &mut state.waiting;
-        // Who is about to leave has said so before it leaves.
+        // A leave intent must precede the dead message.
         for queue in [intents, members].into_iter().chain(others) {
             while let Some(id) = queue.front() {
                 if let Some(entry) = state.store.get(*id) {
@@ -160,7 +160,7 @@ impl Swim {
         if bug!(cx, DoublesLimits) { 2 * room } else { room }
     }
 
-    /// Sends a member what it does not know yet of these classes, in as many packets as that takes.
+    /// Sends a member the updates of these classes that did not come from it, in as many packets as needed.
     fn send_updates_to<'n>(
         &mut self,
         cx: &mut Context,
@@ -188,7 +188,7 @@ impl Swim {
     }
 }
 
-/// Deals messages out to packets that have `room` bytes each.
+/// Splits messages into packets of `room` bytes.
 pub(super) fn packed<T>(
     mut messages: &[T],
     room: usize,

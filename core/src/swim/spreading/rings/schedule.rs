@@ -1,39 +1,39 @@
-//! When rounds and digests leave.
+//! The schedule of rounds and digests.
 
 use core::time::Duration;
 
 use crate::config;
 use crate::time::Time;
 
-/// How long an update may wait for others to share its packets while news keeps coming.
+/// How long an update may be batched with others under load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
     /// What people and programs wait for: events, queries, services, leaves.
     Immediate,
     /// Suspicions and refutations: seconds are left for them.
     Deferred,
-    /// Nobody is told: all find out by themselves, at the same time. Digests name it to who did not.
+    /// Not gossiped: all members detect it at the same time. Digests reach any that did not.
     DigestOnly,
 }
 
-/// When the next round and the next digest leave.
+/// When the next round and the next digest are due.
 ///
-/// A single update leaves at once. While news keeps coming, the gap between rounds grows, so that packets are fuller:
-/// processor time follows packets. Digests come less often then, too.
+/// A single update is sent at once. Under load the gap between rounds grows to fill packets, since CPU time is per
+/// packet. Digests become rarer too.
 #[derive(Clone, Debug)]
 pub(super) struct RingSchedule {
-    /// When the next round leaves; [`Time::MAX`]: there is nothing to tell.
+    /// The next round; [`Time::MAX`]: there is nothing to send.
     pub(super) round: Time,
     last_round: Time,
-    /// When the next digest leaves; [`Time::MAX`]: there is nothing to name.
+    /// The next digest; [`Time::MAX`]: there is nothing to advertise.
     pub(super) digest: Time,
     /// The time between rounds.
     gap: Duration,
     shortest: Duration,
     interval: Duration,
-    /// Something prompt was learned within the interval before this.
+    /// One interval after the last immediate update.
     prompt_until: Time,
-    /// Digests so far: whose turn it is.
+    /// Number of digests so far, which selects the next target.
     turn: usize,
 }
 
@@ -55,12 +55,12 @@ impl RingSchedule {
         self.round.min(self.digest)
     }
 
-    /// The time between rounds now: the shortest, unless news keeps coming.
+    /// The current time between rounds: the shortest, except under load.
     fn gap(&self, now: Time) -> Duration {
         if now.since(self.last_round) <= 2 * self.gap { self.gap } else { self.shortest }
     }
 
-    /// Something new is there. It leaves at once, unless a round has left just before.
+    /// Schedules a round for a new update: at once, unless one was just sent.
     pub(super) fn on_news(&mut self, now: Time, haste: Priority) {
         let gap = match haste {
             Priority::Immediate => Some(self.shortest),
@@ -79,7 +79,7 @@ impl RingSchedule {
         }
     }
 
-    /// A round leaves; `more`: its packets did not hold everything.
+    /// A round was sent; `more`: updates are left over.
     pub(super) fn on_round(&mut self, now: Time, more: bool) {
         let busy = now.since(self.last_round) <= 2 * self.gap;
         let longer = if busy { 2 * self.gap } else { self.shortest };
@@ -88,14 +88,14 @@ impl RingSchedule {
         self.round = if more { now + self.gap } else { Time::MAX };
     }
 
-    /// A digest leaves; `more`: there will be something to name. Returns whose turn it is.
+    /// A digest was sent; `more`: another is needed. Returns its number.
     pub(super) fn on_digest(&mut self, now: Time, more: bool) -> usize {
         self.digest = if more { now + self.digests(now) } else { Time::MAX };
         self.turn = self.turn.wrapping_add(1);
         self.turn
     }
 
-    /// The time between digests: 30 ms in the LAN profile, 200 when nothing prompt is to be named.
+    /// The time between digests: 30 ms in the LAN profile, 200 ms without immediate updates.
     fn digests(&self, now: Time) -> Duration {
         if now < self.prompt_until { self.interval * 3 / 20 } else { self.interval }
     }
