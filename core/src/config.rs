@@ -350,7 +350,7 @@ pub struct Events {
     /// Names of events that are never coalesced, default none.
     pub told_singly: Vec<String>,
     /// Deliver events in Lamport order and at most once, also across restarts; events missed during an absence
-    /// are recovered (`core/docs/serf.md#once-and-in-order`). For this an event is held back: for one
+    /// are recovered (`core/docs/serf.md#ordered-delivery-at-most-once`). For this an event is held back: for one
     /// and a half [gossip intervals](Gossip::interval), and for this time at most while an earlier one is missing. Zero (default):
     /// deliver each on arrival. In the agent 1 s.
     pub order_within: Duration,

@@ -365,8 +365,8 @@ impl Node {
             serf.on_membership_change(cx, swim);
         }
         match notice {
-            Notice::Alive { name, gone_since } => {
-                serf.on_alive(cx, swim, &name, gone_since);
+            Notice::Alive { name, departed_since } => {
+                serf.on_alive(cx, swim, &name, departed_since);
                 if let Some(registry) = registry {
                     registry.on_member_alive(cx, swim, &name);
                 }

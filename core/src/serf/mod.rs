@@ -115,7 +115,7 @@ pub(crate) struct Serf {
     pub(crate) clocks: Clocks,
     pub(crate) leaving: Leaving,
     /// State about names outside the member table.
-    absent: Option<Box<NonMembers>>,
+    non_members: Option<Box<NonMembers>>,
     events: EventBuffer,
     queries: QueryBuffer,
     /// When this node joined other members; zero if it was there from the start.
@@ -129,7 +129,7 @@ pub(crate) struct Serf {
     next_persist: u64,
     member_events: Option<Box<MemberCoalescer>>,
     /// `None`: user events are delivered on arrival.
-    telling: Option<Box<EventDelivery>>,
+    delivery: Option<Box<EventDelivery>>,
     pub(crate) coordinates: Option<Box<vivaldi::Client>>,
     snapshot: Option<Box<Snapshot>>,
     /// Pending actions, by the broadcast that they wait for.
@@ -147,7 +147,7 @@ enum Wait {
     /// Advance the leave.
     Leave,
     /// Query the receipts of an event.
-    Heard(Box<queries::event_receipts::ReceiptTally>),
+    Receipts(Box<queries::event_receipts::ReceiptTally>),
 }
 
 impl Serf {
@@ -158,7 +158,7 @@ impl Serf {
         let mut serf = Serf {
             clocks: Clocks::default(),
             leaving: Leaving::default(),
-            absent: None,
+            non_members: None,
             events: EventBuffer::new(config.events.buffer, config.events.buffer_bytes_max),
             queries: QueryBuffer::new(config.queries.buffer, config.queries.per_time_max),
             joined: Time::ZERO,
@@ -170,7 +170,7 @@ impl Serf {
                 .members
                 .coalesce
                 .map(|rule| Box::new(MemberCoalescer::new(rule, members_max))),
-            telling: EventDelivery::new(&config),
+            delivery: EventDelivery::new(&config),
             coordinates: config.coordinates.then(|| Box::new(vivaldi::Client::new(peers_max, hash_seed))),
             snapshot: config.snapshot.then(|| Box::new(snapshot())),
             waits: BTreeMap::new(),
@@ -250,7 +250,7 @@ impl Serf {
                 reply(cx, token, if in_time { Ok(Reply::Done) } else { Err(late) })
             }
             Some(Wait::Leave) => self.leave_on(cx, swim),
-            Some(Wait::Heard(tally)) => self.request_receipts(cx, swim, waiter, tally),
+            Some(Wait::Receipts(tally)) => self.request_receipts(cx, swim, waiter, tally),
             None => {}
         }
     }

@@ -11,15 +11,15 @@ use crate::time::Time;
 
 impl Serf {
     pub(crate) fn oldest_intent(&self) -> Option<Time> {
-        self.absent.as_ref()?.intents.oldest()
+        self.non_members.as_ref()?.intents.oldest()
     }
 
     pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 14] {
         let (events, queries) = (config.events.buffer.max(1), config.queries.buffer.max(1));
-        let telling = self.telling.as_ref().map_or(0, |telling| telling.bytes());
-        let absent = self.absent.as_deref();
+        let delivery = self.delivery.as_ref().map_or(0, |delivery| delivery.bytes());
+        let non_members = self.non_members.as_deref();
         let (intents, pruned, removals) =
-            absent.map_or((0, 0, 0), |it| (it.intents.len(), it.pruned.len(), it.removals.len()));
+            non_members.map_or((0, 0, 0), |it| (it.intents.len(), it.pruned.len(), it.removals.len()));
         let peers = self.coordinates.as_ref().map_or(0, |client| client.peers_len());
         let [large, bytes, transfers, answers] =
             self.large.as_ref().map_or_else(|| LargeMessages::default().holdings(), |large| large.holdings());
@@ -29,9 +29,9 @@ impl Serf {
             ResourceUsage::new("removals", removals, REMOVALS_MAX),
             ResourceUsage::new("event times", self.events.len(), events),
             ResourceUsage::new("bytes of events", self.events.bytes(), config.events.buffer_bytes_max),
-            ResourceUsage::new("bytes of events to tell", telling, EventDelivery::BYTES_MAX),
+            ResourceUsage::new("bytes of events to deliver", delivery, EventDelivery::BYTES_MAX),
             ResourceUsage::new("query times", self.queries.len(), queries),
-            ResourceUsage::new("queries asked", self.open.len(), config.queries.open_max),
+            ResourceUsage::new("queries sent", self.open.len(), config.queries.open_max),
             ResourceUsage::new("queries to answer", self.pending.len(), config.queries.pending_max),
             ResourceUsage::new("coordinates", peers, config.coordinate_peers_max),
             large,

@@ -1,4 +1,4 @@
-//! The peers that encrypt while this node does not yet (`core/docs/gossip.md#moving-to-encryption`).
+//! The peers that encrypt while this node does not yet (`core/docs/gossip.md#enabling-encryption-in-a-running-cluster`).
 //!
 //! This node encrypts only to them. So it reaches both members without a key and members that refuse plaintext, as Serf
 //! agents with a key do.

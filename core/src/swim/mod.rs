@@ -73,7 +73,7 @@ pub(crate) enum Notice {
     Alive {
         name: Name,
         /// When it had departed.
-        gone_since: Option<Time>,
+        departed_since: Option<Time>,
     },
     /// A member is dead or has left.
     Gone(Name),
@@ -171,7 +171,7 @@ impl Swim {
             incarnation: swim.incarnation,
             state: State::Alive,
         });
-        swim.notices.push(Notice::Alive { name: me, gone_since: None });
+        swim.notices.push(Notice::Alive { name: me, departed_since: None });
         let first = cx.now + cx.rng.part_of(config.probe.interval);
         cx.timers.set_tick(Tick::Probe, first);
         swim.plan_push_pull(cx);
@@ -300,9 +300,9 @@ impl Swim {
         }
         let count = cx.config.gossip.nodes;
         trim_recent(&mut self.recent_targets, self.members.trie().live(), count);
-        let (me, lately) = (self.me.clone(), &self.recent_targets);
+        let (me, recent) = (self.me.clone(), &self.recent_targets);
         let targets = self.members.gossip_targets(&mut cx.rng, count, |member| {
-            *member.name() != *me && !lately.contains(&member.hash)
+            *member.name() != *me && !recent.contains(&member.hash)
         });
         self.recent_targets.extend(targets.iter().map(|target| target.hash));
         targets
@@ -318,19 +318,19 @@ impl Swim {
             self.gossip.drop_changes(cx);
             return SmallVec::new();
         }
-        let told: SmallVec<[u64; 4]> =
+        let covered: SmallVec<[u64; 4]> =
             targets.iter().filter(|target| target.marked()).map(|target| target.hash).collect();
         let nodes = cx.config.gossip.nodes;
-        let lately = self.gossip.registry_told_lately();
-        debug_assert!(lately.is_some(), "there are changes to tell");
-        let Some(lately) = lately else { return SmallVec::new() };
-        trim_recent(lately, self.members.trie().marked(), nodes);
-        lately.extend(&told);
+        let recent = self.gossip.recent_registry_targets();
+        debug_assert!(recent.is_some(), "there are changes to gossip");
+        let Some(recent) = recent else { return SmallVec::new() };
+        trim_recent(recent, self.members.trie().marked(), nodes);
+        recent.extend(&covered);
         let me = self.me.clone();
-        let marked = self.members.random_marked(&mut cx.rng, nodes.saturating_sub(told.len()), |member| {
-            *member.name() != *me && !lately.contains(&member.hash)
+        let marked = self.members.random_marked(&mut cx.rng, nodes.saturating_sub(covered.len()), |member| {
+            *member.name() != *me && !recent.contains(&member.hash)
         });
-        lately.extend(marked.iter().map(|target| target.hash));
+        recent.extend(marked.iter().map(|target| target.hash));
         marked
     }
 
@@ -375,7 +375,7 @@ impl Swim {
         parts.push_with(encode);
         let len = parts.encoded_len();
         // Usually there are no updates.
-        if self.rings.has_news() || !self.gossip.is_empty() {
+        if self.rings.has_updates() || !self.gossip.is_empty() {
             self.piggyback(cx, len, name);
         }
         self.packets.finish(cx, to, false);
@@ -400,10 +400,10 @@ impl Swim {
 }
 
 /// Drops the oldest recent targets, so that enough candidates remain.
-fn trim_recent(lately: &mut Vec<u64>, members: usize, count: usize) {
+fn trim_recent(recent: &mut Vec<u64>, members: usize, count: usize) {
     let spared = members.saturating_sub(1 + count).min(RECENT_TARGETS_MAX);
-    let excess = lately.len().saturating_sub(spared);
-    lately.drain(..excess);
+    let excess = recent.len().saturating_sub(spared);
+    recent.drain(..excess);
 }
 
 /// Copies bytes that must outlive their packet.

@@ -50,7 +50,7 @@ pub(crate) struct Scratch {
     /// The packet being put together.
     pub(super) parts: Compound,
     /// The answer to the packet being read.
-    pub(super) corrections: PendingRefutations,
+    pub(super) refutations: PendingRefutations,
     inner: Vec<u8>,
     closer: Closer,
     /// Packets handed out and not yet written are slices of this. Once they are dropped it is
@@ -67,7 +67,7 @@ impl Scratch {
             plain: Vec::new(),
             opener: Opener::new(),
             parts: Compound::new(),
-            corrections: PendingRefutations::default(),
+            refutations: PendingRefutations::default(),
             inner: Vec::new(),
             closer: Closer::new(),
             out: BytesMut::new(),

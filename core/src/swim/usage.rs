@@ -3,13 +3,13 @@
 use crate::config::Config;
 use crate::holdings::ResourceUsage;
 use crate::swim::Swim;
-use crate::swim::claims::address_conflict::CONTESTS_MAX;
+use crate::swim::claims::address_conflict::CONFLICTS_MAX;
 use crate::swim::detection::confirmation::QUEUED_MAX;
 use crate::swim::detection::diagnostic_probe::WAITING_MAX;
 use crate::swim::detection::probe_state::FORWARDS_MAX;
 use crate::swim::joining::join_table::JOINS_MAX;
 use crate::swim::spreading::gossip::Class;
-use crate::swim::spreading::rings::{STORED_MAX, WANTED_MAX};
+use crate::swim::spreading::rings::{MISSING_MAX, STORED_MAX};
 
 impl Swim {
     pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 19] {
@@ -19,12 +19,12 @@ impl Swim {
             least => members.saturating_mul(2).max(least),
         };
         let (streams, accepted, buffered) = self.streams.holdings();
-        let (kept, missing) = self.rings.holdings();
+        let (stored, missing) = self.rings.holdings();
         // A read is buffered completely before the total is checked.
         let buffers = config.stream.buffered_max.saturating_add(config.stream.message_max);
         [
             ResourceUsage::new("members", self.members.len(), members),
-            ResourceUsage::new("members that are gone", self.members.all_gone().len(), members),
+            ResourceUsage::new("departed members", self.members.all_departed().len(), members),
             ResourceUsage::new("suspicions", self.suspicions.len(), members),
             ResourceUsage::new("suspects to confirm", self.probing.suspects.len(), QUEUED_MAX),
             ResourceUsage::new("member queue", self.waiting(Class::Member), members),
@@ -32,15 +32,19 @@ impl Swim {
             ResourceUsage::new("event queue", self.waiting(Class::Event), queue),
             ResourceUsage::new("query queue", self.waiting(Class::Query), queue),
             ResourceUsage::new("registry queue", self.waiting(Class::Registry), config.queues.depth_max),
-            ResourceUsage::new("updates learned lately", kept, STORED_MAX),
-            ResourceUsage::new("updates that are missing", missing, WANTED_MAX),
+            ResourceUsage::new("recent updates", stored, STORED_MAX),
+            ResourceUsage::new("updates that are missing", missing, MISSING_MAX),
             ResourceUsage::new("pings for others", self.probing.forwards(), FORWARDS_MAX),
-            ResourceUsage::new("questions that wait for a checkup", self.checkup_waits(), WAITING_MAX),
+            ResourceUsage::new(
+                "queries that wait for a diagnostic probe",
+                self.diagnostic_waiters(),
+                WAITING_MAX,
+            ),
             ResourceUsage::new("streams", streams, config.stream.open_max),
             ResourceUsage::new("accepted streams", accepted, config.push_pull.concurrent_max),
             ResourceUsage::new("bytes in streams", buffered, buffers),
             ResourceUsage::new("joins", self.joins.len(), JOINS_MAX),
-            ResourceUsage::new("contested names", self.contests.len(), CONTESTS_MAX),
+            ResourceUsage::new("contested names", self.contests.len(), CONFLICTS_MAX),
             ResourceUsage::new("members that encrypt already", self.packets.encrypting(), members),
         ]
     }

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_at_one_place_part_in_a_random_direction() {
+    fn nodes_at_one_position_part_in_a_random_direction() {
         let mut draws = [0.5, 0.5, 0.75, 0.5, 0.5, 0.5, 0.5, 0.5].into_iter();
         let mut a = Coordinate::new();
         a.apply_force(0.25, &Coordinate::new(), &mut || draws.next().unwrap_or(0.5));

@@ -218,9 +218,9 @@ mod tests {
             let before: Vec<_> = names.iter().filter(|name| peers.get(name).is_some()).collect();
             let newcomer = peers.get(name).is_none();
             peers.measure(name, &Coordinate::new(), 0.1);
-            let kept = before.iter().filter(|name| peers.get(name).is_some()).count();
+            let stored = before.iter().filter(|name| peers.get(name).is_some()).count();
             let lost = usize::from(newcomer && before.len() == 5);
-            peers.get(name).is_some() && kept + lost == before.len() && peers.len() <= 5
+            peers.get(name).is_some() && stored + lost == before.len() && peers.len() <= 5
         })
     }
 }

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn every_step_of_the_original_is_reproduced_to_the_bit() {
+    fn every_step_of_serf_is_reproduced_to_the_bit() {
         let mut client = Client::new(64, 7);
         let mut updates = 0;
         for line in STEPS.lines() {
@@ -212,11 +212,11 @@ mod tests {
         let predicted = a.coordinate().distance(&b.coordinate());
         assert!(predicted.abs_diff(rtt) < Duration::from_millis(2), "{predicted:?}");
         assert!(a.coordinate().error < 0.2);
-        assert_eq!(a.peer("b").map(|place| place.distance(&b.coordinate()) < rtt), Some(true));
+        assert_eq!(a.peer("b").map(|position| position.distance(&b.coordinate()) < rtt), Some(true));
     }
 
     #[test]
-    fn a_place_that_became_nonsense_starts_afresh() {
+    fn an_invalid_coordinate_is_reset() {
         let mut client = Client::new(8, 7);
         let far = Coordinate { vec: [1e300; DIMENSIONS], ..Coordinate::new() };
         assert_eq!(client.update(&"far".into(), &far, Duration::from_millis(1), || 0.7), Ok(()));

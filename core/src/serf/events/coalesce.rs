@@ -61,7 +61,7 @@ pub struct MemberCoalescer {
     window: Window,
     pending: BTreeMap<Arc<str>, (MemberEventKind, Member)>,
     /// The last delivered kind of each member that has not been reaped.
-    told: BTreeMap<Arc<str>, MemberEventKind>,
+    delivered: BTreeMap<Arc<str>, MemberEventKind>,
     members_max: usize,
 }
 
@@ -73,7 +73,7 @@ impl MemberCoalescer {
         MemberCoalescer {
             window: Window::new(rule),
             pending: BTreeMap::new(),
-            told: BTreeMap::new(),
+            delivered: BTreeMap::new(),
             members_max,
         }
     }
@@ -107,7 +107,7 @@ impl MemberCoalescer {
         self.window.open = None;
         let mut by_kind: BTreeMap<MemberEventKind, SmallVec<[Member; 1]>> = BTreeMap::new();
         for (name, (kind, member)) in core::mem::take(&mut self.pending) {
-            if self.is_news(name, kind) {
+            if self.is_change(name, kind) {
                 by_kind.entry(kind).or_default().push(member);
             }
         }
@@ -116,15 +116,15 @@ impl MemberCoalescer {
 
     /// Whether a kind differs from the last delivered one, or is an update. Records it as delivered; a reap removes the
     /// record.
-    fn is_news(&mut self, name: Arc<str>, kind: MemberEventKind) -> bool {
-        let last = self.told.get(&name);
+    fn is_change(&mut self, name: Arc<str>, kind: MemberEventKind) -> bool {
+        let last = self.delivered.get(&name);
         if last == Some(&kind) && kind != MemberEventKind::Update {
             return false;
         }
         if kind == MemberEventKind::Reap {
-            self.told.remove(&name);
-        } else if last.is_some() || self.told.len() < self.members_max {
-            self.told.insert(name, kind);
+            self.delivered.remove(&name);
+        } else if last.is_some() || self.delivered.len() < self.members_max {
+            self.delivered.insert(name, kind);
         }
         true
     }
@@ -249,7 +249,7 @@ mod tests {
         MemberEvent { kind, members: smallvec![member(name)] }
     }
 
-    fn told(events: Vec<MemberEvent>) -> Vec<(MemberEventKind, Vec<String>)> {
+    fn delivered(events: Vec<MemberEvent>) -> Vec<(MemberEventKind, Vec<String>)> {
         let names = |e: &MemberEvent| e.members.iter().map(|m| m.name().to_string()).collect();
         events.iter().map(|event| (event.kind, names(event))).collect()
     }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_change_of_a_member_is_told_and_members_share_an_event() {
+    fn only_the_newest_change_of_a_member_is_delivered_and_members_share_an_event() {
         use MemberEventKind::{Failed, Join, Leave};
         let mut coalescer = MemberCoalescer::new(RULE, 100);
         for (kind, name) in [(Join, "c"), (Join, "a"), (Join, "b"), (Failed, "b"), (Join, "d"), (Leave, "d")]
@@ -286,7 +286,7 @@ mod tests {
             coalescer.handle(at(0), member_event(kind, name));
         }
         assert_eq!(
-            told(coalescer.handle_timeout(at(1000))),
+            delivered(coalescer.handle_timeout(at(1000))),
             [
                 (Join, Vec::from(["a".to_string(), "c".to_string()])),
                 (Leave, Vec::from(["d".to_string()])),
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_told_last_is_not_told_again_except_updates_and_after_a_reap() {
+    fn a_kind_delivered_last_is_not_delivered_again_except_updates_and_after_a_reap() {
         use MemberEventKind::{Failed, Join, Reap, Update};
         let mut coalescer = MemberCoalescer::new(RULE, 100);
         let mut window = 0;
@@ -327,11 +327,11 @@ mod tests {
         assert_eq!(coalescer.flush().len(), 1);
         coalescer.handle(at(0), member_event(MemberEventKind::Reap, "a"));
         assert_eq!(coalescer.flush().len(), 1);
-        assert!(coalescer.told.is_empty() && coalescer.pending.is_empty());
+        assert!(coalescer.delivered.is_empty() && coalescer.pending.is_empty());
     }
 
     #[test]
-    fn too_many_members_with_news_are_told_early() {
+    fn too_many_members_with_changes_are_delivered_early() {
         let mut coalescer = MemberCoalescer::new(RULE, 2);
         coalescer.handle(at(5), member_event(MemberEventKind::Join, "a"));
         assert_eq!(coalescer.poll_timeout(), Some(at(1005)));
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn of_each_name_the_events_of_the_newest_time_are_told() {
+    fn of_each_name_the_events_of_the_newest_time_are_delivered() {
         let mut coalescer = UserCoalescer::new(RULE);
         let events =
             [(3, "b", "1"), (1, "a", "2"), (4, "a", "3"), (4, "a", "4"), (2, "a", "5"), (3, "a2", "6")];
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_that_may_not_be_folded_passes_at_once() {
+    fn an_event_that_may_not_be_coalesced_passes_at_once() {
         let mut coalescer = UserCoalescer::new(RULE);
         let event = UserEvent { coalesce: false, ..user(1, "a", "") };
         assert_eq!(coalescer.handle(at(0), event.clone()), Some(event));
@@ -393,12 +393,12 @@ mod tests {
     }
 
     #[quickcheck]
-    fn what_is_told_last_of_a_member_is_its_newest_kind(steps: Vec<(u8, u8, bool)>) -> bool {
+    fn what_is_delivered_last_of_a_member_is_its_newest_kind(steps: Vec<(u8, u8, bool)>) -> bool {
         use MemberEventKind::{Failed, Join, Leave, Reap, Update};
         let mut coalescer = MemberCoalescer::new(RULE, 100);
         let (mut newest, mut seen) = (std::collections::BTreeMap::new(), std::collections::BTreeMap::new());
         let mut note = |events: Vec<MemberEvent>| {
-            for (kind, names) in told(events) {
+            for (kind, names) in delivered(events) {
                 seen.extend(names.into_iter().map(|name| (name, kind)));
             }
         };

@@ -46,15 +46,15 @@ impl DeliveredEvents {
     /// A time that another program has written stands for all events up to it.
     #[must_use]
     pub fn read(file: &[u8], rejoin: bool) -> DeliveredEvents {
-        let mut told = DeliveredEvents::default();
+        let mut delivered = DeliveredEvents::default();
         for line in file.split_inclusive(|byte| *byte == b'\n').filter_map(|line| line.strip_suffix(b"\n")) {
             if line != b"leave" {
-                let _ = core::str::from_utf8(line).ok().and_then(|line| told.take(line));
+                let _ = core::str::from_utf8(line).ok().and_then(|line| delivered.take(line));
             } else if !rejoin {
-                told = DeliveredEvents::default();
+                delivered = DeliveredEvents::default();
             }
         }
-        told
+        delivered
     }
 
     /// Applies a line; `None` if it is not about events.
@@ -179,8 +179,8 @@ mod tests {
         line
     }
 
-    fn is_told(told: &DeliveredEvents, ltime: u64, name: &str) -> bool {
-        told.contains(LamportTime(ltime), name, b"")
+    fn is_delivered(delivered: &DeliveredEvents, ltime: u64, name: &str) -> bool {
+        delivered.contains(LamportTime(ltime), name, b"")
     }
 
     /// Computed by an independent implementation.
@@ -198,7 +198,7 @@ mod tests {
     fn the_rules_line_by_line() {
         let (a5, b5, a7) = (line(5, "a"), line(5, "b"), line(7, "a"));
         let noted = std::format!("# events-from: 3\n{a5}event-clock: 5\n# heard: 8\n{a7}event-clock: 7\n");
-        for (file, rejoin, told, untold) in [
+        for (file, rejoin, delivered, undelivered) in [
             (String::new(), false, &[][..], &[(0, "a"), (1, "a")][..]),
             // Of another program, or an older version.
             ("event-clock: 7\n".into(), false, &[(7, "a"), (7, "b"), (1, "a")], &[(8, "a")]),
@@ -224,23 +224,23 @@ mod tests {
             ),
         ] {
             let read = DeliveredEvents::read(file.as_bytes(), rejoin);
-            for (ltime, name) in told {
-                assert!(is_told(&read, *ltime, name), "{name} at {ltime} is told by {file:?}");
+            for (ltime, name) in delivered {
+                assert!(is_delivered(&read, *ltime, name), "{name} at {ltime} is told by {file:?}");
             }
-            for (ltime, name) in untold {
-                assert!(!is_told(&read, *ltime, name), "{name} at {ltime} is not told by {file:?}");
+            for (ltime, name) in undelivered {
+                assert!(!is_delivered(&read, *ltime, name), "{name} at {ltime} is not told by {file:?}");
             }
         }
     }
 
     #[test]
-    fn notes_are_bounded_and_what_has_no_room_counts_as_told() {
-        let mut told = DeliveredEvents::default();
+    fn notes_are_bounded_and_what_has_no_room_counts_as_delivered() {
+        let mut delivered = DeliveredEvents::default();
         for ltime in 1..=NOTES_MAX as u64 + 10 {
-            told.note((LamportTime(ltime), ltime));
+            delivered.note((LamportTime(ltime), ltime));
         }
-        assert_eq!((told.len(), told.from()), (NOTES_MAX, LamportTime(11)));
-        assert!(is_told(&told, 10, "whatever"));
+        assert_eq!((delivered.len(), delivered.from()), (NOTES_MAX, LamportTime(11)));
+        assert!(is_delivered(&delivered, 10, "whatever"));
         let longest = (LamportTime::LAST_CREDIBLE, u64::MAX);
         let mut out = String::new();
         write_note(longest, &mut out);
@@ -249,16 +249,16 @@ mod tests {
 
     #[quickcheck]
     fn what_was_written_is_read_again(from: u8, events: Vec<(u8, u8)>) -> bool {
-        let mut told = DeliveredEvents::default();
-        told.advance_to(LamportTime(from.into()));
+        let mut delivered = DeliveredEvents::default();
+        delivered.advance_to(LamportTime(from.into()));
         for (ltime, name) in events {
-            told.note((LamportTime(ltime.into()), fingerprint(&(name % 4).to_string(), b"")));
+            delivered.note((LamportTime(ltime.into()), fingerprint(&(name % 4).to_string(), b"")));
         }
         let mut file = String::new();
-        told.write(&mut file);
-        let latest = told.next().0.saturating_sub(1);
+        delivered.write(&mut file);
+        let latest = delivered.next().0.saturating_sub(1);
         let _ = core::fmt::Write::write_fmt(&mut file, format_args!("event-clock: {latest}\n"));
         let read = DeliveredEvents::read(file.as_bytes(), false);
-        read.from() == told.from() && read.notes == told.notes && read.next() == told.next()
+        read.from() == delivered.from() && read.notes == delivered.notes && read.next() == delivered.next()
     }
 }

@@ -1,5 +1,5 @@
 //! Delivery of user events: a received event is put in Lamport order, coalesced, and recorded in the snapshot before
-//! the application gets it (`core/docs/serf.md#once-and-in-order`).
+//! the application gets it (`core/docs/serf.md#ordered-delivery-at-most-once`).
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -23,7 +23,7 @@ use crate::timers::{Key, Tick};
 /// Limit for events that wait for the disk; beyond it the oldest are delivered without waiting.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 /// Limit of events coalesced in one window.
-const FOLDED_MAX: usize = 4096;
+const COALESCED_MAX: usize = 4096;
 /// Divides the push/pull interval to give the minimum time between push/pulls for a missing event: half a second in a
 /// small cluster.
 const EXCHANGE_SHARE: u32 = 64;
@@ -60,16 +60,16 @@ pub(crate) struct EventDelivery {
     waiting: VecDeque<UnpersistedEvents>,
     waiting_bytes: usize,
     next_write: u64,
-    place: Participation,
+    participation: Participation,
 }
 
 impl EventDelivery {
     /// `None`: user events are delivered on arrival.
     pub(crate) fn new(config: &Config) -> Option<Box<Self>> {
-        let patience = config.events.order_within;
+        let gap_timeout = config.events.order_within;
         // Even a burst of updates reaches each member within one interval.
-        let settle = (config.gossip.interval * 3 / 2).min(patience);
-        let order = (!patience.is_zero()).then(|| ReorderBuffer::new(settle, patience, LamportTime(1)));
+        let settle = (config.gossip.interval * 3 / 2).min(gap_timeout);
+        let order = (!gap_timeout.is_zero()).then(|| ReorderBuffer::new(settle, gap_timeout, LamportTime(1)));
         let coalescer = config.events.coalesce.map(UserCoalescer::new);
         (order.is_some() || coalescer.is_some()).then(|| {
             Box::new(EventDelivery {
@@ -79,7 +79,7 @@ impl EventDelivery {
                 waiting: VecDeque::new(),
                 waiting_bytes: 0,
                 next_write: 0,
-                place: Participation::None,
+                participation: Participation::None,
             })
         })
     }
@@ -107,15 +107,15 @@ impl EventDelivery {
     }
 
     /// Resumes after the events that earlier runs delivered.
-    pub(crate) fn go_on_after(&mut self, told: &DeliveredEvents) {
-        if told.from().0 > 0 {
-            self.place = Participation::Old;
+    pub(crate) fn resume_after(&mut self, delivered: &DeliveredEvents) {
+        if delivered.from().0 > 0 {
+            self.participation = Participation::Old;
         }
-        self.pass(told.next());
+        self.skip_to(delivered.next());
     }
 
     /// Stops waiting for events before this time.
-    pub(crate) fn pass(&mut self, from: LamportTime) {
+    pub(crate) fn skip_to(&mut self, from: LamportTime) {
         if let Some(order) = &mut self.order {
             order.skip_to(from);
         }
@@ -123,16 +123,16 @@ impl EventDelivery {
 
     fn due(&self) -> Time {
         let order = self.order.as_ref().and_then(ReorderBuffer::due);
-        let folded = self.coalescer.as_ref().and_then(UserCoalescer::poll_timeout);
-        order.into_iter().chain(folded).min().unwrap_or(Time::MAX)
+        let window = self.coalescer.as_ref().and_then(UserCoalescer::poll_timeout);
+        order.into_iter().chain(window).min().unwrap_or(Time::MAX)
     }
 
     /// Coalesces an event, or returns it for delivery.
-    fn fold(&mut self, cx: &Context, event: UserEvent) -> Option<UserEvent> {
+    fn coalesce(&mut self, cx: &Context, event: UserEvent) -> Option<UserEvent> {
         let singly = cx.config.events.told_singly.iter().any(|name| **name == *event.name);
         let Some(coalescer) = self.coalescer.as_mut().filter(|_| !singly) else { return Some(event) };
         if self.order.is_some() && event.coalesce {
-            self.coalesced.push(note_of(&event));
+            self.coalesced.push(id_of(&event));
         }
         coalescer.handle(cx.now, event)
     }
@@ -141,7 +141,7 @@ impl EventDelivery {
     fn take(&mut self, cx: &Context, all: bool) -> (Vec<UserEvent>, Vec<EventId>) {
         let (mut events, mut notes) = (Vec::new(), Vec::new());
         if let Some(coalescer) = &mut self.coalescer {
-            events = if self.coalesced.len() >= FOLDED_MAX {
+            events = if self.coalesced.len() >= COALESCED_MAX {
                 coalescer.flush()
             } else {
                 coalescer.handle_timeout(cx.now)
@@ -152,15 +152,15 @@ impl EventDelivery {
         }
         let ready = self.order.as_mut().map(|order| order.pop(cx.now, all)).unwrap_or_default();
         for event in ready {
-            let event = self.fold(cx, event);
-            notes.extend(event.as_ref().map(note_of));
+            let event = self.coalesce(cx, event);
+            notes.extend(event.as_ref().map(id_of));
             events.extend(event);
         }
         (events, notes)
     }
 
     /// Pops the oldest batch if write `number` covers it or, without a number, if the queue is over its limit.
-    fn noted(&mut self, number: Option<u64>) -> Option<Vec<UserEvent>> {
+    fn pop_persisted(&mut self, number: Option<u64>) -> Option<Vec<UserEvent>> {
         let first = self.waiting.front()?;
         let is_over = match number {
             Some(number) => first.number <= number,
@@ -175,26 +175,26 @@ impl EventDelivery {
     }
 }
 
-fn note_of(event: &UserEvent) -> EventId {
+fn id_of(event: &UserEvent) -> EventId {
     (event.ltime, fingerprint(&event.name, &event.payload))
 }
 
 impl Serf {
     /// Members joined, departed or changed.
     pub(crate) fn on_membership_change(&mut self, cx: &Context, swim: &Swim) {
-        if let Some(telling) = &mut self.telling {
-            telling.settle(&cx.config, swim.all_on_rings(cx));
+        if let Some(delivery) = &mut self.delivery {
+            delivery.settle(&cx.config, swim.all_on_rings(cx));
         }
     }
 
     /// Whether delivery is ordered and at most once.
     pub(crate) fn is_ordered(&self) -> bool {
-        self.telling.as_ref().is_some_and(|telling| telling.is_ordered())
+        self.delivery.as_ref().is_some_and(|delivery| delivery.is_ordered())
     }
 
     /// Whether this node was a member before. It then accepts all buffered events, however it rejoins.
     pub(crate) fn has_participated(&self, cx: &Context) -> bool {
-        self.telling.as_ref().is_some_and(|telling| match telling.place {
+        self.delivery.as_ref().is_some_and(|delivery| match delivery.participation {
             Participation::None => false,
             Participation::Since(since) => cx.now >= since + NEW,
             Participation::Old => true,
@@ -203,31 +203,31 @@ impl Serf {
 
     /// Records that this node is in a cluster, and delivers events from this time on.
     pub(crate) fn start_participating(&mut self, cx: &mut Context, from: LamportTime) {
-        let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else { return };
-        match telling.place {
-            Participation::None => telling.place = Participation::Since(cx.now),
+        let Some(delivery) = self.delivery.as_mut().filter(|delivery| delivery.is_ordered()) else { return };
+        match delivery.participation {
+            Participation::None => delivery.participation = Participation::Since(cx.now),
             _ if from <= self.events.min() => return,
             _ => {}
         }
-        telling.pass(from);
+        delivery.skip_to(from);
         self.events.raise_min(from);
         if let Some(snapshot) = &mut self.snapshot {
-            snapshot.take_part(cx.now, from);
+            snapshot.start_participating(cx.now, from);
             self.snapshot_out(cx);
         }
     }
 
     /// Delivers a new event, or queues it until it is due.
     pub(crate) fn deliver(&mut self, cx: &mut Context, event: UserEvent) {
-        let Some(telling) = &mut self.telling else { return cx.event(Event::User(event)) };
-        if let Some(order) = &mut telling.order {
+        let Some(delivery) = &mut self.delivery else { return cx.event(Event::User(event)) };
+        if let Some(order) = &mut delivery.order {
             // Events older than the deduplication window can no longer arrive.
             order.skip_to(self.events.oldest(self.clocks.event.now()));
             order.push(cx.now, event);
-        } else if let Some(event) = telling.fold(cx, event) {
+        } else if let Some(event) = delivery.coalesce(cx, event) {
             cx.event(Event::User(event));
         }
-        cx.timers.set_tick(Tick::UserEvents, telling.due());
+        cx.timers.set_tick(Tick::UserEvents, delivery.due());
     }
 
     /// Delivers all held events. For a node that is alone, where no earlier event can arrive.
@@ -243,39 +243,42 @@ impl Serf {
             self.start_participating(cx, LamportTime(1));
         }
         self.deliver_events(cx, false);
-        let Some(telling) = &mut self.telling else { return };
+        let Some(delivery) = &mut self.delivery else { return };
         let interval = swim.exchange_interval(cx);
         let pause = interval.map_or(Duration::MAX, |interval| interval / EXCHANGE_SHARE);
-        if telling.order.as_mut().is_some_and(|order| order.needs_sync(cx.now, pause)) && interval.is_some() {
+        if delivery.order.as_mut().is_some_and(|order| order.needs_sync(cx.now, pause)) && interval.is_some()
+        {
             swim.exchange(cx);
         }
-        cx.timers.set_tick(Tick::UserEvents, telling.due());
+        cx.timers.set_tick(Tick::UserEvents, delivery.due());
     }
 
     /// Delivers the due events. They are first recorded in the snapshot, if there is one, so that a crash in between
     /// does not repeat them.
     fn deliver_events(&mut self, cx: &mut Context, all: bool) {
-        let Some(telling) = &mut self.telling else { return };
-        let (events, notes) = telling.take(cx, all);
-        cx.timers.set_tick(Tick::UserEvents, telling.due());
+        let Some(delivery) = &mut self.delivery else { return };
+        let (events, notes) = delivery.take(cx, all);
+        cx.timers.set_tick(Tick::UserEvents, delivery.due());
         if events.is_empty() {
             return;
         }
         let oldest = self.events.oldest(self.clocks.event.now());
-        let Some(lines) = self.snapshot.as_mut().and_then(|snapshot| snapshot.told(oldest, &notes)) else {
+        let Some(lines) =
+            self.snapshot.as_mut().and_then(|snapshot| snapshot.record_delivery(oldest, &notes))
+        else {
             return events.into_iter().for_each(|event| cx.event(Event::User(event)));
         };
         // Pending snapshot lines come first.
         self.snapshot_out(cx);
-        let Some(telling) = &mut self.telling else { return };
-        let number = telling.next_write;
-        telling.next_write += 1;
-        telling.waiting_bytes += events.iter().map(reorder::cost).sum::<usize>();
-        telling.waiting.push_back(UnpersistedEvents { number, events });
+        let Some(delivery) = &mut self.delivery else { return };
+        let number = delivery.next_write;
+        delivery.next_write += 1;
+        delivery.waiting_bytes += events.iter().map(reorder::cost).sum::<usize>();
+        delivery.waiting.push_back(UnpersistedEvents { number, events });
         let id = WriteId::Events(number).into();
         cx.outputs.push_back(Output::Persist(Persist::Events { id, lines }));
         cx.timers.set(Key::Persist(id), cx.now + cx.config.leave.broadcast_timeout);
-        while let Some(events) = telling.noted(None) {
+        while let Some(events) = delivery.pop_persisted(None) {
             events.into_iter().for_each(|event| cx.event(Event::User(event)));
         }
     }
@@ -283,8 +286,8 @@ impl Serf {
     /// A write of event records has ended. The events are delivered even if it failed: a full disk must not hide them.
     pub(crate) fn on_events_noted(&mut self, cx: &mut Context, number: u64) {
         cx.timers.cancel(&Key::Persist(WriteId::Events(number).into()));
-        let Some(telling) = &mut self.telling else { return };
-        while let Some(events) = telling.noted(Some(number)) {
+        let Some(delivery) = &mut self.delivery else { return };
+        while let Some(events) = delivery.pop_persisted(Some(number)) {
             events.into_iter().for_each(|event| cx.event(Event::User(event)));
         }
     }

@@ -1,4 +1,4 @@
-//! The reorder buffer for user events (`core/docs/serf.md#once-and-in-order`).
+//! The reorder buffer for user events (`core/docs/serf.md#ordered-delivery-at-most-once`).
 //!
 //! Only events advance the event clock, each by one. So a gap below a known time is a missing event.
 
@@ -37,7 +37,7 @@ pub(crate) struct ReorderBuffer {
     arrivals: VecDeque<(Time, LamportTime)>,
     bytes: usize,
     /// Earliest time for the next push/pull for a missing event.
-    ask_from: Time,
+    sync_from: Time,
 }
 
 pub(crate) fn cost(event: &UserEvent) -> usize {
@@ -46,17 +46,17 @@ pub(crate) fn cost(event: &UserEvent) -> usize {
 
 impl ReorderBuffer {
     /// An empty buffer; `next` is the first time to deliver.
-    pub(crate) fn new(settle: Duration, patience: Duration, next: LamportTime) -> Self {
+    pub(crate) fn new(settle: Duration, gap_timeout: Duration, next: LamportTime) -> Self {
         let (held, arrivals) = (BTreeMap::new(), VecDeque::new());
         ReorderBuffer {
             settle,
             missing: settle,
-            gap_timeout: patience,
+            gap_timeout,
             next,
             held,
             arrivals,
             bytes: 0,
-            ask_from: Time::ZERO,
+            sync_from: Time::ZERO,
         }
     }
 
@@ -89,7 +89,7 @@ impl ReorderBuffer {
         let due = if *ltime == self.next {
             first.since + self.settle
         } else {
-            (first.since + self.missing).max(self.ask_from)
+            (first.since + self.missing).max(self.sync_from)
         };
         let (longest, _) = self.arrivals.front()?;
         Some(due.min(*longest + self.gap_timeout))
@@ -97,7 +97,7 @@ impl ReorderBuffer {
 
     /// Removes the due events; with `all`, every event.
     pub(crate) fn pop(&mut self, now: Time, all: bool) -> Vec<UserEvent> {
-        let mut told = Vec::new();
+        let mut delivered = Vec::new();
         while let Some(first) = self.held.first_entry() {
             let (ltime, since) = (*first.key(), first.get().since);
             let is_next = ltime < self.next || ltime == self.next && since + self.settle <= now;
@@ -108,7 +108,7 @@ impl ReorderBuffer {
             let mut events = first.remove().events;
             self.bytes -= events.iter().map(cost).sum::<usize>();
             events.sort_unstable_by(|a, b| (&a.name, &a.payload).cmp(&(&b.name, &b.payload)));
-            told.append(&mut events);
+            delivered.append(&mut events);
             self.skip_to(ltime.next());
             while let Some((since, ltime)) = self.arrivals.front()
                 && self.held.get(ltime).is_none_or(|moment| moment.since != *since)
@@ -119,19 +119,19 @@ impl ReorderBuffer {
         if self.held.is_empty() {
             self.arrivals = VecDeque::new();
         }
-        told
+        delivered
     }
 
     /// Whether an event is overdue. Returns `true` at most once per `pause`.
     pub(crate) fn needs_sync(&mut self, now: Time, pause: Duration) -> bool {
         let missing = |(ltime, first): (&LamportTime, &TimeSlot)| {
-            *ltime > self.next && (first.since + self.missing).max(self.ask_from) <= now
+            *ltime > self.next && (first.since + self.missing).max(self.sync_from) <= now
         };
-        let asks = self.held.first_key_value().is_some_and(missing);
-        if asks {
-            self.ask_from = now + pause;
+        let is_overdue = self.held.first_key_value().is_some_and(missing);
+        if is_overdue {
+            self.sync_from = now + pause;
         }
-        asks
+        is_overdue
     }
 
     /// Bytes held back.
@@ -164,8 +164,8 @@ mod tests {
     }
 
     /// The deliveries that these arrivals cause, with their times.
-    fn told(arrivals: &[(u64, u64, &str)]) -> Vec<(u64, String)> {
-        let (mut order, mut told, mut arrivals) = (order(), Vec::new(), arrivals.iter().peekable());
+    fn delivered(arrivals: &[(u64, u64, &str)]) -> Vec<(u64, String)> {
+        let (mut order, mut delivered, mut arrivals) = (order(), Vec::new(), arrivals.iter().peekable());
         loop {
             let due = order.due();
             let comes = arrivals.next_if(|(millis, ..)| due.is_none_or(|due| at(*millis) < due));
@@ -175,16 +175,16 @@ mod tests {
                     continue;
                 }
                 (None, Some(due)) => due,
-                (None, None) => return told,
+                (None, None) => return delivered,
             };
             let millis = now.since(Time::ZERO).as_millis() as u64;
-            told.extend(order.pop(now, false).into_iter().map(|event| (millis, event.name.to_string())));
+            delivered.extend(order.pop(now, false).into_iter().map(|event| (millis, event.name.to_string())));
             order.needs_sync(now, Duration::from_millis(500));
         }
     }
 
     #[test]
-    fn events_are_told_in_the_order_of_their_times() {
+    fn events_are_delivered_in_the_order_of_their_times() {
         for (arrivals, expected) in [
             (&[(0, 1, "a")][..], &[(200, "a")][..]),
             // Two senders at the same moment.
@@ -197,14 +197,15 @@ mod tests {
             (&[(0, 3, "c"), (600, 4, "d"), (1100, 5, "e")], &[(1000, "c"), (1000, "d"), (1300, "e")]),
             (&[(0, 2, "b"), (10, 4, "d")], &[(1000, "b"), (1010, "d")]),
         ] {
-            let told = told(arrivals);
-            let told: Vec<(u64, &str)> = told.iter().map(|(millis, name)| (*millis, &**name)).collect();
-            assert_eq!(told, expected, "of {arrivals:?}");
+            let delivered = delivered(arrivals);
+            let delivered: Vec<(u64, &str)> =
+                delivered.iter().map(|(millis, name)| (*millis, &**name)).collect();
+            assert_eq!(delivered, expected, "of {arrivals:?}");
         }
     }
 
     #[test]
-    fn a_missing_event_is_asked_for_with_pauses() {
+    fn a_missing_event_is_requested_with_pauses() {
         let (mut order, pause) = (order(), Duration::from_millis(700));
         order.push(at(0), event(2, "b"));
         assert_eq!((order.due(), order.needs_sync(at(199), pause)), (Some(at(200)), false));
@@ -233,20 +234,20 @@ mod tests {
     }
 
     #[quickcheck]
-    fn each_event_is_told_once_and_never_before_an_earlier_one_at_hand(steps: Vec<(u8, u8)>) -> bool {
+    fn each_event_is_delivered_once_and_never_before_an_earlier_one_at_hand(steps: Vec<(u8, u8)>) -> bool {
         let (mut order, mut now, mut held) = (order(), 0, Vec::new());
         for (name, (wait, ltime)) in steps.into_iter().enumerate() {
             now += u64::from(wait) * 4;
             let name = std::format!("{name:03}");
             let pop = |order: &mut ReorderBuffer, held: &mut Vec<(u64, String)>, all| {
-                let told = order.pop(at(now), all);
+                let delivered = order.pop(at(now), all);
                 held.sort_unstable();
                 // The earliest of what is held, and nothing else.
-                let is_first = |(told, held): (&UserEvent, &(u64, String))| {
-                    (told.ltime.0, &*told.name) == (held.0, held.1.as_str())
+                let is_first = |(delivered, held): (&UserEvent, &(u64, String))| {
+                    (delivered.ltime.0, &*delivered.name) == (held.0, held.1.as_str())
                 };
-                let in_order = told.iter().zip(&*held).all(is_first);
-                held.drain(..told.len());
+                let in_order = delivered.iter().zip(&*held).all(is_first);
+                held.drain(..delivered.len());
                 in_order
             };
             if !pop(&mut order, &mut held, false) {

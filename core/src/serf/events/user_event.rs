@@ -54,7 +54,7 @@ impl Serf {
         match self.events.offer(self.clocks.event.now(), message.ltime, message.name, message.payload) {
             DedupResult::Fresh(body) => {
                 let snapshot = self.snapshot.as_ref();
-                if snapshot.is_some_and(|it| it.was_told(message.ltime, &body.name, &body.payload)) {
+                if snapshot.is_some_and(|it| it.was_delivered(message.ltime, &body.name, &body.payload)) {
                     // An earlier run delivered it. It stays buffered for members that lack it.
                     return false;
                 }

@@ -64,7 +64,7 @@ impl RecentIntents {
             return true;
         }
         while self.by_name.len() >= max {
-            debug_assert!(self.by_age.len() == self.by_name.len(), "each intent has its place by age");
+            debug_assert!(self.by_age.len() == self.by_name.len(), "each intent is indexed by age");
             let Some((_, oldest)) = self.by_age.pop_first() else { break };
             self.by_name.remove(&oldest);
         }
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_forgets_what_it_heard_longest_ago() {
+    fn a_full_table_forgets_what_it_received_longest_ago() {
         let mut intents = RecentIntents::new();
         for (name, second) in [("b", 1), ("a", 2), ("c", 3)] {
             intents.record(3, name, join(1, second));

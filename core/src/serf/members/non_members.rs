@@ -38,37 +38,38 @@ pub(crate) struct NonMembers {
 }
 
 impl Serf {
-    pub(crate) fn absent(&mut self) -> &mut NonMembers {
-        self.absent.get_or_insert_with(Box::default)
+    pub(crate) fn non_members(&mut self) -> &mut NonMembers {
+        self.non_members.get_or_insert_with(Box::default)
     }
 
     /// Drops expired intents and prunes.
-    pub(crate) fn expire_absent(&mut self, now: Time, config: &Config) {
-        let Some(absent) = &mut self.absent else { return };
+    pub(crate) fn expire_non_members(&mut self, now: Time, config: &Config) {
+        let Some(non_members) = &mut self.non_members else { return };
         let members = &config.members;
-        absent.intents.expire(now, members.recent_intent_timeout);
+        non_members.intents.expire(now, members.recent_intent_timeout);
         // After that time, all members have reaped the name.
-        absent.pruned.expire(now, members.reconnect_timeout.max(members.tombstone_timeout));
-        if absent.intents.is_empty() && absent.pruned.is_empty() && absent.removals.is_empty() {
-            self.absent = None;
+        non_members.pruned.expire(now, members.reconnect_timeout.max(members.tombstone_timeout));
+        if non_members.intents.is_empty() && non_members.pruned.is_empty() && non_members.removals.is_empty()
+        {
+            self.non_members = None;
         }
     }
 
     /// When a name was pruned, unless it has rejoined since.
     pub(crate) fn pruned(&self, name: &str) -> Option<LamportTime> {
-        Some(self.absent.as_ref()?.pruned.get(name)?.ltime)
+        Some(self.non_members.as_ref()?.pruned.get(name)?.ltime)
     }
 
     /// Records a prune; returns whether it is new.
     pub(crate) fn record_prune(&mut self, now: Time, name: &str, ltime: LamportTime) -> bool {
         let intent = Intent { kind: IntentKind::Leave, ltime, received: now };
-        self.absent().pruned.record(PRUNED_MAX, name, intent)
+        self.non_members().pruned.record(PRUNED_MAX, name, intent)
     }
 
     /// Cancels a prune that is older than the member's join.
     pub(crate) fn forget_prune(&mut self, name: &str, joined: LamportTime) {
         if self.pruned(name).is_some_and(|pruned| pruned < joined) {
-            self.absent().pruned.forget(name);
+            self.non_members().pruned.forget(name);
         }
     }
 
@@ -80,15 +81,15 @@ impl Serf {
         (peer, accepted): (SocketAddr, bool),
         state: &PushPull<'_>,
     ) {
-        if self.absent.as_ref().is_none_or(|absent| absent.pruned.is_empty()) {
+        if self.non_members.as_ref().is_none_or(|non_members| non_members.pruned.is_empty()) {
             return;
         }
         let held = state.status_ltimes.clone().take(cx.config.members.max);
         let pruned = held.filter_map(|(node, ltime)| {
             // While SWIM remembers the member, the peer may consider it alive, and a Serf agent would hide it even if
             // it is.
-            let gone = swim.members.get(node).is_none();
-            let pruned = self.pruned(node).filter(|_| gone)?;
+            let departed = swim.members.get(node).is_none();
+            let pruned = self.pruned(node).filter(|_| departed)?;
             // With the old time, members that have the prune do not forward it again.
             Some(Leave { ltime: pruned.max(ltime.next()), node, prune: true })
         });

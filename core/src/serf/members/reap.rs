@@ -17,18 +17,18 @@ impl Serf {
     pub(crate) fn on_reap(&mut self, cx: &mut Context, swim: &mut Swim) {
         cx.timers.set_tick(Tick::Reap, cx.now + cx.config.members.reap_interval);
         let config = cx.config.clone();
-        self.expire_absent(cx.now, &config);
+        self.expire_non_members(cx.now, &config);
         let over: Vec<Member> = swim
             .members
-            .all_gone()
-            .filter_map(|(name, gone)| {
+            .all_departed()
+            .filter_map(|(name, departed)| {
                 let member = swim.members.get(name)?;
-                let keep = match member.status {
+                let retention = match member.status {
                     Status::Failed => config.members.reconnect_timeout,
                     Status::Left => config.members.tombstone_timeout,
                     _ => return None,
                 };
-                (gone.since + keep < cx.now).then(|| member.clone())
+                (departed.since + retention < cx.now).then(|| member.clone())
             })
             .collect();
         for member in over {
@@ -41,11 +41,11 @@ impl Serf {
         if self.leaving.is_leaving() {
             return;
         }
-        let gone = swim
+        let departed = swim
             .members
-            .all_gone()
-            .filter_map(|(name, gone)| Some((gone.since, swim.members.get(name)?.clone())));
-        let mut failed: Vec<_> = gone.filter(|(_, member)| member.status == Status::Failed).collect();
+            .all_departed()
+            .filter_map(|(name, departed)| Some((departed.since, swim.members.get(name)?.clone())));
+        let mut failed: Vec<_> = departed.filter(|(_, member)| member.status == Status::Failed).collect();
         failed.sort_by_key(|(since, _)| *since);
         for (_, member) in failed.into_iter().rev().take(RECONNECTS_MAX) {
             swim.dial_reconnect(cx, &member);
@@ -67,7 +67,7 @@ impl Serf {
         let rank = cx.rng.index(failed);
         let chosen = swim
             .members
-            .all_gone()
+            .all_departed()
             .filter_map(|(name, _)| swim.members.get(name))
             .filter(|member| member.status == Status::Failed)
             .nth(rank)

@@ -34,13 +34,13 @@ use crate::wire::serf_message::Leave;
 pub(crate) const REMOVALS_MAX: usize = 1024;
 const WAITING_MAX: usize = 64;
 /// Limit of concurrent queries, since all members respond. Other removals wait.
-const ASKING_MAX: usize = 4;
+const QUERYING_MAX: usize = 4;
 /// Up to this many members get the intent directly; for more it is gossiped.
-const TOLD_MAX: usize = 16;
+const DIRECT_MAX: usize = 16;
 /// First and longest interval between queries; it doubles each time.
 const RETRY_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
 /// The application gets a report after this time at the latest. Longer than the detection of a failure.
-const PATIENCE: Duration = Duration::from_secs(40);
+const REPORT_AFTER: Duration = Duration::from_secs(40);
 /// The removal stops after this time, and leaves the rest to push/pull.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
 
@@ -52,7 +52,7 @@ pub(crate) struct Removal {
     /// Commands that wait for the report.
     waiting: Vec<Token>,
     /// The leave intent was sent. At first it is not, for a member that is unknown here.
-    is_told: bool,
+    is_sent: bool,
     /// The member has refuted the intent.
     objected: bool,
     /// When the next query is due; `None` while one is open.
@@ -74,13 +74,13 @@ const fn is_settled(status: Status, lives: bool, prune: bool) -> bool {
     }
 }
 
-const fn is_there(member: &Member) -> bool {
+const fn is_live(member: &Member) -> bool {
     matches!(member.state, State::Alive | State::Suspect)
 }
 
 /// The members to query, in view order: those that are alive and support queries, limited to `open` unless it is empty.
 /// The removed member is excluded.
-fn asked<'s>(swim: &'s Swim, name: &'s str, open: &'s [String]) -> impl Iterator<Item = &'s Member> {
+fn queried<'s>(swim: &'s Swim, name: &'s str, open: &'s [String]) -> impl Iterator<Item = &'s Member> {
     swim.members.view().iter().filter(move |member| {
         member.status == Status::Alive
             && member.identity.versions.delegate_cur >= QUERIES_SINCE
@@ -142,8 +142,8 @@ impl Serf {
         prune: bool,
         waiter: Option<Waiter>,
     ) {
-        let gone = |member: &Member| matches!(member.status, Status::Failed | Status::Left);
-        let prune_now = prune && swim.members.view().get(node).is_some_and(gone);
+        let has_departed = |member: &Member| matches!(member.status, Status::Failed | Status::Left);
+        let prune_now = prune && swim.members.view().get(node).is_some_and(has_departed);
         let leave = Leave { ltime: self.clocks.member.now(), node, prune: prune_now };
         self.clocks.member.increment();
         self.on_leave_intent(cx, swim, &leave);
@@ -163,7 +163,7 @@ impl Serf {
         token: Option<Token>,
     ) -> Result<(), CommandError> {
         let is_known = swim.members.view().get(node).is_some();
-        let removals = &mut self.absent().removals;
+        let removals = &mut self.non_members().removals;
         let is_full = match removals.get(node) {
             Some(removal) => removal.waiting.len() >= WAITING_MAX,
             None => removals.len() >= REMOVALS_MAX,
@@ -174,13 +174,13 @@ impl Serf {
         let (pruned, mut waiting) =
             removals.remove(node).map_or((false, Vec::new()), |before| (before.prune, before.waiting));
         waiting.extend(token);
-        let is_told = is_known || token.is_none();
+        let is_sent = is_known || token.is_none();
         // Lets the intent spread before the first query.
-        let rounds = if is_told { 2 + 2 * decades(swim.members.serf_len() + 1) } else { 0 };
+        let rounds = if is_sent { 2 + 2 * decades(swim.members.serf_len() + 1) } else { 0 };
         let removal = Removal {
             prune: prune || pruned,
             waiting,
-            is_told,
+            is_sent,
             objected: *node == *swim.me,
             next: Some(cx.now + cx.config.gossip.interval.saturating_mul(rounds)),
             since: None,
@@ -195,18 +195,18 @@ impl Serf {
     /// This node was pruned while alive. Tidings members retain it, but Serf agents erase it after a while and hide it
     /// for as long as it runs. So it queries them, and reintroduces itself.
     pub(crate) fn reassert_membership(&mut self, cx: &mut Context, swim: &Swim) {
-        let removals = &mut self.absent().removals;
+        let removals = &mut self.non_members().removals;
         if removals.contains_key(&*swim.me) || removals.len() >= REMOVALS_MAX {
             return;
         }
         let leave = &cx.config.leave;
-        let patience = leave.broadcast_timeout + leave.propagate_delay;
+        let delay = leave.broadcast_timeout + leave.propagate_delay;
         let removal = Removal {
             prune: true,
             waiting: Vec::new(),
-            is_told: true,
+            is_sent: true,
             objected: true,
-            next: Some(cx.now + patience + cx.rng.part_of(patience)),
+            next: Some(cx.now + delay + cx.rng.part_of(delay)),
             since: None,
             gap: RETRY_INTERVALS.0,
             open: Vec::new(),
@@ -216,12 +216,13 @@ impl Serf {
     }
 
     /// Treats a member's join intent as an objection to its removal.
-    pub(crate) fn hear_objection(&mut self, cx: &Context, name: &str) {
+    pub(crate) fn on_objection(&mut self, cx: &Context, name: &str) {
         // A push/pull only repeats earlier intents.
-        let Some(absent) = self.absent.as_mut().filter(|_| matches!(cx.cause, Cause::Packet(_))) else {
+        let Some(non_members) = self.non_members.as_mut().filter(|_| matches!(cx.cause, Cause::Packet(_)))
+        else {
             return;
         };
-        if let Some(removal) = absent.removals.get_mut(name) {
+        if let Some(removal) = non_members.removals.get_mut(name) {
             removal.objected = true;
         }
     }
@@ -232,14 +233,15 @@ impl Serf {
             return self.drop_removals(cx);
         }
         while let Some(name) = self.next_removal().filter(|(at, _)| *at <= cx.now).map(|(_, name)| name) {
-            self.ask_about(cx, swim, &name);
+            self.query_status(cx, swim, &name);
         }
         self.plan_removals(cx);
     }
 
     /// Cancels all removals: a leaving node removes no other member.
     fn drop_removals(&mut self, cx: &mut Context) {
-        let removals = self.absent.as_mut().map(|absent| core::mem::take(&mut absent.removals));
+        let removals =
+            self.non_members.as_mut().map(|non_members| core::mem::take(&mut non_members.removals));
         for token in removals.into_iter().flatten().flat_map(|(_, removal)| removal.waiting) {
             reply(cx, token, Err(CommandError::LeaveInProgress));
         }
@@ -247,10 +249,10 @@ impl Serf {
 
     /// The next removal that is due, if another query may be opened.
     fn next_removal(&self) -> Option<(Time, Name)> {
-        let removals = &self.absent.as_ref()?.removals;
-        let asking = removals.values().filter(|removal| removal.next.is_none()).count();
+        let removals = &self.non_members.as_ref()?.removals;
+        let querying = removals.values().filter(|removal| removal.next.is_none()).count();
         let waiting = removals.iter().filter_map(|(name, removal)| Some((removal.next?, name)));
-        waiting.min().filter(|_| asking < ASKING_MAX).map(|(at, name)| (at, name.clone()))
+        waiting.min().filter(|_| querying < QUERYING_MAX).map(|(at, name)| (at, name.clone()))
     }
 
     fn plan_removals(&mut self, cx: &mut Context) {
@@ -261,16 +263,16 @@ impl Serf {
     }
 
     /// Queries the members for the status of `name`.
-    fn ask_about(&mut self, cx: &mut Context, swim: &mut Swim, name: &Name) {
-        let Some(removal) = self.absent().removals.get_mut(name) else { return };
-        if *name == swim.me && removal.waiting.is_empty() && swim.all_keep_registry() {
+    fn query_status(&mut self, cx: &mut Context, swim: &mut Swim, name: &Name) {
+        let Some(removal) = self.non_members().removals.get_mut(name) else { return };
+        if *name == swim.me && removal.waiting.is_empty() && swim.all_have_registry() {
             // So there are no Serf agents.
-            self.absent().removals.remove(name);
+            self.non_members().removals.remove(name);
             return;
         }
         removal.next = None;
         removal.since.get_or_insert(cx.now);
-        let expected = asked(swim, name, &removal.open).count();
+        let expected = queried(swim, name, &removal.open).count();
         let tally = RemovalTally { name: name.clone(), expected, answers: BTreeMap::new() };
         if expected == 0 {
             return self.on_removal_tally(cx, swim, tally);
@@ -281,17 +283,18 @@ impl Serf {
             nodes: removal.open.clone(),
             ..QueryParams::default()
         };
-        let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) else {
+        let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None)
+        else {
             return;
         };
-        let Some(removal) = self.absent().removals.get_mut(name) else { return };
+        let Some(removal) = self.non_members().removals.get_mut(name) else { return };
         if error == CommandError::TooManyQueries || !removal.open.is_empty() {
             removal.open = Vec::new();
             removal.next = Some(cx.now + removal.gap);
             return;
         }
         // The name is too long for a query, or the protocol has no queries.
-        let removal = self.absent().removals.remove(name);
+        let removal = self.non_members().removals.remove(name);
         for token in removal.into_iter().flat_map(|removal| removal.waiting) {
             reply(cx, token, Err(error.clone()));
         }
@@ -303,21 +306,21 @@ impl Serf {
             return self.drop_removals(cx);
         }
         let RemovalTally { name, mut answers, .. } = tally;
-        let Some(mut removal) = self.absent().removals.remove(&name) else { return };
+        let Some(mut removal) = self.non_members().removals.remove(&name) else { return };
         let own = swim.members.view().get(&name);
         if name != swim.me {
             answers.insert(swim.me.clone(), own.map_or(Status::None, Member::status));
         }
-        if own.is_none() && !removal.is_told && answers.values().all(|status| *status == Status::None) {
+        if own.is_none() && !removal.is_sent && answers.values().all(|status| *status == Status::None) {
             for token in removal.waiting {
                 reply(cx, token, Err(CommandError::UnknownMember((&*name).into())));
             }
             return self.plan_removals(cx);
         }
         // It may have departed since it objected.
-        removal.objected &= own.is_some_and(is_there);
+        removal.objected &= own.is_some_and(is_live);
         let settled = |status: &Status| is_settled(*status, removal.objected, removal.prune);
-        let others: Vec<&Member> = asked(swim, &name, &removal.open).collect();
+        let others: Vec<&Member> = queried(swim, &name, &removal.open).collect();
         let silent = others.iter().map(|member| member.identity.name.clone());
         let silent: Vec<Name> = silent.filter(|member| !answers.contains_key(member)).collect();
         let differ: Vec<(Name, Status)> =
@@ -325,7 +328,7 @@ impl Serf {
         let is_over = differ.is_empty() && silent.is_empty();
 
         let since = removal.since.unwrap_or(cx.now);
-        if is_over || cx.now >= since + PATIENCE {
+        if is_over || cx.now >= since + REPORT_AFTER {
             let report = report(swim, &name, &removal, (&differ, &silent));
             for token in removal.waiting.drain(..) {
                 reply(cx, token, Ok(Reply::Removed(Box::new(report.clone()))));
@@ -337,11 +340,11 @@ impl Serf {
             removal.open = retry_filter(open.filter(|member| swim.members.view().get(member).is_some()));
             let next = cx.now + removal.gap;
             // The back-off must not delay the report.
-            let end = since + PATIENCE;
+            let end = since + REPORT_AFTER;
             removal.next = Some(if cx.now < end { next.min(end) } else { next });
             removal.gap = (2 * removal.gap).min(RETRY_INTERVALS.1);
-            removal.is_told = true;
-            self.absent().removals.insert(name, removal);
+            removal.is_sent = true;
+            self.non_members().removals.insert(name, removal);
         }
         self.plan_removals(cx);
     }
@@ -367,7 +370,7 @@ impl Serf {
             }
             return;
         }
-        let there = swim.members.get(name).filter(|member| is_there(member)).map(Member::addr);
+        let there = swim.members.get(name).filter(|member| is_live(member)).map(Member::addr);
         let mut leave = Leave { ltime: self.clocks.member.now(), node: name, prune: false };
         self.clocks.member.increment();
         if let Some(to) = there {
@@ -384,7 +387,7 @@ impl Serf {
         let others =
             differ.iter().filter(|(member, status)| *status != Status::Leaving && *member != swim.me);
         let others: Vec<_> = others.filter_map(|(member, _)| addr(swim, member)).collect();
-        if others.len() > TOLD_MAX {
+        if others.len() > DIRECT_MAX {
             return self.broadcast(cx, swim, Class::Intent, bytes, None);
         }
         for to in others {
@@ -400,13 +403,13 @@ fn report(
     (differ, silent): (&[(Name, Status)], &[Name]),
 ) -> RemovalReport {
     let text = |name: &Name| String::from(&**name);
-    let asked = asked(swim, name, &[]).count();
+    let queried = queried(swim, name, &[]).count();
     RemovalReport {
         node: name.into(),
         status: swim.members.view().get(name).map_or(Status::None, Member::status),
         objected: removal.objected,
-        asked,
-        agree: asked.saturating_sub(differ.len() + silent.len()),
+        asked: queried,
+        agree: queried.saturating_sub(differ.len() + silent.len()),
         differ: differ
             .iter()
             .take(RemovalReport::NAMES_MAX)

@@ -28,7 +28,7 @@ impl Serf {
         cx: &mut Context,
         swim: &mut Swim,
         name: &str,
-        gone_since: Option<Time>,
+        departed_since: Option<Time>,
     ) {
         let Some(member) = noticed(swim, name) else { return };
         let (mut status, mut ltime) = (Status::Alive, member.status_ltime);
@@ -36,7 +36,7 @@ impl Serf {
         if let Some(pruned) = pruned {
             ltime = ltime.max(pruned);
         } else if member.status == Status::None {
-            match self.absent.as_ref().and_then(|absent| absent.intents.get(name)) {
+            match self.non_members.as_ref().and_then(|non_members| non_members.intents.get(name)) {
                 Some(Intent { kind: IntentKind::Join, ltime: at, .. }) => ltime = at,
                 Some(Intent { kind: IntentKind::Leave, ltime: at, .. }) => {
                     (status, ltime) = (Status::Leaving, at)
@@ -45,7 +45,7 @@ impl Serf {
             }
         }
         if member.status == Status::Failed
-            && gone_since.is_some_and(|since| cx.now.since(since) < FLAP_TIMEOUT)
+            && departed_since.is_some_and(|since| cx.now.since(since) < FLAP_TIMEOUT)
         {
             cx.metrics.members_flapped += 1;
         }
@@ -55,7 +55,7 @@ impl Serf {
         if status == Status::Leaving || pruned.is_some() {
             self.schedule_leave_check(cx, &member);
         }
-        if gone_since.is_some() && bug!(cx, HidesReturns) {
+        if departed_since.is_some() && bug!(cx, HidesReturns) {
             return;
         }
         self.emit_member_event(cx, swim, MemberEventKind::Join, member);
@@ -154,7 +154,7 @@ impl Serf {
             if self.pruned(join.node).is_some_and(|pruned| join.ltime <= pruned) {
                 return false;
             }
-            self.hear_objection(cx, join.node);
+            self.on_objection(cx, join.node);
             self.forget_prune(join.node, join.ltime);
             return self.buffer_intent(cx, join.node, IntentKind::Join, join.ltime);
         };
@@ -162,7 +162,7 @@ impl Serf {
             return false;
         }
         self.forget_prune(join.node, join.ltime);
-        self.hear_objection(cx, join.node);
+        self.on_objection(cx, join.node);
         let status = if member.status == Status::Leaving { Status::Alive } else { member.status };
         self.set_status(cx, swim, &member, status, join.ltime);
         true
@@ -170,7 +170,7 @@ impl Serf {
 
     fn buffer_intent(&mut self, cx: &mut Context, node: &str, kind: IntentKind, ltime: LamportTime) -> bool {
         let intent = Intent { kind, ltime, received: cx.now };
-        self.absent().intents.record(cx.config.members.recent_intents_max, node, intent)
+        self.non_members().intents.record(cx.config.members.recent_intents_max, node, intent)
     }
 
     /// Gossips this node's join intent: after a join, and to refute a leave intent.

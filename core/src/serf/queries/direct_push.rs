@@ -51,15 +51,15 @@ impl Serf {
             let id = QueryId { ltime: query.ltime, id: query.id };
             let Some(deadline) = self.open.get(&id).map(|open| open.deadline) else { return };
             let named = named(&query);
-            let asked = |name: &Name| named.as_ref().is_none_or(|named| named.contains(&**name));
-            let others: Vec<Name> = others.into_iter().filter(asked).collect();
+            let addressed = |name: &Name| named.as_ref().is_none_or(|named| named.contains(&**name));
+            let others: Vec<Name> = others.into_iter().filter(addressed).collect();
             query.flags |= serf::Query::NO_BROADCAST;
             let mut copy = Vec::with_capacity(body.len());
             query.encode(&mut copy);
             frame::encode_user(&copy, &mut frame);
             if let Some(open) = self.open.get_mut(&id) {
                 let silent = |name: &&Name| !open.acks.contains(*name) && !open.responses.contains(*name);
-                open.unasked = others.iter().filter(silent).cloned().collect();
+                open.unreached = others.iter().filter(silent).cloned().collect();
             }
             (others, deadline, Some(id))
         } else {

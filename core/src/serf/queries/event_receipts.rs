@@ -1,5 +1,5 @@
 //! Receipts: the originator of a user event queries all members until they have it or the time is up
-//! (`core/docs/serf.md#who-has-an-event`).
+//! (`core/docs/serf.md#receipts-which-members-have-received-an-event`).
 //!
 //! Serf members ignore that query, but acknowledge a ping. That is how they are recognised.
 
@@ -28,7 +28,7 @@ use crate::timers::Key;
 pub(crate) const QUERY: &str = "_serf_tidings-heard";
 
 /// Applies if the command has no time-out.
-const WITHIN: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time between two queries.
 const GAP_MAX: Duration = Duration::from_secs(2);
 /// Gossip intervals for a query to reach all members, per decimal digit of the cluster's size.
@@ -115,14 +115,14 @@ impl Serf {
         let tally = ReceiptTally {
             token,
             event: (ltime, fingerprint(name, payload)),
-            deadline: cx.now + if within.is_zero() { WITHIN } else { within },
+            deadline: cx.now + if within.is_zero() { DEFAULT_TIMEOUT } else { within },
             gap: cx.config.gossip.interval * SPREAD * decades(swim.members.with_status(Status::Alive) + 1),
             pings: false,
             awaited: BTreeSet::new(),
             answers: BTreeMap::new(),
             acks: BTreeMap::new(),
         };
-        self.wait_for(cx, Wait::Heard(Box::new(tally)), gap);
+        self.wait_for(cx, Wait::Receipts(Box::new(tally)), gap);
     }
 
     /// Sends the next query, or replies with the result.
@@ -153,9 +153,9 @@ impl Serf {
         }
         tally.pings = !tally.pings;
         cx.timers.set(Key::Wait(waiter), (cx.now + gap).min(tally.deadline));
-        self.waits.insert(waiter, Wait::Heard(tally));
+        self.waits.insert(waiter, Wait::Receipts(tally));
         // If this fails, as with too many open queries, the next round retries.
-        let _ = self.ask(cx, swim, &params, QueryPurpose::Receipts(waiter), None);
+        let _ = self.send_query(cx, swim, &params, QueryPurpose::Receipts(waiter), None);
     }
 
     /// A member has answered, or acknowledged a ping (`None`).
@@ -167,14 +167,14 @@ impl Serf {
         from: &Name,
         payload: Option<&[u8]>,
     ) {
-        let Some(Wait::Heard(tally)) = self.waits.get_mut(&waiter) else { return };
+        let Some(Wait::Receipts(tally)) = self.waits.get_mut(&waiter) else { return };
         if !tally.awaited.contains(from) {
             return;
         }
         match payload {
             Some([answer @ (NOT_YET | NEVER | HAS), ..]) => {
-                let said = tally.answers.entry(from.clone()).or_insert(*answer);
-                *said = (*said).max(*answer);
+                let best = tally.answers.entry(from.clone()).or_insert(*answer);
+                *best = (*best).max(*answer);
             }
             Some(_) => return,
             None => *tally.acks.entry(from.clone()).or_default() += 1,
@@ -199,7 +199,7 @@ impl Serf {
     ) {
         let Some(([ltime, print], _)) = payload.as_chunks().0.split_first_chunk() else { return };
         let event = (LamportTime(u64::from_be_bytes(*ltime)), u64::from_be_bytes(*print));
-        let noted = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.has_noted(event));
+        let noted = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.has_recorded(event));
         let answer = if noted || self.events.holds(event.0, event.1) {
             HAS
         } else if event.0 < self.events.min().max(self.events.oldest(self.clocks.event.now())) {

@@ -93,7 +93,7 @@ impl Serf {
             ..tidings_only::params(QUERY, Bytes::new())
         };
         let tally = EvidenceTally { token, expected, witnesses: Vec::new() };
-        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) {
+        if let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) {
             reply(cx, token, Err(error));
         }
     }
@@ -101,7 +101,7 @@ impl Serf {
     /// Handles an evidence query. The response waits for a diagnostic probe.
     pub(crate) fn answer_evidence(&mut self, cx: &mut Context, swim: &mut Swim, back: &ReturnAddress) {
         let deadline = cx.now + cx.config.probe.timeout * 4;
-        if !self.has_room(cx, deadline) || !swim.check_up(cx, back.id) {
+        if !self.has_room(cx, deadline) || !swim.start_diagnostic_probe(cx, back.id) {
             return cx.refuse(back.to, Refusal::Full("the table of queries to answer"));
         }
         self.pending.insert(back.id, PendingQuery { back: back.clone(), deadline, responded: false });
@@ -113,21 +113,21 @@ impl Serf {
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
-        checkup: &DiagnosticProbe,
+        probe: &DiagnosticProbe,
     ) {
-        let testimony = self.testimony(cx, swim, checkup);
+        let member_report = self.member_report(cx, swim, probe);
         // A larger response needs TCP, which may be broken.
         let limit = cx.config.queries.response_size_limit.min(ANSWER_MAX);
-        for id in &checkup.waiting {
+        for id in &probe.waiting {
             let Some(PendingQuery { back, .. }) = self.pending.get(id) else { continue };
             let taken = back.response_overhead(&swim.me, limit) + RELAY_OVERHEAD + back.node.len();
-            let payload = testimony.clone().encode_within(limit.saturating_sub(taken));
+            let payload = member_report.clone().encode_within(limit.saturating_sub(taken));
             // An expired query gets no response.
             let _ = self.respond(cx, swim, *id, &payload);
         }
     }
 
-    fn testimony(&self, cx: &Context, swim: &Swim, checkup: &DiagnosticProbe) -> MemberReport {
+    fn member_report(&self, cx: &Context, swim: &Swim, probe: &DiagnosticProbe) -> MemberReport {
         let stalls = cx.notes.stalls();
         let refused = |it: &trouble_log::Refused| Refused {
             source: it.source,
@@ -145,13 +145,13 @@ impl Serf {
             health_max: cx.config.awareness.max.saturating_sub(1),
             stalled: stalls.longest,
             stalls: stalls.count,
-            clock: checkup.time_of_day(cx.now),
+            clock: probe.time_of_day(cx.now),
             keys,
             full: self.nearly_full(cx, swim),
             refused: all,
-            peers: peers(cx, checkup),
+            peers: peers(cx, probe),
             left_out: 0,
-            network: checkup.network,
+            network: probe.network,
         }
     }
 
@@ -163,17 +163,17 @@ impl Serf {
         let own = self.holdings(&cx.config).into_iter().filter(|it| it.what.starts_with("queries "));
         let all = swim.holdings(&cx.config).into_iter().chain(own);
         let full = all.filter(|it| it.held * 5 >= it.most.max(1) * 4 || is_long(it));
-        let told = |it: ResourceUsage| FullResource {
+        let describe = |it: ResourceUsage| FullResource {
             what: it.what.into(),
             held: it.held as u64,
             most: it.most as u64,
         };
-        full.take(FULL_MAX).map(told).collect()
+        full.take(FULL_MAX).map(describe).collect()
     }
 }
 
 /// Reachability of the members that were just probed, and of those in the trouble log.
-fn peers(cx: &Context, checkup: &DiagnosticProbe) -> Vec<Peer> {
+fn peers(cx: &Context, probe: &DiagnosticProbe) -> Vec<Peer> {
     let noted = |name: &str| {
         let mut peer = Peer { member: short_hash(name.as_bytes()), ..Peer::default() };
         if let Some(known) = cx.notes.peer(name) {
@@ -185,13 +185,13 @@ fn peers(cx: &Context, checkup: &DiagnosticProbe) -> Vec<Peer> {
         }
         peer
     };
-    let tried = checkup.targets.iter().map(|target| {
+    let tried = probe.targets.iter().map(|target| {
         let peer = noted(&target.identity.name);
-        let heard = peer.heard || target.heard;
+        let heard = peer.heard || target.has_pinged;
         let (small, full, stream, slowest) = (target.small, target.full, target.stream, target.slowest);
         Peer { tries: ROUNDS, small, full, stream, slowest, heard, ..peer }
     });
-    let is_tried = |name: &str| checkup.targets.iter().any(|target| *target.identity.name == *name);
+    let is_tried = |name: &str| probe.targets.iter().any(|target| *target.identity.name == *name);
     let others = cx.notes.peers().filter(|(name, _)| !is_tried(name)).map(|(name, _)| noted(name));
     let mut peers: Vec<Peer> = tried.chain(others).collect();
     peers.sort_by_key(|peer| Reverse(peer.trouble()));

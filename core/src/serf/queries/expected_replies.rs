@@ -41,7 +41,7 @@ impl ExpectedReplies {
         let compiled = |(tag, text): &'a (String, String)| Ok((tag.as_str(), filter::compile(text)?));
         let expressions: Result<Vec<(&str, Regex)>, String> = params.tags.iter().map(compiled).collect();
         let Ok(expressions) = expressions else { return Self::default() };
-        let asked = |member: &&Member| {
+        let addressed = |member: &&Member| {
             let named = params.nodes.is_empty() || params.nodes.iter().any(|name| name == member.name());
             let able = member.identity.versions.delegate_cur >= QUERIES_SINCE;
             member.status == Status::Alive
@@ -53,8 +53,8 @@ impl ExpectedReplies {
                     expressions.iter().all(|(tag, expression)| expression.is_match(value(tag)))
                 })
         };
-        let asked = swim.members.trie().iter().filter(asked);
-        ExpectedReplies(asked.map(|member| (member.identity.name.clone(), due)).collect())
+        let addressed = swim.members.trie().iter().filter(addressed);
+        ExpectedReplies(addressed.map(|member| (member.identity.name.clone(), due)).collect())
     }
 
     /// Records an ack or a response; returns whether it was the last one expected.

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_lets_nobody_pass() {
+    fn what_cannot_be_read_lets_no_node_pass() {
         for filter in
             [&b""[..], b"\x00", b"\x01", b"\x02\x80", b"\xff", b"\x01\x05", b"\x00\x05", b"\x01\x82\xa4Expr"]
         {
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn an_empty_filter_body_reads_as_go_reads_it() {
         assert!(passes(b"\x01\x80", "a", &web()), "no tag, no expression: the empty one matches");
-        assert!(!passes(b"\x00\xc0", "a", &web()), "nobody is listed");
+        assert!(!passes(b"\x00\xc0", "a", &web()), "the list is empty");
     }
 
     #[test]

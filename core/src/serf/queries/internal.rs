@@ -55,7 +55,7 @@ impl Serf {
             ..QueryParams::default()
         };
         let vote = Box::<NameVote>::default();
-        swim.name_vote_running = self.ask(cx, swim, &params, QueryPurpose::Tally(vote), None).is_ok();
+        swim.name_vote_running = self.send_query(cx, swim, &params, QueryPurpose::Tally(vote), None).is_ok();
     }
 
     /// The application changes or lists the keys of the whole cluster.
@@ -76,7 +76,7 @@ impl Serf {
         serf::KeyRequest { key }.encode(&mut payload);
         let params = QueryParams { name: name.into(), payload: payload.into(), ..QueryParams::default() };
         let vote = KeyVote { token, tally: KeyTally::new(swim.members.with_status(Status::Alive)) };
-        if let Err(error) = self.ask(cx, swim, &params, QueryPurpose::Tally(Box::new(vote)), None) {
+        if let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(vote)), None) {
             reply(cx, token, Err(error));
         }
     }

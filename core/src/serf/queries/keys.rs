@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_of_a_successful_member_is_kept_and_no_failure() {
+    fn a_note_of_a_successful_member_is_reported_and_no_failure() {
         let mut tally = KeyTally::new(1);
         let message = "truncated key list response, showing first 1 of 2 keys";
         tally.record("a", KeyAnswer { result: true, message, keys: [OLD], primary: OLD });
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn many_keys_are_cut_until_the_response_fits_and_the_note_says_so() {
+    fn many_keys_are_cut_until_the_response_fits_with_a_note() {
         let keys: Vec<[u8; 32]> = (0..60).map(|n| [n; 32]).collect();
         let mut tries = 0;
         let listing = KeyListing::fitting(keys.iter(), 1024, |l| {
@@ -302,10 +302,10 @@ mod tests {
         match KeyListing::fitting(keys.iter(), limit, |l| size(l) <= limit) {
             None => size(&KeyListing::default()) + 60 > limit,
             Some(listing) => {
-                let whole = listing.keys.len() == keys.len();
+                let complete = listing.keys.len() == keys.len();
                 size(&listing) <= limit
-                    && whole == listing.message.is_empty()
-                    && (whole || listing.keys.len() == limit / 25 || size(&listing) + 40 > limit)
+                    && complete == listing.message.is_empty()
+                    && (complete || listing.keys.len() == limit / 25 || size(&listing) + 40 > limit)
             }
         }
     }

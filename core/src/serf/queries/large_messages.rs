@@ -43,15 +43,15 @@ const MESSAGES_MAX: usize = 256;
 /// Limit of cached bytes; the oldest messages are evicted.
 const BYTES_MAX: usize = 8 << 20;
 /// How long a message is cached.
-const KEEP: Duration = Duration::from_secs(60);
+const RETENTION: Duration = Duration::from_secs(60);
 /// Limit of members that one node sends a message to. Others retry elsewhere.
-const ASKERS_MAX: usize = 128;
+const REQUESTERS_MAX: usize = 128;
 /// How often one member gets it: a stream may break.
 const TIMES_MAX: u8 = 3;
 /// Limit of requests for a message, with exponential back-off.
-const ASKS_MAX: u32 = 6;
+const REQUESTS_MAX: u32 = 6;
 /// About this many members direct their retry to the originator.
-const ASK_SENDER: usize = 16;
+const RETRIES_AT_ORIGIN: usize = 16;
 
 /// Identifies a message, in offers and requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,13 +100,13 @@ struct Message {
     since: Time,
     stage: Stage,
     /// Number of requests, by member.
-    askers: BTreeMap<Name, u8>,
+    requesters: BTreeMap<Name, u8>,
 }
 
 #[derive(Clone, Debug)]
 enum Stage {
     /// Offered, and requested this many times.
-    Awaited { sender: ReturnAddress, asks: u32 },
+    Awaited { sender: ReturnAddress, requests: u32 },
     /// Cached as a stream frame.
     Here {
         frame: Bytes,
@@ -131,7 +131,7 @@ impl LargeMessages {
     }
 
     /// Caches a message, evicting the oldest ones to make room.
-    fn keep(&mut self, cx: &mut Context, hash: u64, message: Message) {
+    fn cache(&mut self, cx: &mut Context, hash: u64, message: Message) {
         self.forget(cx, hash);
         let Stage::Here { frame, .. } = &message.stage else { return };
         self.bytes += frame.len();
@@ -185,15 +185,15 @@ impl Serf {
         };
         let offer = Offer::of(message);
         let stage = Stage::Here { frame: frame_of(message), offer: None };
-        let kept = Message { size: offer.size, since: cx.now, stage, askers: BTreeMap::new() };
-        self.large.get_or_insert_default().keep(cx, offer.hash, kept);
+        let cached = Message { size: offer.size, since: cx.now, stage, requesters: BTreeMap::new() };
+        self.large.get_or_insert_default().cache(cx, offer.hash, cached);
         let params = tidings_only::params(OFFER, offer.encode().into());
-        let asked = self.ask(cx, swim, &params, QueryPurpose::OneWay, None);
-        if asked.is_err() {
+        let sent = self.send_query(cx, swim, &params, QueryPurpose::OneWay, None);
+        if sent.is_err() {
             cx.metrics.broadcasts_dropped += 1;
         }
         if let Some(Message { stage: Stage::Here { offer, .. }, .. }) = self.large_message(offer.hash) {
-            *offer = asked.ok();
+            *offer = sent.ok();
         }
         cx.timers.set(Key::Large(offer.hash), cx.now + lasts / 4);
     }
@@ -222,8 +222,8 @@ impl Serf {
         if large.messages.len() >= MESSAGES_MAX {
             return cx.refuse(from, Refusal::Full("the table of large messages"));
         }
-        let stage = Stage::Awaited { sender: back.clone(), asks: 0 };
-        let message = Message { size: offer.size, since: cx.now, stage, askers: BTreeMap::new() };
+        let stage = Stage::Awaited { sender: back.clone(), requests: 0 };
+        let message = Message { size: offer.size, since: cx.now, stage, requesters: BTreeMap::new() };
         large.messages.insert(offer.hash, message);
         if swim.awaits_first_state() {
             // This node does not accept events yet.
@@ -236,19 +236,19 @@ impl Serf {
     /// Requests a message: first from the forwarder of its offer, then from other members.
     fn request_message(&mut self, cx: &mut Context, swim: &mut Swim, hash: u64, from: Option<SocketAddr>) {
         let ltime = self.clocks.query.now();
-        let Some(Message { size, stage: Stage::Awaited { sender, asks }, .. }) = self.large_message(hash)
+        let Some(Message { size, stage: Stage::Awaited { sender, requests }, .. }) = self.large_message(hash)
         else {
             return;
         };
-        if *asks == ASKS_MAX {
+        if *requests == REQUESTS_MAX {
             cx.metrics.broadcasts_dropped += 1;
             return self.forget_large(cx, hash);
         }
         // Exponential back-off with jitter.
-        let wait = cx.config.gossip.interval.saturating_mul(2 << *asks);
-        *asks += 1;
+        let wait = cx.config.gossip.interval.saturating_mul(2 << *requests);
+        *requests += 1;
         cx.timers.set(Key::Large(hash), cx.now + wait + cx.rng.part_of(wait));
-        let again = *asks as usize;
+        let again = *requests as usize;
         let Some(to) = from.or_else(|| pick_source(cx, swim, &sender.node, again)) else { return };
         // The request is for one node, and must not advance its clock.
         let id = QueryId { ltime: LamportTime(ltime.0.saturating_sub(1)), id: cx.rng.u32() & 0x7fff_ffff };
@@ -298,13 +298,15 @@ impl Serf {
         // The destination comes from the member table, not from the datagram.
         let member = swim.members.get(query.source_node).filter(|member| member.status == Status::Alive);
         let Some(member) = member.filter(|member| *member.name() != *swim.me) else {
-            return cx
-                .refuse(from, Refusal::Other("a large message is wanted by nobody who is a living member"));
+            return cx.refuse(
+                from,
+                Refusal::Other("a large message is requested by a node that is not an alive member"),
+            );
         };
         let to = member.identity.name.clone();
         let Some(message) = self.large_message(offer.hash) else { return };
-        let is_full = message.askers.len() >= ASKERS_MAX;
-        let times = match message.askers.entry(to.clone()) {
+        let is_full = message.requesters.len() >= REQUESTERS_MAX;
+        let times = match message.requesters.entry(to.clone()) {
             Entry::Vacant(_) if is_full => return,
             entry => entry.or_default(),
         };
@@ -313,7 +315,7 @@ impl Serf {
         }
         *times += 1;
         if let Stage::Here { frame, .. } = &message.stage {
-            let transfer = Transfer::new(to, frame.clone(), cx.now + KEEP);
+            let transfer = Transfer::new(to, frame.clone(), cx.now + RETENTION);
             self.transfer(cx, swim, transfer);
         }
     }
@@ -324,7 +326,7 @@ impl Serf {
             return;
         }
         let offer = Offer::of(message);
-        let Some(Message { size, stage: Stage::Awaited { sender, .. }, askers, .. }) =
+        let Some(Message { size, stage: Stage::Awaited { sender, .. }, requesters, .. }) =
             self.large_message(offer.hash)
         else {
             return;
@@ -332,16 +334,16 @@ impl Serf {
         if !good || *size != offer.size {
             return self.forget_large(cx, offer.hash);
         }
-        let (sender, askers) = (sender.clone(), core::mem::take(askers));
+        let (sender, requesters) = (sender.clone(), core::mem::take(requesters));
         let frame = frame_of(message);
         let stage = Stage::Here { frame: frame.clone(), offer: None };
-        let kept = Message { size: offer.size, since: cx.now, stage, askers: askers.clone() };
-        self.large.get_or_insert_default().keep(cx, offer.hash, kept);
-        cx.timers.set(Key::Large(offer.hash), cx.now + KEEP);
+        let cached = Message { size: offer.size, since: cx.now, stage, requesters: requesters.clone() };
+        self.large.get_or_insert_default().cache(cx, offer.hash, cached);
+        cx.timers.set(Key::Large(offer.hash), cx.now + RETENTION);
         // Spares the originator a direct push to this node.
         let _ = self.send_response(cx, swim, &sender, Some(&[]));
-        for to in askers.into_keys() {
-            self.transfer(cx, swim, Transfer::new(to, frame.clone(), cx.now + KEEP));
+        for to in requesters.into_keys() {
+            self.transfer(cx, swim, Transfer::new(to, frame.clone(), cx.now + RETENTION));
         }
     }
 
@@ -354,7 +356,7 @@ impl Serf {
                 Some(offer) => {
                     // What follows the head of the frame is the message without the type byte of user data.
                     let body = frame.slice(frame.len() + 1 - message.size as usize..);
-                    cx.timers.set(Key::Large(hash), cx.now + KEEP);
+                    cx.timers.set(Key::Large(hash), cx.now + RETENTION);
                     self.push_to_unreached(cx, swim, offer, &body);
                 }
                 None => self.forget_large(cx, hash),
@@ -376,11 +378,11 @@ impl Serf {
 }
 
 /// Picks the target of a retry. The originator has the message, but cannot serve all of a large cluster.
-fn pick_source(cx: &mut Context, swim: &Swim, sender: &str, asks: usize) -> Option<SocketAddr> {
+fn pick_source(cx: &mut Context, swim: &Swim, sender: &str, requests: usize) -> Option<SocketAddr> {
     let alive = swim.members.with_status(Status::Alive);
     let sender = swim.members.get(sender).filter(|member| member.status == Status::Alive);
     if let Some(sender) = sender
-        && cx.rng.index(alive) < ASK_SENDER * asks
+        && cx.rng.index(alive) < RETRIES_AT_ORIGIN * requests
     {
         return Some(sender.addr());
     }

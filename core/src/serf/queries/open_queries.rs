@@ -28,10 +28,10 @@ pub(crate) struct OpenQuery {
     pub(crate) acks: BTreeSet<Name>,
     pub(crate) responses: BTreeSet<Name>,
     /// Members that a large query has not reached.
-    pub(crate) unasked: BTreeSet<Name>,
+    pub(crate) unreached: BTreeSet<Name>,
     /// Empty: the query lasts until its deadline.
     pub(crate) awaited: ExpectedReplies,
-    pub(crate) asker: QueryPurpose,
+    pub(crate) purpose: QueryPurpose,
 }
 
 /// The consumer of a query's responses.

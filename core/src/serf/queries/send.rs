@@ -46,18 +46,18 @@ impl Serf {
         if internal && !(params.name == PING_QUERY && params.payload.is_empty()) {
             return reply(cx, token, Err(CommandError::ReservedQuery));
         }
-        if let Err(error) = self.ask(cx, swim, params, QueryPurpose::Application, Some(token)) {
+        if let Err(error) = self.send_query(cx, swim, params, QueryPurpose::Application, Some(token)) {
             reply(cx, token, Err(error));
         }
     }
 
     /// Sends a query. With a token, the command's reply precedes the first response.
-    pub(crate) fn ask(
+    pub(crate) fn send_query(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         params: &QueryParams,
-        asker: QueryPurpose,
+        purpose: QueryPurpose,
         token: Option<Token>,
     ) -> Result<QueryId, CommandError> {
         if cx.config.protocol < QUERIES_SINCE {
@@ -69,7 +69,7 @@ impl Serf {
         if params.tags.len() > EXPRESSIONS_MAX {
             let count = params.tags.len();
             return Err(CommandError::Invalid(alloc::format!(
-                "the query asks for {count} tags; at most {EXPRESSIONS_MAX} can be asked for"
+                "the query filters by {count} tags; at most {EXPRESSIONS_MAX} are allowed"
             )));
         }
         for (tag, expression) in &params.tags {
@@ -107,12 +107,15 @@ impl Serf {
         let id = QueryId { ltime: message.ltime, id: message.id };
         let deadline = cx.now + timeout;
         // An explicit time-out means waiting for unknown members too.
-        let whole = !params.timeout.is_zero() || !matches!(asker, QueryPurpose::Application);
-        let awaited = if whole { ExpectedReplies::default() } else { ExpectedReplies::new(swim, params) };
+        let until_deadline = !params.timeout.is_zero() || !matches!(purpose, QueryPurpose::Application);
+        let awaited =
+            if until_deadline { ExpectedReplies::default() } else { ExpectedReplies::new(swim, params) };
         let (acks, responses) = (BTreeSet::new(), BTreeSet::new());
-        let unasked = BTreeSet::new();
-        self.open
-            .insert(id, OpenQuery { started: cx.now, deadline, acks, responses, unasked, awaited, asker });
+        let unreached = BTreeSet::new();
+        self.open.insert(
+            id,
+            OpenQuery { started: cx.now, deadline, acks, responses, unreached, awaited, purpose },
+        );
         cx.timers.set(Key::OpenQuery(id), deadline);
         if let Some(token) = token {
             reply(cx, token, Ok(Reply::QueryStarted { id, timeout }));
@@ -144,8 +147,8 @@ impl Serf {
             // The timer that closes it is late.
             return;
         }
-        let heard = if response.is_ack() { &mut open.acks } else { &mut open.responses };
-        let counted = heard.len() < most && !heard.contains(response.from);
+        let repliers = if response.is_ack() { &mut open.acks } else { &mut open.responses };
+        let counted = repliers.len() < most && !repliers.contains(response.from);
         if !counted {
             let duplicates = if response.is_ack() {
                 &mut cx.metrics.query_duplicate_acks
@@ -156,15 +159,15 @@ impl Serf {
             return;
         }
         let from: Name = response.from.into();
-        heard.insert(from.clone());
-        open.unasked.remove(&from);
+        repliers.insert(from.clone());
+        open.unreached.remove(&from);
         let payload = response.payload;
         if response.is_ack() {
             cx.metrics.query_acks += 1;
         } else {
             cx.metrics.query_responses += 1;
         }
-        match &mut open.asker {
+        match &mut open.purpose {
             QueryPurpose::Application => {
                 let kind = if response.is_ack() {
                     AnswerKind::Ack { from }
@@ -205,10 +208,10 @@ impl Serf {
         let open = self.open.remove(&id);
         debug_assert!(open.is_some(), "a query is closed once, by its deadline or its last answer");
         let Some(open) = open else { return };
-        match open.asker {
+        match open.purpose {
             QueryPurpose::Application => {
-                if !open.unasked.is_empty() {
-                    let members = open.unasked.into_iter().collect();
+                if !open.unreached.is_empty() {
+                    let members = open.unreached.into_iter().collect();
                     cx.event(Event::Unasked { query: id, members });
                 }
                 let after = cx.now.min(open.deadline).since(open.started);

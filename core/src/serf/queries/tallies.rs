@@ -1,6 +1,6 @@
 //! Internal queries whose responses are counted: the [`Tally`] trait, and the tallies of Serf's own queries.
 //!
-//! To add such a query, implement [`Tally`], pass it to [`Serf::ask`], and answer it in
+//! To add such a query, implement [`Tally`], pass it to [`Serf::send_query`], and answer it in
 //! [`Serf::answer_internal`].
 
 use alloc::boxed::Box;

@@ -156,7 +156,7 @@ impl Serf {
         if failed {
             large.transfers.again(cx, transfer);
         } else if let Some(open) = transfer.query.and_then(|query| self.open.get_mut(&query)) {
-            open.unasked.remove(&transfer.to);
+            open.unreached.remove(&transfer.to);
         }
         self.send_transfers(cx, swim);
         self.release_large();

@@ -33,7 +33,7 @@ impl Serf {
                 // SWIM does not gossip about it, and any alive message brings it back.
                 state: State::Forgotten,
             };
-            let intent = self.absent.as_ref().and_then(|absent| absent.intents.get(&name));
+            let intent = self.non_members.as_ref().and_then(|non_members| non_members.intents.get(&name));
             let has_left =
                 intent.is_some_and(|it| it.kind == IntentKind::Leave) || self.pruned(&name).is_some();
             // At the local address it is a former name of this node.

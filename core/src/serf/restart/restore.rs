@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn recorded_files_are_read_as_the_original_reads_them() {
+    fn recorded_files_are_read_as_serf_reads_them() {
         let everyone = &["sa", "sb", "sc node"][..];
         for (file, rejoin, alive, times, left) in [
             (

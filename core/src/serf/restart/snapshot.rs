@@ -40,7 +40,7 @@ pub struct Snapshot {
     event_clock: LamportTime,
     query_clock: LamportTime,
     /// `None`: only the time of the last event is recorded.
-    told: Option<DeliveredEvents>,
+    delivered: Option<DeliveredEvents>,
     /// Members and events are not recorded after a leave.
     left: bool,
     /// Lines not handed out yet.
@@ -66,7 +66,7 @@ impl Snapshot {
             clock: restored.clock,
             event_clock: restored.event_clock,
             query_clock: restored.query_clock,
-            told: None,
+            delivered: None,
             left: false,
             pending: String::new(),
             size: restored.size,
@@ -105,16 +105,16 @@ impl Snapshot {
 
     /// Starts to record delivered events, in addition to those of earlier runs.
     pub fn note_events(&mut self, earlier: DeliveredEvents) {
-        self.told = Some(earlier);
+        self.delivered = Some(earlier);
     }
 
     /// A user event was received.
     pub fn event(&mut self, now: Time, ltime: LamportTime) {
-        match &mut self.told {
+        match &mut self.delivered {
             _ if self.left => {}
             // It is delivered later. Record its time now, in case this node sent it.
-            Some(told) if ltime > told.last_received() => {
-                told.on_received(ltime);
+            Some(delivered) if ltime > delivered.last_received() => {
+                delivered.on_received(ltime);
                 self.line(now, format_args!("# heard: {ltime}"));
             }
             None if ltime > self.event_clock => {
@@ -126,9 +126,13 @@ impl Snapshot {
     }
 
     /// Records the first time whose events this node delivers.
-    pub(crate) fn take_part(&mut self, now: Time, from: LamportTime) {
-        let Some(told) = self.told.as_mut().filter(|told| !self.left && from > told.from()) else { return };
-        told.advance_to(from);
+    pub(crate) fn start_participating(&mut self, now: Time, from: LamportTime) {
+        let Some(delivered) =
+            self.delivered.as_mut().filter(|delivered| !self.left && from > delivered.from())
+        else {
+            return;
+        };
+        delivered.advance_to(from);
         self.line(now, format_args!("# events-from: {from}"));
         let last = last_seen(from);
         if last > self.event_clock {
@@ -138,27 +142,29 @@ impl Snapshot {
     }
 
     /// Whether an earlier run has delivered an event.
-    pub(crate) fn was_told(&self, ltime: LamportTime, name: &str, payload: &[u8]) -> bool {
-        self.told.as_ref().is_some_and(|told| !told.is_empty() && told.contains(ltime, name, payload))
+    pub(crate) fn was_delivered(&self, ltime: LamportTime, name: &str, payload: &[u8]) -> bool {
+        self.delivered
+            .as_ref()
+            .is_some_and(|delivered| !delivered.is_empty() && delivered.contains(ltime, name, payload))
     }
 
     /// Whether an event is individually recorded as delivered.
-    pub(crate) fn has_noted(&self, note: EventId) -> bool {
-        self.told.as_ref().is_some_and(|told| told.is_noted(note))
+    pub(crate) fn has_recorded(&self, note: EventId) -> bool {
+        self.delivered.as_ref().is_some_and(|delivered| delivered.is_noted(note))
     }
 
     /// Records events as delivered, and returns the lines that must be on disk before delivery. Events before `oldest`
     /// cannot arrive again. `None`: deliveries are not recorded.
-    pub(crate) fn told(&mut self, oldest: LamportTime, notes: &[EventId]) -> Option<Bytes> {
+    pub(crate) fn record_delivery(&mut self, oldest: LamportTime, notes: &[EventId]) -> Option<Bytes> {
         // After a leave without rejoin, the next run starts empty.
-        let told = self.told.as_mut().filter(|_| !self.left || self.rejoin)?;
+        let delivered = self.delivered.as_mut().filter(|_| !self.left || self.rejoin)?;
         let (mut lines, before) = (String::new(), self.event_clock);
         for note in notes {
-            told.note(*note);
+            delivered.note(*note);
             write_note(*note, &mut lines);
             self.event_clock = self.event_clock.max(note.0);
         }
-        told.advance_to(oldest);
+        delivered.advance_to(oldest);
         // For Serf and older versions: events up to this time are old.
         if self.event_clock > before {
             let _ = writeln!(lines, "event-clock: {}", self.event_clock);
@@ -222,7 +228,7 @@ impl Snapshot {
         }
         let flush = core::mem::take(&mut self.flush);
         let lines = core::mem::take(&mut self.pending);
-        let notes = self.told.as_ref().map_or(0, DeliveredEvents::size);
+        let notes = self.delivered.as_ref().map_or(0, DeliveredEvents::size);
         let size_max = SIZE_MIN.max(self.alive.len() as u64 * SIZE_PER_MEMBER).max(2 * notes);
         if self.rewrite || self.size > size_max {
             self.rewrite = false;
@@ -241,8 +247,8 @@ impl Snapshot {
         for (name, addr) in &self.alive {
             let _ = writeln!(lines, "alive: {name} {addr}");
         }
-        if let Some(told) = self.told.as_ref().filter(|_| !self.left || self.rejoin) {
-            told.write(&mut lines);
+        if let Some(delivered) = self.delivered.as_ref().filter(|_| !self.left || self.rejoin) {
+            delivered.write(&mut lines);
         }
         let (clock, event, query) = (self.clock, self.event_clock, self.query_clock);
         let _ = writeln!(lines, "clock: {clock}\nevent-clock: {event}\nquery-clock: {query}");
@@ -321,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fresh_node_writes_the_lines_of_the_original() {
+    fn a_new_node_writes_the_lines_of_serf() {
         let mut snapshot = on("", false);
         let mut file = String::new();
         for (name, last) in [("sa", 161), ("sb", 162), ("sc node", 163)] {
@@ -335,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_and_a_leave_append_the_lines_of_the_original() {
+    fn a_restart_and_a_leave_append_the_lines_of_serf() {
         let mut file = String::from(RUNNING);
         let mut snapshot = on(&file, false);
         for (name, last) in [("sa", 161), ("sc node", 163), ("sb", 162)] {
@@ -353,10 +359,10 @@ mod tests {
     }
 
     #[test]
-    fn events_told_are_noted_and_older_readers_find_their_clock() {
+    fn events_delivered_are_noted_and_older_readers_find_their_clock() {
         let (mut snapshot, mut file) = (on("", false), String::new());
         snapshot.note_events(DeliveredEvents::default());
-        snapshot.take_part(at(1), LamportTime(4));
+        snapshot.start_participating(at(1), LamportTime(4));
         snapshot.event(at(2), LamportTime(6));
         snapshot.event(at(2), LamportTime(5));
         write(&mut snapshot, &mut file);
@@ -364,22 +370,28 @@ mod tests {
         for (ltime, expected) in
             [(6, "# told: 6 00000000000000ab\nevent-clock: 6\n"), (5, "# told: 5 00000000000000ab\n")]
         {
-            let lines = snapshot.told(LamportTime(0), &[(LamportTime(ltime), 0xab)]).expect("it notes them");
+            let lines = snapshot
+                .record_delivery(LamportTime(0), &[(LamportTime(ltime), 0xab)])
+                .expect("it notes them");
             assert_eq!(lines, expected);
             file.push_str(expected);
         }
         assert_eq!(snapshot.size, file.len() as u64);
         for file in [file.as_bytes(), &snapshot.compact()] {
-            let (restored, told) = (Restored::read(file, false, 9), DeliveredEvents::read(file, false));
+            let (restored, delivered) = (Restored::read(file, false, 9), DeliveredEvents::read(file, false));
             assert_eq!((restored.event_clock, restored.ignored), (LamportTime(6), 0));
-            assert_eq!(Some(told), snapshot.told);
+            assert_eq!(Some(delivered), snapshot.delivered);
         }
         snapshot.leave(at(3));
-        assert_eq!(snapshot.told(LamportTime(0), &[(LamportTime(7), 1)]), None, "it begins anew");
+        assert_eq!(
+            snapshot.record_delivery(LamportTime(0), &[(LamportTime(7), 1)]),
+            None,
+            "the next run starts empty"
+        );
     }
 
     #[test]
-    fn a_file_grown_too_long_is_written_afresh_as_by_the_original() {
+    fn a_file_grown_too_long_is_rewritten_as_by_serf() {
         let head = OVERSIZE_HEAD.split_once("event-clock: 3\n").expect("the head").0;
         let mut file = String::from(head);
         (3..=7399).for_each(|n| file.push_str(&std::format!("event-clock: {n}\n")));
@@ -424,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_is_asked_for_now_and_then_and_at_the_end() {
+    fn a_flush_is_requested_now_and_then_and_at_the_end() {
         let mut snapshot = on("", false);
         let mut flushes = |millis: u64, leave: bool| {
             if leave {
@@ -454,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_file_is_written_afresh_rather_than_continued() {
+    fn a_torn_file_is_rewritten_rather_than_continued() {
         let mut file = String::from("alive: a 127.0.0.1:1\nclock: 12\nalive: b 127.0.0.1:79");
         let mut snapshot = on(&file, false);
         write(&mut snapshot, &mut file);

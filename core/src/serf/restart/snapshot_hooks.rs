@@ -30,18 +30,18 @@ impl Serf {
         self.clocks.query.resume(restored.query_clock);
         let Some(snapshot) = &mut self.snapshot else { return };
         self.queries.raise_min(restored.query_clock.next());
-        let Some(telling) = self.telling.as_mut().filter(|telling| telling.is_ordered()) else {
+        let Some(delivery) = self.delivery.as_mut().filter(|delivery| delivery.is_ordered()) else {
             return self.events.raise_min(restored.event_clock.next());
         };
-        let mut told = config.events.told.as_deref().cloned().unwrap_or_default();
-        if told.last_received() < restored.event_clock {
+        let mut delivered = config.events.told.as_deref().cloned().unwrap_or_default();
+        if delivered.last_received() < restored.event_clock {
             // The adapter has not read the delivery records.
-            told.advance_to(restored.event_clock.next());
+            delivered.advance_to(restored.event_clock.next());
         }
-        self.clocks.event.resume(told.last_received());
-        self.events.raise_min(told.from());
-        telling.go_on_after(&told);
-        snapshot.note_events(told);
+        self.clocks.event.resume(delivered.last_received());
+        self.events.raise_min(delivered.from());
+        delivery.resume_after(&delivered);
+        snapshot.note_events(delivered);
     }
 
     pub(crate) fn snapshot_member(

@@ -49,7 +49,7 @@ impl Swim {
             Holder::Silent if newer || about_us => AddressChange::Valid,
             // The member will raise its incarnation once it learns the old one.
             Holder::Silent => AddressChange::Outdated,
-            Holder::Asked => AddressChange::Pending,
+            Holder::Pinged => AddressChange::Pending,
             Holder::Unknown => AddressChange::Conflict,
         }
     }
@@ -59,9 +59,10 @@ impl Swim {
         let reclaim = cx.config.members.dead_reclaim;
         match member.state {
             State::Left => true,
-            State::Dead if !reclaim.is_zero() => {
-                self.members.departed(member.name()).is_some_and(|gone| cx.now.since(gone.since) > reclaim)
-            }
+            State::Dead if !reclaim.is_zero() => self
+                .members
+                .departed(member.name())
+                .is_some_and(|departed| cx.now.since(departed.since) > reclaim),
             _ => false,
         }
     }

@@ -25,7 +25,7 @@ use crate::trace::Decision;
 use crate::wire::message::{Alive, Ping, Source};
 
 /// Limit of names checked at a time. Further claims count as conflicts.
-pub(crate) const CONTESTS_MAX: usize = 64;
+pub(crate) const CONFLICTS_MAX: usize = 64;
 /// Pings to the address that had the name. Most of them may be lost.
 const PINGS: u32 = 6;
 
@@ -36,7 +36,7 @@ pub(crate) struct AddressConflicts(BTreeMap<Name, AddressConflict>);
 #[derive(Clone, Debug)]
 struct AddressConflict {
     /// The old address; for this node's name, the other address.
-    asked: SocketAddr,
+    pinged: SocketAddr,
     /// Sequence number of the pings.
     seq: u32,
     pings: u32,
@@ -75,7 +75,7 @@ impl Claim {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Holder {
     /// It is being pinged; the claim is merged again afterwards.
-    Asked,
+    Pinged,
     /// It has not answered.
     Silent,
     /// It cannot be pinged now.
@@ -89,12 +89,12 @@ impl AddressConflicts {
 
     /// Whether the member's address is still undecided.
     pub(crate) fn is_open(&self, name: &str) -> bool {
-        self.0.get(name).is_some_and(|contest| !contest.moved)
+        self.0.get(name).is_some_and(|conflict| !conflict.moved)
     }
 
     /// Whether pings for this name are running.
-    pub(crate) fn is_asked(&self, name: &str) -> bool {
-        self.0.get(name).is_some_and(|contest| !contest.silent)
+    pub(crate) fn is_pinged(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|conflict| !conflict.silent)
     }
 
     pub(crate) fn release_memory(&mut self) {
@@ -110,7 +110,7 @@ fn gap(cx: &Context) -> Duration {
 impl Swim {
     /// Whether this node is checking if another live member has its name.
     pub(crate) fn is_name_contested(&self) -> bool {
-        self.contests.is_asked(&self.me)
+        self.contests.is_pinged(&self.me)
     }
 
     /// Returns the state of the name's old address, and starts to ping it if that is unknown.
@@ -121,21 +121,23 @@ impl Swim {
         claim: &AliveClaim<'_>,
     ) -> Holder {
         let about_us = *claim.name == *self.me;
-        let asked = if about_us { claim.addr } else { member.addr() };
-        if let Some(contest) = self.contests.0.get_mut(claim.name).filter(|contest| contest.asked == asked) {
-            if !contest.silent && claim.incarnation > contest.claim.incarnation {
-                contest.claim = Claim::of(claim);
+        let pinged = if about_us { claim.addr } else { member.addr() };
+        if let Some(conflict) =
+            self.contests.0.get_mut(claim.name).filter(|conflict| conflict.pinged == pinged)
+        {
+            if !conflict.silent && claim.incarnation > conflict.claim.incarnation {
+                conflict.claim = Claim::of(claim);
             }
-            return if contest.silent { Holder::Silent } else { Holder::Asked };
+            return if conflict.silent { Holder::Silent } else { Holder::Pinged };
         }
-        if self.contests.len() >= CONTESTS_MAX || self.leaving {
+        if self.contests.len() >= CONFLICTS_MAX || self.leaving {
             return Holder::Unknown;
         }
         let name = member.identity.name.clone();
-        self.end_contest(cx, &name);
+        self.end_conflict(cx, &name);
         let seq = self.probing.seq();
-        let contest = AddressConflict {
-            asked,
+        let conflict = AddressConflict {
+            pinged,
             seq,
             pings: 0,
             due: cx.now,
@@ -143,51 +145,51 @@ impl Swim {
             moved: false,
             claim: Claim::of(claim),
         };
-        self.contests.0.insert(name.clone(), contest);
-        self.ask(cx, &name);
-        Holder::Asked
+        self.contests.0.insert(name.clone(), conflict);
+        self.send_conflict_ping(cx, &name);
+        Holder::Pinged
     }
 
     /// Pings the address that had the name.
-    fn ask(&mut self, cx: &mut Context, name: &Name) {
-        let Some(contest) = self.contests.0.get_mut(name) else { return };
-        contest.pings += 1;
-        contest.due = cx.now + if contest.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
-        cx.timers.set(Key::AddressConflict(name.clone()), contest.due);
+    fn send_conflict_ping(&mut self, cx: &mut Context, name: &Name) {
+        let Some(conflict) = self.contests.0.get_mut(name) else { return };
+        conflict.pings += 1;
+        conflict.due = cx.now + if conflict.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
+        cx.timers.set(Key::AddressConflict(name.clone()), conflict.due);
         let claim = if **name == *self.me {
             self.members.get(name).map(Claim::held)
         } else {
-            Some(contest.claim.clone())
+            Some(conflict.claim.clone())
         };
         let Some(Claim { addr, incarnation, meta, versions }) = claim else { return };
         let (addr, port, versions) = (addr.ip(), addr.port(), Some(versions));
         let claim = Alive { node: name, addr, port, incarnation, meta: &meta, versions };
-        let ping = Ping { node: name, seq: contest.seq, source: Source::new(self.addr, &self.me) };
+        let ping = Ping { node: name, seq: conflict.seq, source: Source::new(self.addr, &self.me) };
         let parts = self.packets.begin();
         parts.push_with(|out| claim.encode(out));
         parts.push_with(|out| ping.encode(out));
-        self.packets.finish(cx, contest.asked, false);
+        self.packets.finish(cx, conflict.pinged, false);
     }
 
     /// Takes the next step of an address conflict.
     pub(crate) fn on_contest(&mut self, cx: &mut Context, name: &Name) {
-        let Some(contest) = self.contests.0.get_mut(name) else { return };
-        if contest.silent {
+        let Some(conflict) = self.contests.0.get_mut(name) else { return };
+        if conflict.silent {
             self.contests.0.remove(name);
             self.notices.push(Notice::ConflictResolved(name.clone()));
             return;
         }
-        if self.stall.is_stalled() || cx.now.since(contest.due) > gap(cx) {
+        if self.stall.is_stalled() || cx.now.since(conflict.due) > gap(cx) {
             // This node was paused or could not send, so its pings do not count.
-            contest.pings = 0;
+            conflict.pings = 0;
         }
-        if contest.pings < PINGS {
-            return self.ask(cx, name);
+        if conflict.pings < PINGS {
+            return self.send_conflict_ping(cx, name);
         }
-        contest.silent = true;
+        conflict.silent = true;
         // For as long as other members may repeat the old address.
         cx.timers.set(Key::AddressConflict(name.clone()), cx.now + cx.config.gossip.to_the_dead);
-        let (addr, claim) = (contest.asked, contest.claim.clone());
+        let (addr, claim) = (conflict.pinged, conflict.claim.clone());
         cx.trace(|| Decision::Silent { member: name.clone(), addr });
         let Claim { addr, incarnation, versions, meta } = claim;
         self.merge_alive(
@@ -199,28 +201,28 @@ impl Swim {
 
     /// Records that a name has moved to another address.
     pub(crate) fn name_moved(&mut self, name: &Name) {
-        if let Some(contest) = self.contests.0.get_mut(name) {
-            contest.moved = true;
+        if let Some(conflict) = self.contests.0.get_mut(name) {
+            conflict.moved = true;
             self.notices.push(Notice::ConflictResolved(name.clone()));
         }
     }
 
     /// Reports a conflict if the ack is from a name's old address: both nodes are alive.
     pub(crate) fn on_holder_ack(&mut self, cx: &mut Context, seq: u32) {
-        let asked = |(_, contest): &(&Name, &AddressConflict)| contest.seq == seq && !contest.silent;
-        let Some(name) = self.contests.0.iter().find(asked).map(|(name, _)| name.clone()) else { return };
-        let Some(contest) = self.end_contest(cx, &name) else { return };
+        let pinged = |(_, conflict): &(&Name, &AddressConflict)| conflict.seq == seq && !conflict.silent;
+        let Some(name) = self.contests.0.iter().find(pinged).map(|(name, _)| name.clone()) else { return };
+        let Some(conflict) = self.end_conflict(cx, &name) else { return };
         let Some(existing) = self.members.known(&name).cloned() else { return };
-        cx.event(Event::Conflict { existing, addr: contest.claim.addr });
+        cx.event(Event::Conflict { existing, addr: conflict.claim.addr });
         if *name == *self.me {
             self.notices.push(Notice::OwnNameClaimed);
         }
         self.notices.push(Notice::ConflictResolved(name));
     }
 
-    fn end_contest(&mut self, cx: &mut Context, name: &Name) -> Option<AddressConflict> {
-        let contest = self.contests.0.remove(name)?;
+    fn end_conflict(&mut self, cx: &mut Context, name: &Name) -> Option<AddressConflict> {
+        let conflict = self.contests.0.remove(name)?;
         cx.timers.cancel(&Key::AddressConflict(name.clone()));
-        Some(contest)
+        Some(conflict)
     }
 }

@@ -61,7 +61,7 @@ impl Swim {
             }
             let held = member.incarnation;
             if about_us {
-                let same = claim.incarnation == held && claim.says(&member.identity);
+                let same = claim.incarnation == held && claim.matches(&member.identity);
                 if claim.incarnation >= held && !same {
                     self.refute(cx, claim.incarnation, State::Alive, claim.name);
                 }
@@ -94,7 +94,7 @@ impl Swim {
         if !matches!(cx.cause, Cause::Stream(_)) || member.state != State::Alive {
             return;
         }
-        if claim.incarnation != member.incarnation || claim.says(&member.identity) {
+        if claim.incarnation != member.incarnation || claim.matches(&member.identity) {
             return;
         }
         let identity = &member.identity;
@@ -167,10 +167,10 @@ impl Swim {
         self.gossip_alive(cx, &name, None);
         match before {
             None | Some(State::Dead | State::Left | State::Forgotten) => {
-                let gone_since = self.members.departed(&name).map(|gone| gone.since);
+                let departed_since = self.members.departed(&name).map(|departed| departed.since);
                 self.members.clear_departed(&name);
                 cx.timers.cancel(&Key::Forget(name.clone()));
-                self.notices.push(Notice::Alive { name, gone_since });
+                self.notices.push(Notice::Alive { name, departed_since });
             }
             _ if meta_changed || moved => self.notices.push(Notice::Updated(name)),
             _ => {}
@@ -276,8 +276,8 @@ impl Swim {
         set_restarting(cx, &name, false);
         let state = if accusation.node == accusation.from { State::Left } else { State::Dead };
         let from = self.shared_name(accusation.from);
-        let gone = Member { incarnation: accusation.incarnation, state, ..member };
-        self.change(cx, gone, Some(before), &from);
+        let departed = Member { incarnation: accusation.incarnation, state, ..member };
+        self.change(cx, departed, Some(before), &from);
         self.members.mark_departed(&name, cx.now, state == State::Dead);
         cx.timers.set(Key::Forget(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         self.gossip_accusation(cx, Accuse::Dead, accusation, waiter);
@@ -381,15 +381,15 @@ impl Swim {
     }
 
     /// The table's record of a member that is about to be gossiped.
-    fn to_tell(&self, name: &str) -> Option<Member> {
+    fn record_to_gossip(&self, name: &str) -> Option<Member> {
         let member = self.members.get(name).cloned();
-        debug_assert!(member.is_some(), "{name} was put into the table before it is told of");
+        debug_assert!(member.is_some(), "{name} was put into the table before it is gossiped");
         member
     }
 
     /// Gossips a member's alive message.
     fn gossip_alive(&mut self, cx: &mut Context, name: &str, waiter: Option<Waiter>) {
-        let Some(member) = self.to_tell(name) else { return };
+        let Some(member) = self.record_to_gossip(name) else { return };
         let bytes = self.alive(cx, &member);
         self.broadcast_member(cx, &member, name, bytes, waiter);
     }
@@ -421,7 +421,7 @@ impl Swim {
         waiter: Option<Waiter>,
     ) {
         let Accusation { node, from, incarnation, flag } = *accusation;
-        let Some(member) = self.to_tell(node) else { return };
+        let Some(member) = self.record_to_gossip(node) else { return };
         let bytes = self.packets.encode(|out| match what {
             Accuse::Suspect => {
                 Suspect { node, from, incarnation }.encode(out);

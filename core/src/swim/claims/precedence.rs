@@ -42,7 +42,7 @@ mod tests {
 
     /// For each claim and each state held: whether it counts at an older, the same and a newer incarnation.
     #[test]
-    fn a_claim_counts_as_the_paper_says() {
+    fn a_claim_counts_as_in_the_paper() {
         const NEVER: [bool; 3] = [false, false, false];
         const NEWER: [bool; 3] = [false, false, true];
         const SAME: [bool; 3] = [false, true, true];

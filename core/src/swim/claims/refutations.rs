@@ -39,20 +39,20 @@ impl Swim {
         let accused = self.members.known(accusation.node).filter(|accused| accused.state == State::Alive);
         let Some(accused) = accused.cloned() else { return };
         let (alive, room) = (self.alive(cx, &accused), self.room(cx, CRC_OVERHEAD));
-        let corrections = &mut self.packets.scratch().corrections;
+        let refutations = &mut self.packets.scratch().refutations;
         // If it does not fit, the accuser gets it after its next accusation, or by push/pull.
-        if corrections.alive.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + alive.len() <= room {
-            corrections.alive.push(&alive);
-            corrections.to = Some(accuser);
+        if refutations.alive.encoded_len() + 2 * COMPOUND_PART_OVERHEAD + alive.len() <= room {
+            refutations.alive.push(&alive);
+            refutations.to = Some(accuser);
         }
     }
 
     /// Sends the queued refutations to the sender of the packet just read.
     pub(crate) fn send_refutations(&mut self, cx: &mut Context) {
-        let Some(to) = self.packets.scratch().corrections.to.take() else { return };
+        let Some(to) = self.packets.scratch().refutations.to.take() else { return };
         let scratch = self.packets.scratch();
-        core::mem::swap(&mut scratch.parts, &mut scratch.corrections.alive);
-        scratch.corrections.alive.clear();
+        core::mem::swap(&mut scratch.parts, &mut scratch.refutations.alive);
+        scratch.refutations.alive.clear();
         self.finish_ring_packet(cx, &to);
     }
 }

@@ -65,7 +65,7 @@ impl Swim {
         let (Some(suspect), Some(me)) = (self.members.known(suspect), self.members.known(&self.me)) else {
             return false;
         };
-        let rank = |member: &Member| hash::mix(suspect.identity.place, member.identity.place);
+        let rank = |member: &Member| hash::mix(suspect.identity.ring_hash, member.identity.ring_hash);
         let own_rank = rank(me);
         let is_before = |member: &&Member| member.state == State::Alive && rank(member) < own_rank;
         self.members.trie().iter().filter(is_before).nth(CONFIRMERS - 1).is_none()

@@ -27,7 +27,7 @@ const TARGETS_MAX: usize = 12;
 const TROUBLED_MAX: usize = 4;
 const FAILED_MAX: usize = 2;
 /// Departed members that are searched for failed ones.
-const GONE_MAX: usize = 64;
+const DEPARTED_MAX: usize = 64;
 /// Small and full datagrams sent to each.
 pub(crate) const ROUNDS: u8 = 3;
 /// Limit of queries that wait for the outcome.
@@ -64,7 +64,7 @@ pub(crate) struct Target {
     on_stream: Option<u32>,
     pub(crate) slowest: Duration,
     /// It has pinged this node since.
-    pub(crate) heard: bool,
+    pub(crate) has_pinged: bool,
 }
 
 /// A ping under way.
@@ -79,7 +79,7 @@ struct Sent {
 impl DiagnosticProbe {
     /// The time of day, zero if it is not known.
     pub(crate) fn time_of_day(&self, now: Time) -> Duration {
-        self.clock.map_or(Duration::ZERO, |(clock, told)| clock.saturating_add(now.since(told)))
+        self.clock.map_or(Duration::ZERO, |(clock, read_at)| clock.saturating_add(now.since(read_at)))
     }
 
     /// Whether there is nothing left to wait for.
@@ -92,11 +92,11 @@ impl DiagnosticProbe {
 
 impl Swim {
     /// Starts a diagnostic probe unless one is running. Returns whether the query will get the outcome.
-    pub(crate) fn check_up(&mut self, cx: &mut Context, asker: QueryId) -> bool {
-        if let Some(checkup) = &mut self.checkup {
-            let has_room = checkup.waiting.len() < WAITING_MAX;
+    pub(crate) fn start_diagnostic_probe(&mut self, cx: &mut Context, query: QueryId) -> bool {
+        if let Some(probe) = &mut self.checkup {
+            let has_room = probe.waiting.len() < WAITING_MAX;
             if has_room {
-                checkup.waiting.push(asker);
+                probe.waiting.push(query);
             }
             return has_room;
         }
@@ -107,13 +107,13 @@ impl Swim {
             stream: StreamTrial::None,
             on_stream: None,
             slowest: Duration::ZERO,
-            heard: false,
+            has_pinged: false,
         };
         let targets = self.to_try(cx).into_iter().map(target).collect();
-        let waiting = [asker].into();
+        let waiting = [query].into();
         let network = HostNetwork::default();
-        let checkup = DiagnosticProbe { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
-        self.checkup = Some(Box::new(checkup));
+        let probe = DiagnosticProbe { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
+        self.checkup = Some(Box::new(probe));
         cx.outputs.push_back(Output::ReadClock);
         self.on_checkup(cx);
         true
@@ -126,8 +126,9 @@ impl Swim {
         let troubled = cx.notes.peers().filter_map(|(name, _)| self.members.known(name));
         let mut chosen: Vec<Arc<Identity>> =
             troubled.filter(|member| is_tried(member)).take(TROUBLED_MAX).map(identity).collect();
-        let gone = self.members.all_gone().take(GONE_MAX).filter_map(|(name, _)| self.members.get(name));
-        let failed = gone.filter(|member| member.status == Status::Failed);
+        let departed =
+            self.members.all_departed().take(DEPARTED_MAX).filter_map(|(name, _)| self.members.get(name));
+        let failed = departed.filter(|member| member.status == Status::Failed);
         let failed: Vec<_> = failed.map(identity).filter(|it| !has(&chosen, &it.name)).collect();
         let least = failed.len().min(FAILED_MAX);
         let count = TARGETS_MAX - least - chosen.len();
@@ -141,18 +142,18 @@ impl Swim {
 
     /// Sends the next round, or returns the outcome after the last one.
     pub(crate) fn on_checkup(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
-        let mut checkup = self.checkup.take()?;
-        if checkup.round == ROUNDS {
-            return Some(checkup);
+        let mut probe = self.checkup.take()?;
+        if probe.round == ROUNDS {
+            return Some(probe);
         }
         let (timeout, gap) = (cx.config.probe.timeout, cx.config.probe.timeout / 4);
-        for (index, target) in checkup.targets.iter_mut().enumerate() {
+        for (index, target) in probe.targets.iter_mut().enumerate() {
             for is_full in [false, true] {
                 let seq = self.probing.seq();
                 self.ping_target(cx, &target.identity, seq, is_full);
-                checkup.pings.push(Sent { seq, target: index, is_full, at: cx.now });
+                probe.pings.push(Sent { seq, target: index, is_full, at: cx.now });
             }
-            if checkup.round == 0 && target.identity.versions.protocol_max >= STREAM_PING_SINCE {
+            if probe.round == 0 && target.identity.versions.protocol_max >= STREAM_PING_SINCE {
                 let seq = self.probing.seq();
                 let until = cx.now + gap * (u32::from(ROUNDS) - 1) + timeout;
                 target.on_stream = self.dial_ping(cx, &target.identity, seq, until).map(|_| seq);
@@ -161,10 +162,10 @@ impl Swim {
                 }
             }
         }
-        checkup.round += 1;
-        let next = if checkup.round < ROUNDS { gap } else { timeout };
+        probe.round += 1;
+        let next = if probe.round < ROUNDS { gap } else { timeout };
         cx.timers.set(Key::DiagnosticProbe, cx.now + next);
-        self.checkup = Some(checkup);
+        self.checkup = Some(probe);
         None
     }
 
@@ -190,11 +191,11 @@ impl Swim {
     }
 
     /// Handles an otherwise unexpected ack; returns whether it belongs to the diagnostic probe.
-    pub(crate) fn on_checkup_ack(&mut self, cx: &mut Context, seq: u32) -> bool {
-        let Some(checkup) = &mut self.checkup else { return false };
-        let Some(place) = checkup.pings.iter().position(|sent| sent.seq == seq) else { return false };
-        let sent = checkup.pings.swap_remove(place);
-        let target = &mut checkup.targets[sent.target];
+    pub(crate) fn on_diagnostic_ack(&mut self, cx: &mut Context, seq: u32) -> bool {
+        let Some(probe) = &mut self.checkup else { return false };
+        let Some(index) = probe.pings.iter().position(|sent| sent.seq == seq) else { return false };
+        let sent = probe.pings.swap_remove(index);
+        let target = &mut probe.targets[sent.target];
         let took = cx.now.since(sent.at);
         target.slowest = target.slowest.max(took);
         if sent.is_full {
@@ -205,14 +206,14 @@ impl Swim {
                 cx.notes.probed(cx.now, &target.identity.name, ProbeOutcome::InTime);
             }
         }
-        self.end_checkup_early(cx);
+        self.end_diagnostic_probe_early(cx);
         true
     }
 
     /// The stream of a ping has connected, was answered, or has failed.
     pub(crate) fn on_stream_trial(&mut self, cx: &mut Context, seq: u32, outcome: StreamTrial) {
-        let Some(checkup) = &mut self.checkup else { return };
-        let Some(target) = checkup.targets.iter_mut().find(|it| it.on_stream == Some(seq)) else { return };
+        let Some(probe) = &mut self.checkup else { return };
+        let Some(target) = probe.targets.iter_mut().find(|it| it.on_stream == Some(seq)) else { return };
         // A failure after connecting counts as unanswered.
         if !(target.stream == StreamTrial::Unanswered && outcome == StreamTrial::Silent) {
             target.stream = outcome;
@@ -220,34 +221,34 @@ impl Swim {
         if outcome != StreamTrial::Unanswered {
             target.on_stream = None;
         }
-        self.end_checkup_early(cx);
+        self.end_diagnostic_probe_early(cx);
     }
 
     /// Number of queries that wait for the diagnostic probe.
-    pub(crate) fn checkup_waits(&self) -> usize {
-        self.checkup.as_ref().map_or(0, |checkup| checkup.waiting.len())
+    pub(crate) fn diagnostic_waiters(&self) -> usize {
+        self.checkup.as_ref().map_or(0, |probe| probe.waiting.len())
     }
 
-    fn end_checkup_early(&mut self, cx: &mut Context) {
-        if self.checkup.as_ref().is_some_and(|checkup| checkup.is_settled()) {
+    fn end_diagnostic_probe_early(&mut self, cx: &mut Context) {
+        if self.checkup.as_ref().is_some_and(|probe| probe.is_settled()) {
             cx.timers.set(Key::DiagnosticProbe, cx.now);
         }
     }
 
     /// Records a ping from another member.
-    pub(crate) fn note_heard(&mut self, cx: &mut Context, from: &str) {
+    pub(crate) fn record_ping(&mut self, cx: &mut Context, from: &str) {
         cx.notes.heard(from);
-        if let Some(checkup) = &mut self.checkup
-            && let Some(target) = checkup.targets.iter_mut().find(|target| *target.identity.name == *from)
+        if let Some(probe) = &mut self.checkup
+            && let Some(target) = probe.targets.iter_mut().find(|target| *target.identity.name == *from)
         {
-            target.heard = true;
+            target.has_pinged = true;
         }
     }
 
     /// The driver reports the time of day.
     pub(crate) fn on_clock(&mut self, cx: &Context, time: Duration) {
-        if let Some(checkup) = &mut self.checkup {
-            checkup.clock = Some((time, cx.now));
+        if let Some(probe) = &mut self.checkup {
+            probe.clock = Some((time, cx.now));
         }
     }
 }

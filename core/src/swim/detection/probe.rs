@@ -25,8 +25,8 @@ use crate::wire::message::{Ack, Dead, Flag, IndirectPing, Nack, Ping, Source, Su
 type SuspectInfo = (Incarnation, bool);
 
 fn doubt(cx: &Context, member: &Member) -> Option<SuspectInfo> {
-    let told = member.state == State::Suspect && cx.config.suspicion.buddy;
-    told.then(|| (member.incarnation, member.identity.versions.protocol_max >= CRC_SINCE))
+    let applies = member.state == State::Suspect && cx.config.suspicion.buddy;
+    applies.then(|| (member.incarnation, member.identity.versions.protocol_max >= CRC_SINCE))
 }
 
 impl Swim {
@@ -51,8 +51,8 @@ impl Swim {
             self.probe(cx, &suspect, true);
             return self.try_port_if_closed(cx);
         }
-        self.probing.is_neighbours_turn = is_fast && !self.probing.is_neighbours_turn;
-        if self.probing.is_neighbours_turn
+        self.probing.probed_neighbour = is_fast && !self.probing.probed_neighbour;
+        if self.probing.probed_neighbour
             && let Some(neighbour) = self.members.ring_neighbour()
         {
             self.probe(cx, &neighbour, true);
@@ -220,7 +220,7 @@ impl Swim {
             // The sender is testing whether another node has this name.
             return;
         }
-        self.note_heard(cx, ping.source.node);
+        self.record_ping(cx, ping.source.node);
         let to = ping.source.socket().unwrap_or(from);
         let ack = Ack { seq: ping.seq, payload };
         match self.dead_record(cx, ping.source.node) {
@@ -281,7 +281,7 @@ impl Swim {
         let forward = self.probing.forwards.get_mut(&seq);
         debug_assert!(forward.is_some(), "the deadline of a forwarded ping is cancelled with its ack");
         let Some(forward) = forward else { return };
-        let ForwardedPing { to, seq: asked, nack, until } = *forward;
+        let ForwardedPing { to, seq: their_seq, nack, until } = *forward;
         if until > cx.now {
             forward.nack = false;
             cx.timers.set(Key::Forward(seq), until);
@@ -289,7 +289,7 @@ impl Swim {
             self.probing.forwards.remove(&seq);
         }
         if nack {
-            self.send(cx, to, "", |out| Nack { seq: asked }.encode(out));
+            self.send(cx, to, "", |out| Nack { seq: their_seq }.encode(out));
         }
     }
 
@@ -310,7 +310,7 @@ impl Swim {
             return trip;
         }
         let Some(forward) = self.probing.forwards.remove(&seq) else {
-            if !self.on_checkup_ack(cx, seq) {
+            if !self.on_diagnostic_ack(cx, seq) {
                 self.on_holder_ack(cx, seq);
             }
             return None;

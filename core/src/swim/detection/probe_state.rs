@@ -54,7 +54,7 @@ pub(crate) struct ProbeState {
     pub(crate) current: Option<Probe>,
     pub(crate) next_seq: u32,
     /// With fast detection every other probe is for the ring neighbour: whether the last one was.
-    pub(crate) is_neighbours_turn: bool,
+    pub(crate) probed_neighbour: bool,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,
     pub(crate) forwards: HashMap<u32, ForwardedPing, foldhash::fast::FixedState>,

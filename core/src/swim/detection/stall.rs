@@ -13,7 +13,7 @@ use crate::timers::Tick;
 pub(crate) struct Stall {
     stalled: bool,
     /// When the last stall ended; `None`: there was none.
-    heard_since: Option<Time>,
+    resumed_at: Option<Time>,
     held: SmallVec<[Tick; 4]>,
 }
 
@@ -35,7 +35,7 @@ impl Stall {
 
     /// The process was paused, or its socket blocked, until now.
     pub(crate) const fn on_awake(&mut self, now: Time) {
-        self.heard_since = Some(now);
+        self.resumed_at = Some(now);
     }
 
     /// When this node will have read what arrived during the stall; `None`: it has.
@@ -46,7 +46,7 @@ impl Stall {
 
     /// The last moment at which this node could not receive; `None`: there was none.
     pub(crate) const fn last_stalled(&self, now: Time) -> Option<Time> {
-        if self.stalled { Some(now) } else { self.heard_since }
+        if self.stalled { Some(now) } else { self.resumed_at }
     }
 
     pub(crate) const fn is_stalled(&self) -> bool {

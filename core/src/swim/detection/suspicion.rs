@@ -66,11 +66,11 @@ impl Suspicion {
 
     /// Goes back to the time-outs without fast detection, and to no less than `floor`. Returns whether one has grown.
     pub(crate) fn extend(&mut self, config: &config::Config, floor: Duration) -> bool {
-        let before = (self.first_look(), self.deadline());
+        let before = (self.first_check(), self.deadline());
         let (min, max) = bounds(config, self.members);
         (self.min, self.max) = (self.min.max(min).max(floor), self.max.max(max).max(floor));
         self.closed_port = None;
-        before != (self.first_look(), self.deadline())
+        before != (self.first_check(), self.deadline())
     }
 
     /// The accuser that was counted last found the port closed, `age` ago. At most a quarter of the time-out is taken off
@@ -104,11 +104,11 @@ impl Suspicion {
 
     /// Adds an accuser; returns whether it counted.
     pub(crate) fn confirm(&mut self, from: Arc<str>, is_witness: bool) -> bool {
-        let news = self.would_confirm(&from, is_witness);
-        if news {
+        let counts = self.would_confirm(&from, is_witness);
+        if counts {
             self.accusers.push(from);
         }
-        news
+        counts
     }
 
     /// Whether an accuser would count. `is_witness`: it found the port closed.
@@ -151,7 +151,7 @@ impl Suspicion {
     }
 
     /// When to first check whether enough members are left to confirm it.
-    pub(crate) fn first_look(&self) -> Time {
+    pub(crate) fn first_check(&self) -> Time {
         self.deadline().min(self.start + self.min)
     }
 
@@ -164,8 +164,8 @@ impl Suspicion {
 
 /// Confirmations that count: none where too few others could give them.
 fn needed(config: &config::Suspicion, members: usize) -> u32 {
-    let wanted = config.confirmations.unwrap_or_else(|| (config.mult - 2.0).max(0.0) as u32);
-    if (members as u64) < u64::from(wanted) + 2 { 0 } else { wanted }
+    let configured = config.confirmations.unwrap_or_else(|| (config.mult - 2.0).max(0.0) as u32);
+    if (members as u64) < u64::from(configured) + 2 { 0 } else { configured }
 }
 
 /// The shortest and longest time-out for a cluster's size.
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn timeouts_are_those_of_the_original() {
+    fn timeouts_are_those_of_serf() {
         let lan = config(|n, a| Config::lan(n, a));
         let wan = config(|n, a| Config::wan(n, a));
         let local = config(|n, a| Config::local(n, a));

@@ -44,7 +44,7 @@ impl Suspicions {
     }
 
     fn begin(&mut self, name: Name, suspicion: Suspicion) {
-        debug_assert!(!suspicion.has_confirmation(), "nobody can confirm what has not begun");
+        debug_assert!(!suspicion.has_confirmation(), "a new suspicion has no confirmations");
         let before = self.by_name.insert(name, suspicion);
         debug_assert!(before.is_none(), "a member is under one suspicion at a time");
     }
@@ -113,7 +113,7 @@ impl Swim {
         if bug!(cx, NeverBuries) {
             return;
         }
-        let mut at = suspicion.first_look().max(cx.now);
+        let mut at = suspicion.first_check().max(cx.now);
         if bug!(cx, DoubtsForLong) {
             at = cx.now + 20 * suspicion.deadline().max(cx.now).since(cx.now);
         }
@@ -133,7 +133,7 @@ impl Swim {
             cx.trace(|| Decision::SuspicionExtended { member: name.clone(), remaining });
         }
         let (listen_time, _) = bounds(&cx.config, 1);
-        resumed.map(|at| at + listen_time).max(Some(suspicion.first_look()))
+        resumed.map(|at| at + listen_time).max(Some(suspicion.first_check()))
     }
 
     /// After the minimum time-out: ends the suspicion, or schedules another check.

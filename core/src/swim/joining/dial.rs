@@ -155,7 +155,7 @@ impl Swim {
         debug_assert!(stream.is_some(), "the deadline of a stream is cancelled when it closes");
         let Some(stream) = stream else { return };
         if matches!(stream.purpose, Purpose::Request) {
-            return self.stream_failed(cx, id, "there was no sign of life");
+            return self.stream_failed(cx, id, "no keep-alive was received");
         }
         let (peer, accepted) = (stream.peer, id.is_accepted());
         if accepted {

@@ -29,18 +29,18 @@ impl Swim {
     pub(crate) fn join(
         &mut self,
         cx: &mut Context,
-        wish: JoinRequest,
+        request: JoinRequest,
         addresses: &[String],
     ) -> Result<(), CommandError> {
         if self.joins.joins.len() >= JOINS_MAX {
             return Err(CommandError::TooManyJoins);
         }
         let mut join = Join {
-            token: wish.token,
-            replay: wish.replay,
-            first_only: wish.first_only,
-            announce: wish.announce,
-            seeds: wish.seeds,
+            token: request.token,
+            replay: request.replay,
+            first_only: request.first_only,
+            announce: request.announce,
+            seeds: request.seeds,
             todo: VecDeque::new(),
             running: 0,
             contacted: 0,
@@ -50,12 +50,12 @@ impl Swim {
         let mut dialled = Vec::new();
         for address in addresses {
             match parse(address, cx.config.default_port()) {
-                Ok(JoinStep::Dial(addr)) if wish.seeds => dialled.push(addr),
+                Ok(JoinStep::Dial(addr)) if request.seeds => dialled.push(addr),
                 Ok(todo) => join.todo.push_back(todo),
                 Err(reason) => join.failures.push(JoinFailure { address: address.clone(), reason }),
             }
         }
-        self.add_strangers(&mut join, dialled);
+        self.add_unknown(&mut join, dialled);
         let id = JoinId(self.joins.next);
         self.joins.next += 1;
         self.joins.joins.insert(id, join);
@@ -127,7 +127,7 @@ impl Swim {
         let Some(mut join) = self.joins.joins.remove(&join_id) else { return };
         join.running -= 1;
         match result {
-            Ok(addrs) if join.seeds => self.add_strangers(&mut join, addrs),
+            Ok(addrs) if join.seeds => self.add_unknown(&mut join, addrs),
             Ok(addrs) => join.todo.extend(addrs.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial)),
             Err(reason) => {
                 let reason = format!("Failed to resolve {host}: {reason}");
@@ -139,10 +139,10 @@ impl Swim {
     }
 
     /// Adds the seed addresses at which no live member is known.
-    fn add_strangers(&self, join: &mut Join, addrs: Vec<SocketAddr>) {
-        let (strangers, itself) = self.unknown_addresses(addrs);
+    fn add_unknown(&self, join: &mut Join, addrs: Vec<SocketAddr>) {
+        let (unknown, itself) = self.unknown_addresses(addrs);
         join.itself |= itself;
-        join.todo.extend(strangers.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
+        join.todo.extend(unknown.into_iter().take(ADDRESSES_MAX).map(JoinStep::Dial));
     }
 
     /// A look-up took too long.

@@ -88,15 +88,15 @@ impl Swim {
     /// Raises this node's incarnation for that push/pull. Returns the `left` record that precedes the new one.
     pub(crate) fn come_back(&mut self) -> Option<Member> {
         let own = self.own_record().filter(|_| !self.leaving)?;
-        let gone =
+        let departed =
             Member { incarnation: self.incarnation.saturating_add(1), state: State::Left, ..own.clone() };
         self.incarnation = self.incarnation.saturating_add(2);
         self.members.put(Member { incarnation: self.incarnation, ..own });
-        Some(gone)
+        Some(departed)
     }
 
     /// Whether all live members have a registry, so that none is a Serf agent.
-    pub(crate) fn all_keep_registry(&self) -> bool {
+    pub(crate) fn all_have_registry(&self) -> bool {
         self.others_with_registry() + 1 >= self.members.trie().live()
     }
 
@@ -118,8 +118,8 @@ impl Swim {
                 common.narrow(versions);
             }
         }
-        let census = self.members.view().census();
-        for (versions, _) in census.kinds().filter(|(_, alive)| *alive) {
+        let counts = self.members.view().census();
+        for (versions, _) in counts.kinds().filter(|(_, alive)| *alive) {
             common.narrow(versions);
         }
         let misfit = remote
@@ -128,7 +128,7 @@ impl Swim {
         if let Some((node, _)) = misfit {
             return Err(Refusal::Version { node: node.to_string() });
         }
-        if census.kinds().all(|(versions, _)| common.admits(versions)) {
+        if counts.kinds().all(|(versions, _)| common.admits(versions)) {
             return Ok(());
         }
         let known = self.members.trie().iter().filter(|member| member.state != State::Forgotten);
@@ -165,13 +165,13 @@ impl Swim {
                     self.apply_alive(cx, source, &claim);
                 }
                 State::Left => {
-                    let said = Accusation::new(node.name, node.name, node.incarnation);
-                    self.apply_dead(cx, &said, None);
+                    let accusation = Accusation::new(node.name, node.name, node.incarnation);
+                    self.apply_dead(cx, &accusation, None);
                 }
                 // A peer's state is second-hand: it only raises a suspicion, so that the member can refute.
                 State::Suspect | State::Dead | State::Forgotten => {
-                    let said = Accusation::new(node.name, &me, node.incarnation);
-                    self.apply_suspect(cx, &said);
+                    let accusation = Accusation::new(node.name, &me, node.incarnation);
+                    self.apply_suspect(cx, &accusation);
                 }
             }
         }

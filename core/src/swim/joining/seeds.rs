@@ -62,16 +62,16 @@ impl Swim {
 
     /// A round begins, unless one is under way.
     pub(crate) fn on_seeds_tick(&mut self, cx: &mut Context) {
-        let company = self.others_alive();
+        let has_peers = self.others_alive();
         let Some(search) = self.search.as_ref().filter(|search| !search.running && !self.leaving) else {
             return;
         };
         let addresses = search.seeds.addresses.clone();
         // Two parts of a cluster exchange all events, as after a partition.
-        let replay = search.seeds.replay || company;
-        let wish =
-            JoinRequest { token: Token(0), replay, first_only: false, announce: !company, seeds: true };
-        let running = self.join(cx, wish, &addresses).is_ok();
+        let replay = search.seeds.replay || has_peers;
+        let request =
+            JoinRequest { token: Token(0), replay, first_only: false, announce: !has_peers, seeds: true };
+        let running = self.join(cx, request, &addresses).is_ok();
         if !running {
             // The join table is full.
             self.plan_round(cx);
@@ -121,15 +121,15 @@ impl Swim {
     /// given.
     pub(crate) fn unknown_addresses(&self, addrs: Vec<SocketAddr>) -> (Vec<SocketAddr>, bool) {
         // An IPv6 seed address may have a zone, which members do not advertise.
-        let place = |addr: SocketAddr| (addr.ip(), addr.port());
-        let mut wanted: BTreeSet<_> = addrs.iter().copied().map(place).collect();
-        let itself = wanted.remove(&place(self.addr));
-        if !wanted.is_empty() {
+        let key = |addr: SocketAddr| (addr.ip(), addr.port());
+        let mut unknown: BTreeSet<_> = addrs.iter().copied().map(key).collect();
+        let itself = unknown.remove(&key(self.addr));
+        if !unknown.is_empty() {
             for member in self.members.trie().iter().filter(|member| member.live()) {
-                wanted.remove(&place(member.addr()));
+                unknown.remove(&key(member.addr()));
             }
         }
-        (addrs.into_iter().filter(|addr| wanted.remove(&place(*addr))).collect(), itself)
+        (addrs.into_iter().filter(|addr| unknown.remove(&key(*addr))).collect(), itself)
     }
 }
 

@@ -66,20 +66,20 @@ impl Swim {
                 State::Suspect => id_of_suspicion(name, incarnation, from),
                 _ => id_of_member(name, state, incarnation),
             };
-            let (topic, depth_max) = (Some(identity.place), cx.config.members.max);
+            let (topic, depth_max) = (Some(identity.ring_hash), cx.config.members.max);
             let since = self.suspicions.get(name).map(Suspicion::start);
-            let (first, haste) = (self.is_origin(cx, member), self.priority(cx, member));
-            let news = GossipUpdate {
+            let (is_origin, priority) = (self.is_origin(cx, member), self.priority(cx, member));
+            let update = GossipUpdate {
                 id,
                 class: Class::Member,
                 topic,
                 bytes: bytes.clone(),
-                is_origin: first,
-                priority: haste,
+                is_origin,
+                priority,
                 since,
                 depth_max,
             };
-            self.rings.add(cx, &news, waiter);
+            self.rings.add(cx, &update, waiter);
         }
         if queued {
             self.gossip.push_member(cx, name.clone(), bytes, waiter);
@@ -132,20 +132,20 @@ impl Swim {
     ) {
         let queued = !self.retire_queue(cx);
         if cx.config.gossip.rings {
-            let first = !matches!(cx.cause, Cause::Packet(_));
-            let (id, haste) = (id_of_message(&bytes), Priority::Immediate);
+            let is_origin = !matches!(cx.cause, Cause::Packet(_));
+            let (id, priority) = (id_of_message(&bytes), Priority::Immediate);
             let (topic, since) = (None, None);
-            let news = GossipUpdate {
+            let update = GossipUpdate {
                 id,
                 class,
                 topic,
                 bytes: bytes.clone(),
-                is_origin: first,
-                priority: haste,
+                is_origin,
+                priority,
                 since,
                 depth_max,
             };
-            self.rings.add(cx, &news, waiter);
+            self.rings.add(cx, &update, waiter);
         }
         if queued {
             self.gossip.push(cx, class, bytes, waiter, depth_max);
@@ -160,22 +160,22 @@ impl Swim {
         topic: u64,
         id: Id,
         bytes: Bytes,
-        first: bool,
+        is_origin: bool,
     ) -> usize {
         if cx.config.gossip.rings {
-            let (class, topic, haste) = (Class::Registry, Some(topic), Priority::Immediate);
+            let (class, topic, priority) = (Class::Registry, Some(topic), Priority::Immediate);
             let (since, depth_max) = (None, cx.config.queues.depth_max);
-            let news = GossipUpdate {
+            let update = GossipUpdate {
                 id,
                 class,
                 topic,
                 bytes: bytes.clone(),
-                is_origin: first,
-                priority: haste,
+                is_origin,
+                priority,
                 since,
                 depth_max,
             };
-            self.rings.add(cx, &news, None);
+            self.rings.add(cx, &update, None);
         }
         if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) }
     }

@@ -36,14 +36,14 @@ impl<'a> Accusation<'a> {
 }
 
 impl AliveClaim<'_> {
-    pub(crate) fn says(&self, identity: &Identity) -> bool {
+    pub(crate) fn matches(&self, identity: &Identity) -> bool {
         identity.addr == self.addr && *identity.meta == *self.meta && identity.versions == self.versions
     }
 
     /// The identity claimed, sharing whatever is already held.
     pub(crate) fn identity(&self, known: Option<&Member>) -> Arc<Identity> {
         match known {
-            Some(member) if self.says(&member.identity) => member.identity.clone(),
+            Some(member) if self.matches(&member.identity) => member.identity.clone(),
             Some(member) => {
                 let held = &member.identity;
                 let meta = if *held.meta == *self.meta {

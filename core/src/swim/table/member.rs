@@ -34,7 +34,7 @@ pub struct Identity {
     /// Whether the meta has the marker of fast failure detection.
     fast_detection: bool,
     /// Hash of the name that determines its ring positions, the same at all members.
-    pub(crate) place: u64,
+    pub(crate) ring_hash: u64,
 }
 
 impl Identity {
@@ -57,9 +57,9 @@ impl Identity {
             digest = hash::mix(digest, word);
         }
         let (registry, rings) = (keeps_registry(&meta), is_on_rings(&meta));
-        let place = hash::bytes(2, name.as_bytes());
+        let ring_hash = hash::bytes(2, name.as_bytes());
         let fast_detection = rings && has_fast_detection(&meta);
-        Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, place }
+        Identity { digest, name, addr, meta, versions, registry, rings, fast_detection, ring_hash }
     }
 
     /// The tags, decoded.

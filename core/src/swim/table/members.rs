@@ -27,7 +27,7 @@ pub(crate) struct Departed {
     /// Since when.
     pub(crate) since: Time,
     /// Its index among the recently dead, if it is one of them.
-    told: Option<usize>,
+    dead_index: Option<usize>,
 }
 
 /// All members this node knows.
@@ -154,13 +154,13 @@ impl Members {
     }
 
     /// Records a member's departure. A dead member still gets gossip for a while.
-    pub(crate) fn mark_departed(&mut self, name: &Name, now: Time, tell: bool) {
+    pub(crate) fn mark_departed(&mut self, name: &Name, now: Time, gossip_to: bool) {
         self.clear_departed(name);
-        let told = tell.then(|| {
+        let dead_index = gossip_to.then(|| {
             self.recently_dead.push(name.clone());
             self.recently_dead.len() - 1
         });
-        self.departed.insert(name.clone(), Departed { since: now, told });
+        self.departed.insert(name.clone(), Departed { since: now, dead_index });
     }
 
     pub(crate) fn clear_departed(&mut self, name: &str) {
@@ -170,11 +170,13 @@ impl Members {
 
     /// Removes a member from the recently dead.
     pub(crate) fn stop_gossip_to(&mut self, name: &str) {
-        let Some(place) = self.departed.get_mut(name).and_then(|gone| gone.told.take()) else { return };
-        self.recently_dead.swap_remove(place);
-        let moved = self.recently_dead.get(place).and_then(|moved| self.departed.get_mut(moved));
-        if let Some(gone) = moved {
-            gone.told = Some(place);
+        let Some(index) = self.departed.get_mut(name).and_then(|departed| departed.dead_index.take()) else {
+            return;
+        };
+        self.recently_dead.swap_remove(index);
+        let moved = self.recently_dead.get(index).and_then(|moved| self.departed.get_mut(moved));
+        if let Some(departed) = moved {
+            departed.dead_index = Some(index);
         }
         if self.recently_dead.is_empty() {
             self.recently_dead = Vec::new();
@@ -187,7 +189,7 @@ impl Members {
     }
 
     /// All departed members, by name.
-    pub(crate) fn all_gone(&self) -> impl ExactSizeIterator<Item = (&Name, &Departed)> {
+    pub(crate) fn all_departed(&self) -> impl ExactSizeIterator<Item = (&Name, &Departed)> {
         self.departed.iter()
     }
 
@@ -214,12 +216,12 @@ impl Members {
     fn find_successors(&mut self, with_registry: bool) -> Arc<Successors> {
         let (view, lent) = (&self.view, &mut self.lent);
         let find = || {
-            let place = view.find(view.local_name()).map_or(0, |me| me.identity.place);
+            let ring_hash = view.find(view.local_name()).map_or(0, |me| me.identity.ring_hash);
             if let (Some(lent), false) = (lent, with_registry) {
-                return Arc::new(lent.order.successors(place, view.all()));
+                return Arc::new(lent.order.successors(ring_hash, view.all()));
             }
             let counts = |member: &&Member| member.is_on_rings() && (!with_registry || member.marked());
-            Arc::new(Successors::find(place, view.all().iter().filter(counts)))
+            Arc::new(Successors::find(ring_hash, view.all().iter().filter(counts)))
         };
         self.successors[usize::from(with_registry)].get_or_insert_with(find).clone()
     }
@@ -258,13 +260,13 @@ impl Members {
         let live = self.trie().live();
         let drawn = rng.index(live + self.recently_dead.len()).checked_sub(live);
         let few = live.saturating_sub(1) < count;
-        let place = if few { Some(rng.index(self.recently_dead.len())) } else { drawn };
+        let index = if few { Some(rng.index(self.recently_dead.len())) } else { drawn };
         let dead =
-            place.and_then(|place| self.recently_dead.get(place)).and_then(|name| self.known(name)).cloned();
+            index.and_then(|index| self.recently_dead.get(index)).and_then(|name| self.known(name)).cloned();
         let count = count - usize::from(dead.is_some() && !few);
-        let mut audience = self.random(rng, count, accept);
-        audience.extend(dead);
-        audience
+        let mut targets = self.random(rng, count, accept);
+        targets.extend(dead);
+        targets
     }
 
     /// Draws recently dead members so that each gets as many copies as a live one at a fan-out of `count`. One that is
@@ -276,9 +278,9 @@ impl Members {
         }
         let live = self.trie().live();
         for _ in 0..count {
-            let place = rng.index(live + self.recently_dead.len()).checked_sub(live);
+            let index = rng.index(live + self.recently_dead.len()).checked_sub(live);
             let drawn =
-                place.and_then(|place| self.recently_dead.get(place)).and_then(|name| self.known(name));
+                index.and_then(|index| self.recently_dead.get(index)).and_then(|name| self.known(name));
             dead.extend(drawn.filter(|drawn| !dead.iter().any(|known| known.hash == drawn.hash)).cloned());
         }
         dead

@@ -67,10 +67,10 @@ fn marker(version: u8, datacenter: &str) -> Vec<u8> {
 }
 
 /// The bytes after the tags, if the meta contains this prefix.
-fn extension(meta: &[u8], wanted: [u8; 2]) -> Option<&[u8]> {
+fn extension(meta: &[u8], prefix: [u8; 2]) -> Option<&[u8]> {
     // Nearly always answered by the first or the last bytes.
     let Some((&TAGS_MAGIC, map)) = meta.split_first() else { return None };
-    if !map.windows(2).any(|pair| pair == wanted) {
+    if !map.windows(2).any(|pair| pair == prefix) {
         return None;
     }
     let mut reader = Reader::new(map);
@@ -165,7 +165,7 @@ mod tests {
             }
         }
         assert_eq!(foreign_datacenter(&named(true, ""), "ams"), None, "it names none");
-        assert_eq!(foreign_datacenter(b"\xff\x80", "ams"), None, "an agent of the original");
+        assert_eq!(foreign_datacenter(b"\xff\x80", "ams"), None, "a Serf agent");
     }
 
     #[test]

@@ -29,9 +29,9 @@ pub(crate) struct Successors {
     found: SmallVec<[Successor; RINGS]>,
 }
 
-/// The position on a ring for an [`Identity::place`].
-pub(crate) fn on_ring(place: u64, ring: usize) -> u64 {
-    hash::mix(place, ring as u64 + 1)
+/// The position on a ring for an [`Identity::ring_hash`].
+pub(crate) fn on_ring(ring_hash: u64, ring: usize) -> u64 {
+    hash::mix(ring_hash, ring as u64 + 1)
 }
 
 /// How far `to` is ahead of `from` on a ring; both are ring hashes.
@@ -44,19 +44,19 @@ impl Successors {
     pub(crate) fn find<'m>(me: u64, members: impl Iterator<Item = &'m Member>) -> Self {
         // Each earlier ring may have taken one of the nearest members.
         let mut nearest: [SmallVec<[(u64, &Member); RINGS]>; RINGS] = Default::default();
-        for member in members.filter(|member| member.identity.place != me) {
+        for member in members.filter(|member| member.identity.ring_hash != me) {
             for (ring, nearest) in nearest.iter_mut().enumerate() {
-                let ahead = ahead(me, member.identity.place, ring);
+                let ahead = ahead(me, member.identity.ring_hash, ring);
                 if nearest.len() > ring && nearest.last().is_some_and(|(last, _)| *last <= ahead) {
                     continue;
                 }
                 nearest.truncate(ring);
-                let place = nearest.partition_point(|(before, _)| *before <= ahead);
-                nearest.insert(place, (ahead, member));
+                let index = nearest.partition_point(|(before, _)| *before <= ahead);
+                nearest.insert(index, (ahead, member));
             }
         }
         Self::by(me, |ring, taken| {
-            let (_, member) = nearest[ring].iter().find(|(_, member)| !taken(member.identity.place))?;
+            let (_, member) = nearest[ring].iter().find(|(_, member)| !taken(member.identity.ring_hash))?;
             Some(member.identity.clone())
         })
     }
@@ -65,9 +65,11 @@ impl Successors {
     pub(crate) fn by(me: u64, next: impl Fn(usize, &dyn Fn(u64) -> bool) -> Option<Arc<Identity>>) -> Self {
         let mut found: SmallVec<[Successor; RINGS]> = SmallVec::new();
         for ring in 0..RINGS {
-            let taken = |place| place == me || found.iter().any(|taken| taken.identity.place == place);
+            let taken = |ring_hash| {
+                ring_hash == me || found.iter().any(|taken| taken.identity.ring_hash == ring_hash)
+            };
             if let Some(identity) = next(ring, &taken) {
-                found.push(Successor { ahead: ahead(me, identity.place, ring), identity });
+                found.push(Successor { ahead: ahead(me, identity.ring_hash, ring), identity });
             }
         }
         Successors { me, found }
@@ -75,14 +77,14 @@ impl Successors {
 
     /// Whether adding or updating this member changes the successors.
     pub(crate) fn change_with(&self, member: &Member) -> bool {
-        let place = member.identity.place;
-        let closer = |(ring, held): (usize, &Successor)| ahead(self.me, place, ring) <= held.ahead;
-        place != self.me && (self.found.len() < RINGS || self.found.iter().enumerate().any(closer))
+        let ring_hash = member.identity.ring_hash;
+        let closer = |(ring, held): (usize, &Successor)| ahead(self.me, ring_hash, ring) <= held.ahead;
+        ring_hash != self.me && (self.found.len() < RINGS || self.found.iter().enumerate().any(closer))
     }
 
     /// Whether this member is one of them.
     pub(crate) fn has(&self, member: &Member) -> bool {
-        self.found.iter().any(|held| held.identity.place == member.identity.place)
+        self.found.iter().any(|held| held.identity.ring_hash == member.identity.ring_hash)
     }
 
     /// The successors that get updates.
@@ -91,10 +93,10 @@ impl Successors {
     }
 
     /// The target of a digest, round robin. In a small cluster the gossip targets get digests too.
-    pub(crate) fn digest_target(&self, turn: usize) -> Option<&Arc<Identity>> {
-        let (told, others) = self.found.split_at(self.found.len().min(FANOUT));
-        let turns = self.found.len().clamp(1, RINGS - FANOUT);
-        others.iter().chain(told).nth(turn % turns).map(|held| &held.identity)
+    pub(crate) fn digest_target(&self, cursor: usize) -> Option<&Arc<Identity>> {
+        let (targets, others) = self.found.split_at(self.found.len().min(FANOUT));
+        let candidates = self.found.len().clamp(1, RINGS - FANOUT);
+        others.iter().chain(targets).nth(cursor % candidates).map(|held| &held.identity)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -102,7 +104,7 @@ impl Successors {
     }
 
     /// Whether all of them have a registry, and so are the successors for registry changes too.
-    pub(crate) fn keep_registries(&self) -> bool {
+    pub(crate) fn have_registries(&self) -> bool {
         self.found.iter().all(|held| held.identity.keeps_registry())
     }
 }
@@ -168,7 +170,7 @@ mod tests {
         };
         let mut check = |members: &Members| {
             for me in ["n1", "n50", "somebody else"] {
-                let me = members.get(me).map_or(9, |me| me.identity.place);
+                let me = members.get(me).map_or(9, |me| me.identity.ring_hash);
                 let all = members.trie().iter().filter(|member| member.is_on_rings());
                 assert_eq!(found(&order.successors(me, members.trie())), found(&Successors::find(me, all)));
             }
@@ -184,18 +186,18 @@ mod tests {
     }
 
     #[test]
-    fn everybody_is_told_by_about_three() {
+    fn each_member_is_the_target_of_about_three() {
         let mut all = Members::new(7, "".into());
         for i in 0..200 {
             all.put(member(&all, &format!("n{i}"), State::Alive, true));
         }
-        let mut told: BTreeMap<String, usize> = BTreeMap::new();
+        let mut targets: BTreeMap<String, usize> = BTreeMap::new();
         for member in all.trie().iter() {
-            let found = Successors::find(member.identity.place, all.trie().iter());
+            let found = Successors::find(member.identity.ring_hash, all.trie().iter());
             assert_eq!((found.found.len(), found.targets().count()), (RINGS, FANOUT));
-            found.targets().for_each(|to| *told.entry(to.name.to_string()).or_default() += 1);
+            found.targets().for_each(|to| *targets.entry(to.name.to_string()).or_default() += 1);
         }
-        assert_eq!(told.values().sum::<usize>(), 3 * 200);
-        assert!(told.len() == 200 && told.values().all(|by| (2..=4).contains(by)), "{told:?}");
+        assert_eq!(targets.values().sum::<usize>(), 3 * 200);
+        assert!(targets.len() == 200 && targets.values().all(|by| (2..=4).contains(by)), "{targets:?}");
     }
 }

@@ -26,25 +26,25 @@ impl VersionCounts {
             return;
         }
         let versions = member.identity.versions;
-        let place = self.place(versions).unwrap_or_else(|place| {
-            self.kinds.insert(place, Kind { versions, known: 0, alive: 0 });
-            place
+        let index = self.index(versions).unwrap_or_else(|index| {
+            self.kinds.insert(index, Kind { versions, known: 0, alive: 0 });
+            index
         });
-        let kind = &mut self.kinds[place];
+        let kind = &mut self.kinds[index];
         kind.known += 1;
         kind.alive += u32::from(member.state == State::Alive);
     }
 
     pub(crate) fn remove(&mut self, member: &Member) {
-        let (false, Ok(place)) = (member.state == State::Forgotten, self.place(member.identity.versions))
+        let (false, Ok(index)) = (member.state == State::Forgotten, self.index(member.identity.versions))
         else {
             return;
         };
-        let kind = &mut self.kinds[place];
+        let kind = &mut self.kinds[index];
         kind.known -= 1;
         kind.alive -= u32::from(member.state == State::Alive);
         if kind.known == 0 {
-            self.kinds.remove(place);
+            self.kinds.remove(index);
         }
     }
 
@@ -53,7 +53,7 @@ impl VersionCounts {
         self.kinds.iter().map(|kind| (kind.versions, kind.alive > 0))
     }
 
-    fn place(&self, versions: Versions) -> Result<usize, usize> {
+    fn index(&self, versions: Versions) -> Result<usize, usize> {
         self.kinds.binary_search_by_key(&versions.to_bytes(), |kind| kind.versions.to_bytes())
     }
 }
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[quickcheck]
-    fn it_says_what_a_count_of_all_members_says(steps: Vec<(u8, u8, u8, bool)>) -> bool {
+    fn the_counts_equal_those_of_a_full_scan(steps: Vec<(u8, u8, u8, bool)>) -> bool {
         let mut census = VersionCounts::default();
         let mut members = BTreeMap::new();
         for (name, speaks, state, put) in steps {

@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn payloads_tell_events_of_one_name_apart() {
+    fn payloads_distinguish_events_of_one_name() {
         let mut buffer = EventBuffer::new(512, ROOMY);
         let (clock, ltime) = (LamportTime(2), LamportTime(1));
         let DedupResult::Fresh(body) = buffer.offer(clock, ltime, "deploy", b"1") else { panic!("new") };
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_stand_where_the_original_has_them() {
+    fn slots_stand_where_serf_has_them() {
         let (mut buffer, mut clock) = (EventBuffer::new(4, ROOMY), 1);
         for ltime in [3, 4, 6] {
             offer(&mut buffer, &mut clock, ltime, "a");
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[quickcheck]
-    fn events_agree_with_the_ring_of_the_original(steps: Vec<(u8, u8)>) -> bool {
+    fn events_agree_with_the_ring_of_serf(steps: Vec<(u8, u8)>) -> bool {
         const SIZE: u64 = 8;
         let (mut buffer, mut clock) = (EventBuffer::new(SIZE as usize, ROOMY), 1);
         let mut ring: BTreeMap<u64, (u64, Vec<u8>)> = BTreeMap::new();

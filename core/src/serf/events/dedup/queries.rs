@@ -75,7 +75,7 @@ mod tests {
     use super::{DedupResult, LamportTime, QueryBuffer};
 
     #[test]
-    fn queries_are_told_apart_by_time_and_number() {
+    fn queries_are_distinguished_by_time_and_number() {
         let mut buffer = QueryBuffer::new(4, 3);
         let mut offer = |clock, ltime, id| word(buffer.offer(LamportTime(clock), LamportTime(ltime), id));
         for (clock, ltime, id, expected) in [

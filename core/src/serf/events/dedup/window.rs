@@ -68,8 +68,8 @@ impl Window {
 
 /// An outcome in a word, for the tables of tests.
 #[cfg(test)]
-pub(super) fn word<T>(heard: DedupResult<T>) -> &'static str {
-    match heard {
+pub(super) fn word<T>(result: DedupResult<T>) -> &'static str {
+    match result {
         DedupResult::Fresh(_) => "fresh",
         DedupResult::Duplicate => "duplicate",
         DedupResult::TooOld => "too old",

@@ -61,11 +61,11 @@ impl Class {
 struct RegistryQueue {
     queue: Queue,
     /// The slot of each topic's change.
-    places: BTreeMap<u64, Slot>,
+    slots: BTreeMap<u64, Slot>,
     /// Bytes of all of them.
     bytes: usize,
     /// Hashes of the recent targets, oldest first.
-    told_lately: Vec<u64>,
+    recent_targets: Vec<u64>,
 }
 
 /// The queued broadcasts, by class.
@@ -82,7 +82,7 @@ pub(crate) struct BroadcastQueues {
     waiters: usize,
     /// Waiters whose broadcast is done, until the node takes them.
     done: Vec<Waiter>,
-    pace: RoundSchedule,
+    schedule: RoundSchedule,
 }
 
 impl BroadcastQueues {
@@ -91,7 +91,7 @@ impl BroadcastQueues {
         let hasher = foldhash::fast::FixedState::with_seed(cx.rng.u64());
         BroadcastQueues {
             about: HashMap::with_hasher(hasher),
-            pace: RoundSchedule::new(phase),
+            schedule: RoundSchedule::new(phase),
             ..BroadcastQueues::default()
         }
     }
@@ -112,8 +112,8 @@ impl BroadcastQueues {
     }
 
     /// The recent targets of registry changes, while any are queued.
-    pub(crate) fn registry_told_lately(&mut self) -> Option<&mut Vec<u64>> {
-        self.changes.as_mut().map(|changes| &mut changes.told_lately)
+    pub(crate) fn recent_registry_targets(&mut self) -> Option<&mut Vec<u64>> {
+        self.changes.as_mut().map(|changes| &mut changes.recent_targets)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -148,7 +148,7 @@ impl BroadcastQueues {
     /// Queues a change of the registry, in place of an older one of the same topic. Returns how many
     /// were dropped because the queue is full.
     pub(crate) fn push_change(&mut self, cx: &mut Context, topic: u64, bytes: Bytes) -> usize {
-        let older = self.changes.as_ref().and_then(|changes| changes.places.get(&topic).copied());
+        let older = self.changes.as_ref().and_then(|changes| changes.slots.get(&topic).copied());
         if let Some(slot) = older {
             self.drop_message(cx, Class::Registry, slot);
         }
@@ -156,7 +156,7 @@ impl BroadcastQueues {
         self.changes.get_or_insert_default();
         let slot = self.insert(cx, Class::Registry, bytes, Some(Subject::Topic(topic)), None);
         let changes = self.changes.get_or_insert_default();
-        changes.places.insert(topic, slot);
+        changes.slots.insert(topic, slot);
         changes.bytes += len;
         let mut dropped = self.prune(cx, Class::Registry, cx.config.queues.depth_max);
         while self.changes.as_ref().is_some_and(|it| it.bytes > CHANGES_BYTES_MAX) {
@@ -219,7 +219,7 @@ impl BroadcastQueues {
             Some(queue) => queue.put(broadcast),
             None => self.changes.get_or_insert_default().queue.put(broadcast),
         };
-        self.pace.fresh(cx);
+        self.schedule.on_update(cx);
         slot
     }
 
@@ -247,9 +247,9 @@ impl BroadcastQueues {
     fn forget_change(&mut self, topic: u64, len: usize) {
         debug_assert!(self.changes.is_some(), "the queue of changes goes with its last one");
         let Some(changes) = &mut self.changes else { return };
-        changes.places.remove(&topic);
+        changes.slots.remove(&topic);
         changes.bytes -= len;
-        if changes.places.is_empty() {
+        if changes.slots.is_empty() {
             self.changes = None;
         }
     }
@@ -328,7 +328,7 @@ impl BroadcastQueues {
     /// Schedules the next round. `message_max` is the largest message that fits a packet.
     pub(crate) fn round_done(&mut self, cx: &mut Context, limits: Limits, message_max: usize) {
         if cx.config.gossip.updates_per_packet != Some(0) && self.has_unsent_that_fits(message_max) {
-            self.pace.gap = cx.config.gossip.eager_gap;
+            self.schedule.gap = cx.config.gossip.eager_gap;
         }
         let next = if self.is_empty() {
             Next::Never
@@ -337,7 +337,7 @@ impl BroadcastQueues {
         } else {
             Next::Late
         };
-        self.pace.round_done(cx, next);
+        self.schedule.round_done(cx, next);
     }
 
     /// Whether a message of this class was never sent.
@@ -354,7 +354,7 @@ impl BroadcastQueues {
 
     /// Whether the current round still has messages of these classes to send.
     pub(crate) fn is_round_due(&self, cx: &Context, limits: Limits, classes: &[Class]) -> bool {
-        !self.is_silent(classes) && (self.pace.late || self.is_urgent(cx, limits, classes))
+        !self.is_silent(classes) && (self.schedule.late || self.is_urgent(cx, limits, classes))
     }
 
     /// Whether a message has a waiter, or was sent too rarely to have reached all members.

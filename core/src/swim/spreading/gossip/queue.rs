@@ -82,7 +82,7 @@ impl Queue {
     /// A broadcast that is queued, whether it is in the order or not.
     pub(super) fn get_mut(&mut self, slot: Slot) -> Option<&mut Broadcast> {
         let broadcast = self.slots.get_mut(slot as usize).and_then(Option::as_mut);
-        debug_assert!(broadcast.is_some(), "whoever names a slot forgets it when its broadcast is done");
+        debug_assert!(broadcast.is_some(), "no reference to a slot outlives its broadcast");
         broadcast
     }
 

@@ -42,7 +42,7 @@ impl RoundSchedule {
         RoundSchedule { phase, ..RoundSchedule::default() }
     }
 
-    pub(super) fn fresh(&mut self, cx: &mut Context) {
+    pub(super) fn on_update(&mut self, cx: &mut Context) {
         self.late = false;
         if cx.config.gossip.eager {
             if cx.now >= self.hurry_from {
@@ -53,7 +53,7 @@ impl RoundSchedule {
             let at = cx.timers.tick(Tick::Gossip).min(earliest);
             cx.timers.set_tick(Tick::Gossip, at);
         } else if cx.timers.tick(Tick::Gossip) == Time::MAX {
-            let at = self.next_whole(cx);
+            let at = self.next_regular(cx);
             cx.timers.set_tick(Tick::Gossip, at);
         }
     }
@@ -69,13 +69,13 @@ impl RoundSchedule {
                 self.gap = self.gap.saturating_mul(2);
                 at
             }
-            Next::Soon => self.next_whole(cx),
+            Next::Soon => self.next_regular(cx),
         };
         cx.timers.set_tick(Tick::Gossip, at);
     }
 
     /// The time of the next regular round.
-    fn next_whole(&self, cx: &Context) -> Time {
+    fn next_regular(&self, cx: &Context) -> Time {
         let interval = crate::time::nanos(cx.config.gossip.interval);
         let passed = crate::time::nanos(cx.now.since(self.phase));
         if cx.now < self.phase {

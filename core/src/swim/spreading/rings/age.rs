@@ -11,12 +11,12 @@ pub(crate) struct Age {
 
 impl Age {
     /// Milliseconds and hops, as in a packet.
-    pub(super) fn said(self) -> (u16, u8) {
+    pub(super) fn to_wire(self) -> (u16, u8) {
         (u16::try_from(self.time.as_millis()).unwrap_or(u16::MAX), self.hops)
     }
 
     /// The age in a received packet, plus one hop.
-    pub(super) fn heard(millis: u16, hops: u8) -> Self {
+    pub(super) fn from_wire(millis: u16, hops: u8) -> Self {
         Age { time: Duration::from_millis(millis.into()), hops: hops.saturating_add(1) }
     }
 

@@ -23,19 +23,19 @@ use crate::wire::message::malformed;
 /// IDs in one digest at most.
 const IDS_MAX: usize = 160;
 /// Limit of IDs in a piggybacked digest.
-const RIDING_MAX: usize = 64;
+const PIGGYBACK_MAX: usize = 64;
 /// Fixed bytes of the `given` and `ages` messages.
 const GIVEN_OVERHEAD: usize = 2 * (COMPOUND_PART_OVERHEAD + 3);
 
 impl Swim {
     /// Advertises recent updates to the next digest target.
-    pub(super) fn remind_next(&mut self, cx: &mut Context, state: &mut State) {
+    pub(super) fn send_next_digest(&mut self, cx: &mut Context, state: &mut State) {
         state.store.expire(cx.now);
-        let named = state.store.digest(cx.now, state.pace.young(cx.now), PACKETS_MAX * IDS_MAX);
+        let named = state.store.digest(cx.now, state.schedule.young(cx.now), PACKETS_MAX * IDS_MAX);
         let more = state.store.has_unadvertised();
-        let turn = state.pace.on_digest(cx.now, more);
+        let cursor = state.schedule.on_digest(cx.now, more);
         for (successors, classes) in self.rings_of(named.iter().map(|(_, class)| *class)) {
-            if let Some(target) = successors.digest_target(turn) {
+            if let Some(target) = successors.digest_target(cursor) {
                 let named = named.iter().filter(|(_, class)| classes.contains(class));
                 let wrong = u64::from(bug!(cx, NamesAnything)) << 32;
                 self.send_digest(cx, target, named.map(|(id, _)| *id ^ wrong));
@@ -69,7 +69,7 @@ impl Swim {
     pub(in crate::swim) fn piggyback_digest(&mut self, cx: &Context, classes: &[Class], free: usize) {
         let Some(state) = &mut self.rings.state else { return };
         let room = free.saturating_sub(COMPOUND_PART_OVERHEAD + digest::overhead(&self.me));
-        let ids = state.store.piggybacked(cx.now, RIDING_MAX.min(room / ID_LEN), classes);
+        let ids = state.store.piggybacked(cx.now, PIGGYBACK_MAX.min(room / ID_LEN), classes);
         if !ids.is_empty() {
             let me = &self.me;
             self.packets.parts().push_with(|out| digest::encode_have(me, ids.into_iter(), out));
@@ -83,11 +83,13 @@ impl Swim {
         }
         match Digest::decode(body) {
             Ok(Digest::Have { from: name, ids }) => self.on_have(cx, name, ids.iter()),
-            Ok(Digest::Want { from: name, ids }) => self.on_want(cx, name, ids.iter().take(IDS_MAX)),
+            Ok(Digest::Want { from: name, ids }) => {
+                self.on_update_request(cx, name, ids.iter().take(IDS_MAX))
+            }
             Ok(Digest::Given(ids)) => ids.iter().for_each(|id| self.rings.mark_seen(cx, id)),
             Ok(Digest::Ages(ages)) => {
                 let state = self.rings.state(cx);
-                state.ages = ages.iter().map(|(millis, hops)| Age::heard(millis, hops)).collect();
+                state.ages = ages.iter().map(|(millis, hops)| Age::from_wire(millis, hops)).collect();
             }
             Err(error) => cx.refuse(from, malformed("digest", error)),
         }
@@ -107,7 +109,7 @@ impl Swim {
         let Some(member) = self.on_the_rings(name) else { return };
         let state = self.rings.state(cx);
         let missing: Vec<Id> =
-            ids.filter(|id| !state.store.has(*id) && state.wants.add(cx.now, *id, &member.name)).collect();
+            ids.filter(|id| !state.store.has(*id) && state.missing.add(cx.now, *id, &member.name)).collect();
         state.plan(cx);
         self.request_updates(cx, &member, &missing);
     }
@@ -123,7 +125,7 @@ impl Swim {
 
     /// Repeats the unanswered requests.
     pub(super) fn retry_requests(&mut self, cx: &mut Context, state: &mut State) {
-        for (name, missing) in state.wants.due(cx.now) {
+        for (name, missing) in state.missing.due(cx.now) {
             if let Some(member) = self.on_the_rings(&name) {
                 self.request_updates(cx, &member, &missing);
             }
@@ -131,7 +133,7 @@ impl Swim {
     }
 
     /// Sends a member the updates that it requests.
-    fn on_want(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
+    fn on_update_request(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
         let (Some(member), Some(state)) = (self.on_the_rings(name), &self.rings.state) else { return };
         // A replaced update has no content; other digests advertise the newer one.
         let update = |id| {
@@ -145,7 +147,7 @@ impl Swim {
         for given in packed(&given, room, size).take(PACKETS_MAX) {
             let updates = || given.iter().filter(|(_, _, bytes)| !bytes.is_empty());
             let parts = self.packets.begin();
-            parts.push_with(|out| digest::encode_ages(updates().map(|(_, age, _)| age.said()), out));
+            parts.push_with(|out| digest::encode_ages(updates().map(|(_, age, _)| age.to_wire()), out));
             for (_, _, bytes) in updates() {
                 parts.push(bytes);
                 cx.metrics.updates_given += 1;

@@ -26,7 +26,7 @@ use crate::time::Time;
 use crate::timers::Tick;
 use crate::trace::Cause;
 
-pub(crate) use self::missing::WANTED_MAX;
+pub(crate) use self::missing::MISSING_MAX;
 pub(crate) use self::recent::{Id, STORED_MAX, id_of_member, id_of_message, id_of_suspicion};
 pub(crate) use self::schedule::Priority;
 pub(crate) use crate::swim::table::ring_order::RingOrder;
@@ -63,8 +63,8 @@ struct State {
     waiting: [VecDeque<Id>; Class::ALL.len()],
     /// Waiters, with the time by which their update should have reached all members.
     waiters: VecDeque<(Time, Waiter)>,
-    wants: MissingUpdates,
-    pace: RingSchedule,
+    missing: MissingUpdates,
+    schedule: RingSchedule,
     /// Ages of the remaining messages in the current packet.
     ages: VecDeque<Age>,
     /// Age of the current message.
@@ -77,8 +77,8 @@ impl State {
             store: RecentUpdates::new(hash_seed),
             waiting: Default::default(),
             waiters: VecDeque::new(),
-            wants: MissingUpdates::new(),
-            pace: RingSchedule::new(&cx.config.gossip),
+            missing: MissingUpdates::new(),
+            schedule: RingSchedule::new(&cx.config.gossip),
             ages: VecDeque::new(),
             age: Age::default(),
         }
@@ -87,7 +87,7 @@ impl State {
     /// Whether nothing is left to send, advertise or request.
     fn is_over(&mut self, now: Time) -> bool {
         self.store.expire(now);
-        self.store.is_empty() && !self.is_waiting() && self.wants.is_empty() && self.waiters.is_empty()
+        self.store.is_empty() && !self.is_waiting() && self.missing.is_empty() && self.waiters.is_empty()
     }
 
     fn is_waiting(&self) -> bool {
@@ -97,7 +97,7 @@ impl State {
     /// Sets the timer to the earliest deadline.
     fn plan(&self, cx: &mut Context) {
         let waited = self.waiters.front().map_or(Time::MAX, |(until, _)| *until);
-        cx.timers.set_tick(Tick::Rings, self.pace.next().min(self.wants.next).min(waited));
+        cx.timers.set_tick(Tick::Rings, self.schedule.next().min(self.missing.next).min(waited));
     }
 }
 
@@ -115,7 +115,7 @@ impl Rings {
     }
 
     /// Whether there are recent updates.
-    pub(crate) fn has_news(&self) -> bool {
+    pub(crate) fn has_updates(&self) -> bool {
         self.state.as_ref().is_some_and(|state| !state.store.is_empty())
     }
 
@@ -131,7 +131,7 @@ impl Rings {
 
     /// Numbers of stored and of missing updates.
     pub(crate) fn holdings(&self) -> (usize, usize) {
-        self.state.as_ref().map_or((0, 0), |state| (state.store.len(), state.wants.len()))
+        self.state.as_ref().map_or((0, 0), |state| (state.store.len(), state.missing.len()))
     }
 
     /// Whether an update is known or superseded.
@@ -160,42 +160,42 @@ impl Rings {
     }
 
     /// Queues an update, replacing an older one of the same topic.
-    pub(crate) fn add(&mut self, cx: &mut Context, news: &GossipUpdate, waiter: Option<Waiter>) {
+    pub(crate) fn add(&mut self, cx: &mut Context, update: &GossipUpdate, waiter: Option<Waiter>) {
         let state = self.state(cx);
         if state.is_over(cx.now) {
             // As if the state had been freed meanwhile.
-            state.pace = RingSchedule::new(&cx.config.gossip);
+            state.schedule = RingSchedule::new(&cx.config.gossip);
         }
         // A refutation must also go to the accuser.
         let from =
-            if let (Cause::Packet(from), false) = (&cx.cause, news.is_origin) { Some(*from) } else { None };
+            if let (Cause::Packet(from), false) = (&cx.cause, update.is_origin) { Some(*from) } else { None };
         let mut age = if from.is_some() { state.age } else { Age::default() };
-        age.time = age.time.max(news.since.map_or(Duration::ZERO, |since| cx.now.since(since)));
+        age.time = age.time.max(update.since.map_or(Duration::ZERO, |since| cx.now.since(since)));
         if from.is_some() {
             cx.metrics.news += 1;
             cx.metrics.news_millis += age.time.as_millis() as u64;
             cx.metrics.news_hops += u64::from(age.hops);
         }
-        state.wants.settle(news.id);
-        let untold = state.store.add(cx.now, news, Origin { from, first: news.is_origin, age });
-        if untold && news.priority != Priority::DigestOnly {
-            let queue = &mut state.waiting[news.class as usize];
-            queue.push_back(news.id);
-            if queue.len() > news.depth_max {
+        state.missing.settle(update.id);
+        let unsent = state.store.add(cx.now, update, Origin { from, first: update.is_origin, age });
+        if unsent && update.priority != Priority::DigestOnly {
+            let queue = &mut state.waiting[update.class as usize];
+            queue.push_back(update.id);
+            if queue.len() > update.depth_max {
                 // Digests still advertise it.
                 queue.pop_front();
                 cx.metrics.broadcasts_dropped += 1;
             }
         }
         state.waiters.extend(waiter.map(|waiter| (cx.now + cx.config.gossip.interval, waiter)));
-        state.pace.on_news(cx.now, news.priority);
+        state.schedule.on_update(cx.now, update.priority);
         state.plan(cx);
     }
 
     /// Records an update as known, without sending it.
     pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {
         let state = self.state(cx);
-        state.wants.settle(id);
+        state.missing.settle(id);
         state.store.see(cx.now, id);
     }
 }

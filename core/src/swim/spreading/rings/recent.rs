@@ -18,15 +18,15 @@ use crate::swim::table::member::{Incarnation, State};
 use crate::time::Time;
 
 /// How long an update is stored.
-const KEPT: Duration = Duration::from_secs(9);
+const RETENTION: Duration = Duration::from_secs(9);
 /// Limit of stored updates; the oldest are evicted.
 pub(crate) const STORED_MAX: usize = 8192;
 /// Bytes of them at most.
 const BYTES_MAX: usize = 4 << 20;
 /// Digests that advertise an update, besides piggybacked ones.
-const NAMED: u8 = 4;
+const ADVERTISEMENTS: u8 = 4;
 /// Ages of the updates in piggybacked digests: younger ones are still spreading.
-const RIDING: core::ops::Range<Duration> = Duration::from_millis(60)..Duration::from_secs(3);
+const PIGGYBACK_AGES: core::ops::Range<Duration> = Duration::from_millis(60)..Duration::from_secs(3);
 
 /// Identifies an update at all members. Its lowest bits give the kind.
 pub(crate) type Id = u64;
@@ -84,7 +84,7 @@ pub(super) struct Entry {
 impl Entry {
     /// Whether digests advertise it. Updates from a push/pull are old to most members, and left to those that get them
     /// by gossip. Deaths spread only by digest.
-    fn is_named(&self, id: Id) -> bool {
+    fn is_advertised(&self, id: Id) -> bool {
         !self.bytes.is_empty() && (self.origin.from.is_some() || self.origin.first || is_death(id))
     }
 
@@ -118,7 +118,7 @@ pub(super) struct RecentUpdates {
     /// Number of oldest updates that were advertised often enough.
     settled: usize,
     /// Where the next digest on a ping or an ack begins.
-    turn: usize,
+    cursor: usize,
 }
 
 impl RecentUpdates {
@@ -130,7 +130,7 @@ impl RecentUpdates {
             topics: HashMap::with_hasher(hasher),
             bytes: 0,
             settled: 0,
-            turn: 0,
+            cursor: 0,
         }
     }
 
@@ -148,8 +148,8 @@ impl RecentUpdates {
     }
 
     /// Stores an update, replacing older ones of its topic. Returns whether to queue it for the next round.
-    pub(super) fn add(&mut self, now: Time, news: &GossipUpdate, origin: Origin) -> bool {
-        let GossipUpdate { id, class, topic, .. } = *news;
+    pub(super) fn add(&mut self, now: Time, update: &GossipUpdate, origin: Origin) -> bool {
+        let GossipUpdate { id, class, topic, .. } = *update;
         self.expire(now);
         if let Some(topic) = topic {
             let latest = self.topics.entry(topic).or_default();
@@ -160,9 +160,9 @@ impl RecentUpdates {
             }
             older.into_iter().filter(|older| *older != id).for_each(|older| self.empty(older));
         }
-        let bytes = news.bytes.clone();
+        let bytes = update.bytes.clone();
         let len = bytes.len();
-        let waits = news.priority != Priority::DigestOnly;
+        let waits = update.priority != Priority::DigestOnly;
         let entry = Entry { class, bytes, topic, learned: now, origin, waits, advertised: 0 };
         let waited = match self.entries.get_mut(&id) {
             // It was forgotten in between, by this node alone.
@@ -234,11 +234,11 @@ impl RecentUpdates {
     }
 
     pub(super) fn expire(&mut self, now: Time) {
-        while self.order.front().is_some_and(|(learned, _)| *learned + KEPT <= now) {
+        while self.order.front().is_some_and(|(learned, _)| *learned + RETENTION <= now) {
             self.drop_oldest();
         }
         if self.order.is_empty() {
-            self.turn = 0;
+            self.cursor = 0;
         }
     }
 
@@ -251,15 +251,16 @@ impl RecentUpdates {
     pub(super) fn digest(&mut self, now: Time, young: Duration, max: usize) -> Vec<(Id, Class)> {
         let end = self.order.partition_point(|(learned, _)| now.since(*learned) >= young);
         // Updates are advertised in order of arrival, so the finished ones come first.
-        let is_settled =
-            |(_, id): &(Time, Id)| self.entries.get(id).is_none_or(|entry| entry.advertised >= NAMED);
+        let is_settled = |(_, id): &(Time, Id)| {
+            self.entries.get(id).is_none_or(|entry| entry.advertised >= ADVERTISEMENTS)
+        };
         self.settled += self.order.range(self.settled.min(end)..end).take_while(|it| is_settled(it)).count();
         let start = self.settled.min(end);
         let mut named = Vec::new();
         for (_, id) in self.order.range(start..end) {
             let Some(entry) = self.entries.get_mut(id) else { continue };
             entry.advertised += 1;
-            if entry.is_named(*id) {
+            if entry.is_advertised(*id) {
                 named.push((*id, entry.class));
             }
             if named.len() == max {
@@ -272,21 +273,23 @@ impl RecentUpdates {
     /// Whether any update still needs advertising.
     pub(super) fn has_unadvertised(&self) -> bool {
         let last = self.order.back().and_then(|(_, id)| self.entries.get(id));
-        last.is_some_and(|entry| entry.advertised < NAMED)
+        last.is_some_and(|entry| entry.advertised < ADVERTISEMENTS)
     }
 
     /// The next piggybacked digest: up to `max` updates that all members should have, round robin.
     pub(super) fn piggybacked(&mut self, now: Time, max: usize, classes: &[Class]) -> Vec<Id> {
         let older = |age| self.order.partition_point(|(learned, _)| now.since(*learned) >= age);
-        let (start, end) = (older(RIDING.end), older(RIDING.start));
+        let (start, end) = (older(PIGGYBACK_AGES.end), older(PIGGYBACK_AGES.start));
         let len = end - start;
         // Many may have been replaced; one packet is not worth a full scan.
         let looked = len.min(2 * max);
-        let turn = if len > looked { self.turn % len } else { 0 };
-        self.turn = turn + looked;
-        let ids = (0..looked).map(|i| self.order[start + (turn + i) % len].1);
+        let cursor = if len > looked { self.cursor % len } else { 0 };
+        self.cursor = cursor + looked;
+        let ids = (0..looked).map(|i| self.order[start + (cursor + i) % len].1);
         let fits = |id: &Id| {
-            self.entries.get(id).is_some_and(|entry| entry.is_named(*id) && classes.contains(&entry.class))
+            self.entries
+                .get(id)
+                .is_some_and(|entry| entry.is_advertised(*id) && classes.contains(&entry.class))
         };
         ids.filter(fits).take(max).collect()
     }
@@ -302,23 +305,14 @@ mod tests {
         Time::ZERO + Duration::from_millis(millis)
     }
 
-    fn news(id: Id, topic: Option<u64>, len: usize) -> GossipUpdate {
+    fn update(id: Id, topic: Option<u64>, len: usize) -> GossipUpdate {
         let bytes = Bytes::from(alloc::vec![1; len]);
-        let (class, haste) = (Class::Event, Priority::Immediate);
-        GossipUpdate {
-            id,
-            class,
-            topic,
-            bytes,
-            is_origin: false,
-            priority: haste,
-            since: None,
-            depth_max: 10,
-        }
+        let (class, priority) = (Class::Event, Priority::Immediate);
+        GossipUpdate { id, class, topic, bytes, is_origin: false, priority, since: None, depth_max: 10 }
     }
 
-    fn add(store: &mut RecentUpdates, now: Time, news: &GossipUpdate) -> bool {
-        store.add(now, news, Origin { from: None, first: true, age: Age::default() })
+    fn add(store: &mut RecentUpdates, now: Time, update: &GossipUpdate) -> bool {
+        store.add(now, update, Origin { from: None, first: true, age: Age::default() })
     }
 
     fn named(store: &mut RecentUpdates, now: Time) -> Vec<Id> {
@@ -326,11 +320,11 @@ mod tests {
     }
 
     #[test]
-    fn each_update_is_named_four_times_once_it_is_not_young_any_more() {
+    fn each_update_is_advertised_four_times_once_it_is_not_young_any_more() {
         let mut store = RecentUpdates::new(1);
-        assert!(add(&mut store, at(0), &news(2, None, 5)) && store.has_unadvertised());
+        assert!(add(&mut store, at(0), &update(2, None, 5)) && store.has_unadvertised());
         assert!(named(&mut store, at(5)).is_empty());
-        add(&mut store, at(15), &news(10, None, 5));
+        add(&mut store, at(15), &update(10, None, 5));
         assert_eq!(named(&mut store, at(20)), [2]);
         for _ in 0..3 {
             assert_eq!(named(&mut store, at(30)), [2, 10]);
@@ -339,21 +333,21 @@ mod tests {
         assert!(named(&mut store, at(50)).is_empty() && !store.has_unadvertised());
         // From a push/pull.
         let origin = Origin { from: None, first: false, age: Age::default() };
-        assert!(store.add(at(50), &news(18, None, 5), origin) && named(&mut store, at(100)).is_empty());
+        assert!(store.add(at(50), &update(18, None, 5), origin) && named(&mut store, at(100)).is_empty());
         store.expire(at(9_010));
         assert!(!store.has(2) && store.has(10));
     }
 
     #[test]
-    fn a_newer_update_takes_the_place_of_an_older_one_and_suspicions_add_up() {
+    fn a_newer_update_replaces_an_older_one_and_suspicions_add_up() {
         let mut store = RecentUpdates::new(1);
         let suspicions = ["a", "b"].map(|from| id_of_suspicion("n1", 3, from));
         let alive = id_of_member("n1", State::Alive, 4);
         for id in suspicions {
-            add(&mut store, at(0), &news(id, Some(1), 5));
+            add(&mut store, at(0), &update(id, Some(1), 5));
         }
         assert!(suspicions.iter().all(|id| store.get(*id).is_some()));
-        add(&mut store, at(1), &news(alive, Some(1), 5));
+        add(&mut store, at(1), &update(alive, Some(1), 5));
         assert!(suspicions.iter().all(|id| store.has(*id) && store.get(*id).is_none()));
         assert!(store.get(alive).is_some());
         // Once a suspicion is settled, no accuser's message is requested.
@@ -365,7 +359,7 @@ mod tests {
     fn it_keeps_its_bounds() {
         let mut store = RecentUpdates::new(1);
         for i in 0..10_000 {
-            add(&mut store, at(i), &news(i * 8 + MESSAGE, Some(i), 1000));
+            add(&mut store, at(i), &update(i * 8 + MESSAGE, Some(i), 1000));
             assert!(
                 store.len() <= STORED_MAX && store.bytes <= BYTES_MAX && store.topics.len() <= STORED_MAX
             );

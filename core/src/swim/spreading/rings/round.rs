@@ -39,13 +39,13 @@ impl Swim {
     /// A round, a digest or a request on the rings is due.
     pub(crate) fn on_rings_tick(&mut self, cx: &mut Context) {
         let Some(mut state) = self.rings.state.take() else { return };
-        if state.pace.round <= cx.now {
+        if state.schedule.round <= cx.now {
             self.send_round(cx, &mut state);
         }
-        if state.pace.digest <= cx.now {
-            self.remind_next(cx, &mut state);
+        if state.schedule.digest <= cx.now {
+            self.send_next_digest(cx, &mut state);
         }
-        if state.wants.next <= cx.now {
+        if state.missing.next <= cx.now {
             self.retry_requests(cx, &mut state);
         }
         let over = state.waiters.partition_point(|(until, _)| *until <= cx.now);
@@ -67,26 +67,31 @@ impl Swim {
                 state.waiting.iter_mut().for_each(|queue| queue.clear());
             }
             // Otherwise the updates wait for a new member, whose arrival triggers a round.
-            return state.pace.on_round(cx.now, false);
+            return state.schedule.on_round(cx.now, false);
         }
-        let news = self.take_round(cx, state);
-        for (successors, classes) in self.rings_of(news.iter().map(|news| news.class)) {
+        let updates = self.take_round(cx, state);
+        for (successors, classes) in self.rings_of(updates.iter().map(|update| update.class)) {
             for target in successors.targets() {
-                self.send_updates_to(cx, target, classes, news.iter());
+                self.send_updates_to(cx, target, classes, updates.iter());
                 if bug!(cx, RepeatsItself) {
-                    self.send_updates_to(cx, target, classes, news.iter());
+                    self.send_updates_to(cx, target, classes, updates.iter());
                 }
             }
         }
-        if news.iter().any(|news| news.origin.first) {
+        if updates.iter().any(|update| update.origin.first) {
             let others = self.members.random(&mut cx.rng, ORIGIN_FANOUT, |member| {
                 member.is_on_rings()
                     && *member.name() != *self.me
-                    && !successors.targets().any(|told| told.place == member.identity.place)
+                    && !successors.targets().any(|target| target.ring_hash == member.identity.ring_hash)
             });
             for Member { identity, .. } in &others {
                 let classes = Class::understood(identity.keeps_registry());
-                self.send_updates_to(cx, identity, classes, news.iter().filter(|news| news.origin.first));
+                self.send_updates_to(
+                    cx,
+                    identity,
+                    classes,
+                    updates.iter().filter(|update| update.origin.first),
+                );
             }
         }
         for Member { identity, .. } in self.members.dead_targets(&mut cx.rng, successors.targets().count()) {
@@ -95,11 +100,11 @@ impl Swim {
                     cx,
                     &identity,
                     Class::understood(identity.keeps_registry()),
-                    news.iter(),
+                    updates.iter(),
                 );
             }
         }
-        state.pace.on_round(cx.now, state.is_waiting());
+        state.schedule.on_round(cx.now, state.is_waiting());
     }
 
     /// The successors for updates of these classes. If only some members have a registry, its changes use separate
@@ -110,7 +115,7 @@ impl Swim {
     ) -> SmallVec<[(Arc<Successors>, &'static [Class]); 2]> {
         let mut rings = SmallVec::new();
         let all = self.members.successors();
-        if all.keep_registries() {
+        if all.have_registries() {
             rings.push((all, Class::ALL));
             return rings;
         }
@@ -123,8 +128,8 @@ impl Swim {
 
     /// Takes what fits the packets of a round, in the order of the classes.
     fn take_round(&self, cx: &Context, state: &mut State) -> SmallVec<[OutgoingUpdate; 4]> {
-        let mut news = SmallVec::new();
-        let room = self.room_for_news(cx);
+        let mut updates = SmallVec::new();
+        let room = self.room_for_updates(cx);
         let (mut packets, mut free, mut parts) = (0, 0, 0);
         let [members, intents, others @ ..] = &mut state.waiting;
         // A leave intent must precede the dead message.
@@ -134,13 +139,13 @@ impl Swim {
                     let size = entry.bytes.len() + UPDATE_OVERHEAD;
                     if size > free || parts == UPDATES_MAX {
                         if packets == PACKETS_MAX {
-                            return news;
+                            return updates;
                         }
                         (packets, free, parts) = (packets + 1, room, 0);
                     }
                     free = free.saturating_sub(size);
                     parts += 1;
-                    news.push(OutgoingUpdate {
+                    updates.push(OutgoingUpdate {
                         class: entry.class,
                         bytes: entry.bytes.clone(),
                         origin: entry.origin,
@@ -151,11 +156,11 @@ impl Swim {
                 queue.pop_front();
             }
         }
-        news
+        updates
     }
 
     /// Bytes for updates in a packet.
-    pub(super) fn room_for_news(&self, cx: &Context) -> usize {
+    pub(super) fn room_for_updates(&self, cx: &Context) -> usize {
         let room = self.room(cx, CRC_OVERHEAD) - COMPOUND_PART_OVERHEAD - AGES_OVERHEAD;
         if bug!(cx, DoublesLimits) { 2 * room } else { room }
     }
@@ -166,24 +171,26 @@ impl Swim {
         cx: &mut Context,
         to: &Identity,
         classes: &[Class],
-        news: impl Iterator<Item = &'n OutgoingUpdate>,
+        updates: impl Iterator<Item = &'n OutgoingUpdate>,
     ) {
-        let is_news =
-            |news: &&OutgoingUpdate| classes.contains(&news.class) && news.origin.from != Some(to.addr);
-        let news: SmallVec<[&OutgoingUpdate; 8]> = news.filter(is_news).collect();
-        for news in packed(&news, self.room_for_news(cx), |news| news.bytes.len() + UPDATE_OVERHEAD) {
-            self.send_news(cx, to, news);
+        let is_needed =
+            |update: &&OutgoingUpdate| classes.contains(&update.class) && update.origin.from != Some(to.addr);
+        let updates: SmallVec<[&OutgoingUpdate; 8]> = updates.filter(is_needed).collect();
+        for updates in
+            packed(&updates, self.room_for_updates(cx), |update| update.bytes.len() + UPDATE_OVERHEAD)
+        {
+            self.send_updates(cx, to, updates);
         }
     }
 
-    fn send_news(&mut self, cx: &mut Context, to: &Identity, news: &[&OutgoingUpdate]) {
+    fn send_updates(&mut self, cx: &mut Context, to: &Identity, updates: &[&OutgoingUpdate]) {
         let parts = self.packets.begin();
-        parts.push_with(|out| encode_ages(news.iter().map(|news| news.age.said()), out));
-        for news in news {
-            parts.push(&news.bytes);
+        parts.push_with(|out| encode_ages(updates.iter().map(|update| update.age.to_wire()), out));
+        for update in updates {
+            parts.push(&update.bytes);
         }
         cx.metrics.gossip_packets += 1;
-        cx.metrics.updates_told += news.len() as u64;
+        cx.metrics.updates_told += updates.len() as u64;
         self.finish_ring_packet(cx, to);
     }
 }

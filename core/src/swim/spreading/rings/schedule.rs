@@ -34,7 +34,7 @@ pub(super) struct RingSchedule {
     /// One interval after the last immediate update.
     prompt_until: Time,
     /// Number of digests so far, which selects the next target.
-    turn: usize,
+    cursor: usize,
 }
 
 impl RingSchedule {
@@ -47,7 +47,7 @@ impl RingSchedule {
             shortest: config.eager_gap,
             interval: config.interval.max(config.eager_gap),
             prompt_until: Time::ZERO,
-            turn: 0,
+            cursor: 0,
         }
     }
 
@@ -61,8 +61,8 @@ impl RingSchedule {
     }
 
     /// Schedules a round for a new update: at once, unless one was just sent.
-    pub(super) fn on_news(&mut self, now: Time, haste: Priority) {
-        let gap = match haste {
+    pub(super) fn on_update(&mut self, now: Time, priority: Priority) {
+        let gap = match priority {
             Priority::Immediate => Some(self.shortest),
             Priority::Deferred => Some(self.gap(now)),
             Priority::DigestOnly => None,
@@ -70,7 +70,7 @@ impl RingSchedule {
         if let Some(gap) = gap {
             self.round = self.round.min(now.max(self.last_round + gap));
         }
-        if haste == Priority::Immediate {
+        if priority == Priority::Immediate {
             self.prompt_until = now + self.interval;
             self.digest = self.digest.min(now + self.digests(now));
         }
@@ -91,8 +91,8 @@ impl RingSchedule {
     /// A digest was sent; `more`: another is needed. Returns its number.
     pub(super) fn on_digest(&mut self, now: Time, more: bool) -> usize {
         self.digest = if more { now + self.digests(now) } else { Time::MAX };
-        self.turn = self.turn.wrapping_add(1);
-        self.turn
+        self.cursor = self.cursor.wrapping_add(1);
+        self.cursor
     }
 
     /// The time between digests: 30 ms in the LAN profile, 200 ms without immediate updates.
