@@ -1,16 +1,16 @@
-# A small image of the agent: one static program on nothing.
+# A small image of the agent: one static binary, no base image.
 #
 #   docker build -t tidings -f adapters/agent/packaging/Dockerfile .
 #   docker run --network host tidings agent -node=one -bind=192.0.2.1:7946
 #
 # Scripts as checks and event handlers need a shell, which is not in here: put the program into an image
-# that has one. As process 1 the agent takes the exit status of what scripts leave behind; no init is needed.
+# that has one. As process 1 the agent reaps orphaned processes; no init is needed.
 FROM rust:1-alpine AS build
 RUN apk add --no-cache ca-certificates musl-dev
 WORKDIR /tidings
 COPY . .
 RUN cargo build --profile dist --locked -p tidings
-# The licences of the libraries that are in the program want to come along.
+# The licences of the libraries linked into the program must ship with it.
 RUN mkdir /licences && cp LICENSE-MIT /licences && cd /usr/local/cargo/registry/src/* \
     && find . -maxdepth 2 -type f \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) -exec sh -c \
         'for file; do mkdir -p "/licences/${file%/*}" && cp "$file" "/licences/$file"; done' sh {} +
@@ -18,7 +18,7 @@ RUN mkdir /licences && cp LICENSE-MIT /licences && cd /usr/local/cargo/registry/
 FROM scratch
 COPY --from=build /tidings/target/dist/tidings /tidings
 COPY --from=build /licences /licences
-# Who signs certificates, for checks by https.
+# CA certificates, for HTTPS checks.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 USER 65534:65534
 EXPOSE 7946/tcp 7946/udp

@@ -1,4 +1,4 @@
-//! `apps` and `routers`: what an agent knows of the apps that use its REST interface.
+//! `apps` and `routers`: list the apps of Blued's REST API, and their addresses.
 
 use clap::{Args, Parser};
 use serde::Serialize;
@@ -12,7 +12,7 @@ use crate::blued::RouterJson;
 
 #[derive(Debug, Args)]
 struct ListFlags {
-    /// How to write them: json or text
+    /// Output format: json or text
     #[arg(long, value_name = "FORMAT", default_value = "json")]
     format: String,
     #[command(flatten)]

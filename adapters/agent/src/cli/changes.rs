@@ -1,16 +1,16 @@
-//! What has changed between two looks at the same things.
+//! The difference between two listings.
 
 use std::collections::BTreeMap;
 
-/// One line for each that came (`+`), went (`-`) or changed (`~`). What stands behind a name is how it is.
+/// One line for each entry that was added (`+`), removed (`-`) or changed (`~`), with its state.
 pub(super) fn changes(before: &BTreeMap<String, String>, now: &BTreeMap<String, String>) -> Vec<String> {
-    let gone = before.keys().filter(|key| !now.contains_key(*key)).map(|key| format!("- {key}"));
-    let there = now.iter().filter_map(|(key, stands)| match before.get(key) {
-        None => Some(format!("+ {key} {stands}")),
-        Some(old) if old != stands => Some(format!("~ {key} {stands}")),
+    let removed = before.keys().filter(|key| !now.contains_key(*key)).map(|key| format!("- {key}"));
+    let present = now.iter().filter_map(|(key, state)| match before.get(key) {
+        None => Some(format!("+ {key} {state}")),
+        Some(old) if old != state => Some(format!("~ {key} {state}")),
         Some(_) => None,
     });
-    gone.chain(there).collect()
+    removed.chain(present).collect()
 }
 
 #[cfg(test)]
@@ -18,9 +18,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_went_and_changed_is_told() {
+    fn additions_removals_and_changes_are_listed() {
         let of = |pairs: &[(&str, &str)]| {
-            pairs.iter().map(|(key, stands)| ((*key).to_owned(), (*stands).to_owned())).collect()
+            pairs.iter().map(|(key, state)| ((*key).to_owned(), (*state).to_owned())).collect()
         };
         let before = of(&[("a/1", "x"), ("a/2", "x"), ("a/3", "x")]);
         let now = of(&[("a/1", "x"), ("a/2", "y"), ("a/4", "z")]);

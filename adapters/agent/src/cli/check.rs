@@ -1,4 +1,4 @@
-//! `pass`, `warn` and `fail`: report how checks with a time to live fare.
+//! `pass`, `warn` and `fail`: update TTL checks.
 
 use clap::{Args, Parser};
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::quote::EscapedText;
 
 #[derive(Debug, Args)]
 struct Report {
-    /// What the check says of it
+    /// Output to record for the check
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
     #[command(flatten)]
@@ -20,8 +20,7 @@ struct Report {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Reports that checks with a time to live pass, and starts that time anew. A check is named by its\n  \
-             ID, or by that of its service.",
+    about = "Marks TTL checks as passing, and resets their TTL. Give the ID of a check or of its service.",
     override_usage = "tidings pass [options] ID..."
 )]
 pub(crate) struct PassFlags {
@@ -35,8 +34,7 @@ pub(crate) async fn pass(flags: PassFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Reports that checks with a time to live warn, and starts that time anew. A check is named by its\n  \
-             ID, or by that of its service.",
+    about = "Marks TTL checks as warning, and resets their TTL. Give the ID of a check or of its service.",
     override_usage = "tidings warn [options] ID..."
 )]
 pub(crate) struct WarnFlags {
@@ -50,8 +48,7 @@ pub(crate) async fn warn(flags: WarnFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Reports that checks with a time to live are critical. A check is named by its ID, or by that of\n  \
-             its service.",
+    about = "Marks TTL checks as critical. Give the ID of a check or of its service.",
     override_usage = "tidings fail [options] ID..."
 )]
 pub(crate) struct FailFlags {
@@ -84,7 +81,7 @@ impl Report {
     }
 }
 
-/// The IDs of the checks that are meant: the one with this ID, or all of that service that are reported.
+/// The check with this ID, or else all TTL checks of the service with this ID.
 fn of<'a>(known: &'a Value, id: &str) -> Result<Vec<&'a str>, Failure> {
     let all = || known.as_object().into_iter().flatten();
     if let Some((id, _)) = all().find(|(known, _)| *known == id) {

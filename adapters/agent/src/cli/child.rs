@@ -1,4 +1,4 @@
-//! The command that runs under a lock, as a service or as a leader, with all that it starts.
+//! The child process that runs under a lock, as a service or as a leader, with its process group.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -20,10 +20,10 @@ use super::terminal::Terminal;
 use crate::errors::not_started;
 use crate::quote::EscapedText;
 
-/// Exit statuses by which shells tell that there is no such command, and that it cannot be run.
+/// The shell's exit statuses for a command that is missing, or not executable.
 const NOT_FOUND: u8 = 127;
 const NOT_RUN: u8 = 126;
-/// Until it is looked again whether all processes of a group have ended.
+/// Polling interval while a process group exits.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A running command.
@@ -31,9 +31,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Child {
     process: Process,
     id: Pid,
-    /// It has a process group of its own, with what it starts.
-    leads: bool,
-    /// Ends it if we are killed, so that nothing runs on without its lock, lead or registration.
+    /// The child leads its own process group.
+    is_group_leader: bool,
+    /// Kills the child if this process dies, so that it never outlives its lock, leadership or registration.
     guard: Option<Guard>,
 }
 
@@ -42,43 +42,43 @@ impl Child {
     /// [`end_by`](Self::end_by), in force before the command runs.
     ///
     /// # Errors
-    /// The system does not start it.
+    /// The process cannot be spawned.
     pub(super) fn start(
         words: &[OsString],
         env: &[(&str, &str)],
         stdin: bool,
         deadline: Option<Instant>,
     ) -> io::Result<Child> {
-        // A terminal lets only the group in its foreground read, which is ours.
-        let leads = !(stdin && io::stdin().is_terminal());
+        // Only the foreground process group, which is ours, may read from a terminal.
+        let is_group_leader = !(stdin && io::stdin().is_terminal());
         let input: OwnedFd =
             if stdin { io::stdin().as_fd().try_clone_to_owned()? } else { File::open("/dev/null")?.into() };
         if !Guard::is_available() {
             let mut command = Command::new(&words[0]);
             command.args(&words[1..]).stdin(input);
-            return Child::spawn(command, env, leads);
+            return Child::spawn(command, env, is_group_leader);
         }
         let (gate, command) = Gate::new(words)?;
-        let mut child = Child::spawn(command, env, leads)?;
-        child.guard = Some(Guard::start(child.id, leads, deadline)?);
+        let mut child = Child::spawn(command, env, is_group_leader)?;
+        child.guard = Some(Guard::start(child.id, is_group_leader, deadline)?);
         gate.open(input.as_fd())?;
         Ok(child)
     }
 
-    fn spawn(mut command: Command, env: &[(&str, &str)], leads: bool) -> io::Result<Child> {
-        if leads {
+    fn spawn(mut command: Command, env: &[(&str, &str)], is_group_leader: bool) -> io::Result<Child> {
+        if is_group_leader {
             command.process_group(0);
         }
         let process = command.envs(env.iter().copied()).spawn()?;
         let id = process.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
         let id = id.ok_or_else(|| io::Error::other("the process has no ID"))?;
-        Ok(Child { process, id, leads, guard: None })
+        Ok(Child { process, id, is_group_leader, guard: None })
     }
 
-    /// Starts a command in whose place we stand: its exit status will be ours.
+    /// Starts a command whose exit status becomes ours.
     ///
     /// # Errors
-    /// The system does not start it, of which the user was told: the exit status.
+    /// The exit status, after printing why the command did not start.
     pub(super) fn exec(
         words: &[OsString],
         env: &[(&str, &str)],
@@ -87,14 +87,14 @@ impl Child {
         Child::start(words, env, false, None).map_err(|error| report_not_started(words, &error, terminal))
     }
 
-    /// Has it ended by this moment, even if we stand still, unless a later one is given meanwhile.
+    /// Sets the time at which the guard kills the child, even if this process stalls. A later call extends it.
     pub(super) fn end_by(&mut self, deadline: Instant) {
         if let Some(guard) = &mut self.guard {
             guard.end_by(deadline);
         }
     }
 
-    /// Stops it and us, as Ctrl-Z does, until we are continued; if it may, it then goes on.
+    /// Suspends the child and this process, as Ctrl-Z does. On resume, continues the child if `may_go_on` allows.
     pub(super) fn pause(&self, may_go_on: impl FnOnce() -> bool) {
         self.signal(Signal::SIGTSTP);
         signals::pause();
@@ -103,13 +103,12 @@ impl Child {
         }
     }
 
-    /// Waits for its end. Can be given up and called again.
+    /// Waits for the child to exit. Cancel safe.
     pub(super) async fn wait(&mut self) -> io::Result<ExitStatus> {
         self.process.wait().await
     }
 
-    /// Passes a signal on as it would have come without us: what keys at a terminal send reaches all that runs there,
-    /// anything else one process.
+    /// Forwards a signal: keyboard signals to the process group, as a terminal does, others to the child only.
     pub(super) fn pass(&self, signal: Signal) {
         if matches!(signal, Signal::SIGINT | Signal::SIGQUIT) {
             self.signal(signal);
@@ -118,18 +117,18 @@ impl Child {
         }
     }
 
-    /// Asks it to end, and all it has started, and kills what is left at the deadline.
+    /// Sends SIGTERM to the child's group, and SIGKILL at the deadline.
     pub(super) async fn stop(&mut self, deadline: Instant) {
         if Instant::now() < deadline {
             self.signal(Signal::SIGTERM);
-            // Who is stopped hears of it only when it goes on.
+            // A stopped process handles the signal only once it continues.
             self.signal(Signal::SIGCONT);
             let _ = timeout_at(deadline, self.process.wait()).await;
         }
-        while self.is_there() && Instant::now() < deadline {
+        while self.is_running() && Instant::now() < deadline {
             sleep(PAUSE).await;
         }
-        if self.is_there() {
+        if self.is_running() {
             self.signal(Signal::SIGKILL);
             let _ = self.process.wait().await;
         }
@@ -138,9 +137,9 @@ impl Child {
         }
     }
 
-    /// Sends a signal to all that is left of it; there may be nobody.
+    /// Signals the remaining processes, if any.
     fn signal(&self, signal: Signal) {
-        let _ = if self.leads {
+        let _ = if self.is_group_leader {
             killpg(self.id, signal)
         } else if self.process.id().is_some() {
             kill(self.id, signal)
@@ -149,9 +148,9 @@ impl Child {
         };
     }
 
-    fn is_there(&self) -> bool {
+    fn is_running(&self) -> bool {
         let guard = self.guard.as_ref().and_then(Guard::id);
-        if self.leads { has_living(self.id, guard) } else { self.process.id().is_some() }
+        if self.is_group_leader { has_living(self.id, guard) } else { self.process.id().is_some() }
     }
 }
 
@@ -172,14 +171,14 @@ fn has_living(group: Pid, guard: Option<u32>) -> bool {
     let guard = guard.map(|id| OsString::from(id.to_string()));
     processes.flatten().filter(|process| Some(process.file_name()) != guard).any(|process| {
         let stat = fs::read_to_string(process.path().join("stat")).unwrap_or_default();
-        // The program's name stands in parentheses, and may have some of its own.
+        // The program's name is in parentheses, and may contain some.
         let behind = stat.rsplit(')').next().unwrap_or_default();
         let [state, _, of] = behind.split_whitespace().take(3).collect::<Vec<_>>()[..] else { return false };
         !matches!(state, "Z" | "X") && of.parse() == Ok(group.as_raw())
     })
 }
 
-/// The exit status of whoever stands in the place of a command that has ended so.
+/// Converts the child's exit status as a shell does.
 pub(super) fn status(ended: &io::Result<ExitStatus>) -> u8 {
     let Ok(ended) = ended else { return 1 };
     match (ended.code(), ended.signal()) {

@@ -13,16 +13,16 @@ use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Removes instances with their checks, or single checks, from the agent they are registered at.\n  \
-             They are named by their IDs. If one of them is not there, none is removed. A program that ends while its\n  \
-             successor has registered with the same ID names its own port or meta data: then the successor stays.",
+    about = "Removes instances with their checks, or single checks, from their agent, by ID. If an ID is\n  \
+             unknown, nothing is removed. With -port or -meta, an exiting program does not remove a successor\n  \
+             that has registered with the same ID.",
     override_usage = "tidings deregister [options] ID..."
 )]
 pub(crate) struct Flags {
     /// Remove an instance only if it has this port
     #[arg(long, value_name = "PORT", value_parser = port)]
     port: Option<u16>,
-    /// Remove an instance only if it has this meta data; may be given several times
+    /// Remove an instance only if it has this metadata; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
     #[command(flatten)]
@@ -37,7 +37,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     let (port, meta) = (flags.port, tag::pairs("meta data", &flags.meta)?);
     let client = flags.web.client(terminal)?;
-    // The agent takes any ID: one that is not there counts as removed. A mistyped ID is worth an error.
+    // The agent accepts unknown IDs, but a typing error should be reported.
     let kinds = [
         ("service", client.get("/v1/agent/services").await?),
         ("check", client.get("/v1/agent/checks").await?),

@@ -7,36 +7,35 @@ use super::terminal::{Failure, Terminal};
 use super::web::HttpFlags;
 use crate::quote::EscapedText;
 
-/// Variables that name a store which may be no agent, or none that the other commands ask.
+/// Variables that select a store other than the agent that the remaining commands use.
 const VARIABLES: [&str; 2] = ["TIDINGS_DISCOVERY", "DISCOVERD"];
 
-/// Where services and elections are.
+/// The store for services and elections.
 #[derive(Debug, Args)]
 pub(crate) struct StoreFlag {
-    /// URL of the store, such as etcd://127.0.0.1:2379; a password in it is better off in the variable
-    /// [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP interface]
+    /// URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default:
+    /// $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent's HTTP interface]
     #[arg(long, value_name = "URL")]
     store: Option<String>,
 }
 
 impl StoreFlag {
-    /// Whether the flag was given.
     pub(crate) fn is_given(&self) -> bool {
         self.store.is_some()
     }
 
-    /// Whether anybody names a store, so that the agent of the other flags is not meant.
+    /// Whether a flag or a variable selects a store instead of the agent.
     pub(crate) fn is_named(&self, web: &HttpFlags, terminal: &Terminal<'_>) -> bool {
         self.is_given() || !web.names_agent() && terminal.variable(&VARIABLES).is_some()
     }
 
-    /// The store; flags beat the environment.
+    /// Opens the store; flags override the environment.
     ///
     /// # Errors
-    /// What is wrong with its URL, or that flags contradict each other.
+    /// The URL is invalid, or flags conflict.
     pub(crate) fn open(&self, web: &HttpFlags, terminal: &Terminal<'_>) -> Result<Discovery, Failure> {
         let found = match &self.store {
-            Some(_) if web.says_something() => {
+            Some(_) if web.has_agent_flags() => {
                 return Err(Failure::Usage(Some(
                     "-store names another store than -http-addr, -http-ca-file and -token: put all into its URL, as in \
                      tidings://HOST:PORT?token=TOKEN&ca=FILE.",
@@ -59,9 +58,8 @@ impl From<Error> for Failure {
     }
 }
 
-/// Waits until it is known that a store does not answer: why, and what helps. Of one that answers, or refuses, nothing
-/// comes.
-pub(super) async fn away(discovery: &Discovery, name: &str) -> String {
+/// Returns the reason and advice if the store is unavailable. Never returns if it answers or refuses.
+pub(super) async fn unavailability(discovery: &Discovery, name: &str) -> String {
     let why = match discovery.list(name).await {
         Err(error) if !error.is_final() => EscapedText(&error.to_string()).to_string(),
         _ => std::future::pending().await,

@@ -1,4 +1,4 @@
-//! `doctor`: what is wrong with a cluster, and with whom (`adapters/agent/docs/doctor.md`).
+//! `doctor`: diagnoses cluster problems (`adapters/agent/docs/doctor.md`).
 
 use std::fmt::Write as _;
 
@@ -12,17 +12,17 @@ pub(super) use crate::operations::examine::Finding;
 use crate::operations::examine::{Answer, Request};
 use crate::quote::EscapedText;
 
-/// Names in one line; of more their number is told.
+/// Maximum names listed; the rest are counted.
 const NAMES_MAX: usize = 8;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Finds out what is wrong with a cluster, and with whom: all members try one another by UDP and TCP,\n  \
-             and say what they have noticed in the last minutes. Ends with status 1 if something is wrong.",
+    about = "Diagnoses cluster problems, and names the members at fault. All members probe each other over\n  \
+             UDP and TCP, and report their recent observations. Exits with status 1 if there is a problem.",
     override_usage = "tidings doctor [options]"
 )]
 pub(crate) struct Flags {
-    /// How to write it: text or json
+    /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     #[command(flatten)]
@@ -41,7 +41,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(u8::from(answer.findings.iter().any(|finding| !finding.past)))
 }
 
-/// Has an agent examine its cluster.
+/// Requests a diagnosis from the agent.
 pub(super) async fn examine(client: &Client) -> Result<Answer, String> {
     rpc::operate(client, "examine", &Request::default()).await
 }
@@ -79,7 +79,7 @@ fn text(answer: &Answer) -> String {
     text
 }
 
-/// Names as they stand in a sentence.
+/// Joins names for use in a sentence.
 pub(super) fn listed(names: &[String]) -> String {
     let shown = if names.len() > NAMES_MAX { NAMES_MAX - 1 } else { names.len() };
     let mut words: Vec<String> = names[..shown].iter().map(|name| EscapedText(name).to_string()).collect();
@@ -139,7 +139,7 @@ Not all is known of serf: they say nothing of themselves, as Serf's agents do; o
     }
 
     #[test]
-    fn of_many_names_the_number_is_told() {
+    fn long_lists_of_names_end_with_a_count() {
         let many: Vec<String> = (0..20).map(|n| format!("n{n}")).collect();
         assert_eq!(listed(&many), "n0, n1, n2, n3, n4, n5, n6 and 13 others");
         assert_eq!(listed(&many[..8]), "n0, n1, n2, n3, n4, n5, n6 and n7");

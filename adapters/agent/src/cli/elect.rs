@@ -1,4 +1,4 @@
-//! `elect`: runs a command while it leads an election, so that it runs on one host at a time.
+//! `elect`: runs a command on one host at a time, by leader election.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tidings_client::discovery::{Discovery, Election, Leader, Leadership};
 use tokio::time::timeout;
 
 use super::child::{self, Child};
-use super::discovery::{StoreFlag, away};
+use super::discovery::{StoreFlag, unavailability};
 use super::flags::boolean;
 use super::format::Format;
 use super::interrupt::Interrupt;
@@ -21,37 +21,37 @@ use crate::duration;
 use crate::hostname::hostname;
 use crate::quote::EscapedText;
 
-/// Exit status where the lead was lost, and `-once` is given; the same as that of `lock`.
+/// Exit status if leadership is lost with `-once`; the same as for `lock`.
 const LOST: u8 = 4;
-/// How long it is tried to let the next one lead while the store is away.
-const RESIGNING: Duration = Duration::from_secs(5);
+/// Time-out for resigning while the store is unavailable.
+const RESIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Stands for the election NAME, runs the command once it leads, and lets the next one lead when the command\n  \
-             has ended. If the lead is lost, the command is asked to end (SIGTERM), with all it has started, and\n  \
-             killed before another one can lead; then it stands again. Signals are passed on. The command finds in\n  \
-             $TIDINGS_ELECTION_TOKEN a number that grows with every leader: what it writes to can refuse smaller\n  \
-             ones. Exit status: that of the command, 128 and its number after a signal, 1 something failed, 4 see\n  \
-             -once. Flags stand before the name. With -observe there is no command: it prints who leads.",
+    about = "Campaigns in the election NAME, runs the command as leader, and resigns when it exits. If\n  \
+             leadership is lost, the command's process group gets SIGTERM, and is killed before another\n  \
+             candidate can lead; then the campaign restarts. Signals are forwarded. $TIDINGS_ELECTION_TOKEN\n  \
+             is a fencing token: it grows with every leader, so storage can reject smaller ones. Exit status:\n  \
+             the command's, 128 plus the number of a signal, 1 on error, 4 see -once. Flags precede the name.\n  \
+             With -observe there is no command: it prints the leader.",
     override_usage = "tidings elect [options] NAME COMMAND..."
 )]
 pub(crate) struct Flags {
-    /// What others are told of the leader, such as its address; by default its host's name
+    /// Value that the leader publishes, such as its address; the host name by default
     #[arg(long, value_name = "TEXT")]
     proposal: Option<String>,
-    /// Time without a sign of life after which another one leads; the command ends within it
+    /// Time without a heartbeat after which another candidate leads; the command is stopped before
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
     ttl: Duration,
-    /// End with status 4 when the lead is lost, instead of standing again
+    /// Exit with status 4 if leadership is lost, instead of campaigning again
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     once: bool,
-    /// Print who leads, and each change, until it is interrupted
+    /// Print the leader and each change, until interrupted
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     observe: bool,
-    /// Tell what happens on stderr
+    /// Print progress on stderr
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     verbose: bool,
@@ -83,13 +83,13 @@ async fn run_in(discovery: &Discovery, flags: &Flags, terminal: &mut Terminal<'_
     let mut signals = Signals::all()?;
     let mut term = Term { name, ttl: flags.ttl, command, signals: &mut signals, terminal };
     loop {
-        flags.tell(term.terminal, format_args!("Waiting to lead '{}'", EscapedText(name)));
+        flags.progress(term.terminal, format_args!("Waiting to lead '{}'", EscapedText(name)));
         let leadership = match term.wait(&election).await? {
             Ok(leadership) => leadership,
             Err(status) => return Ok(status),
         };
         let token = leadership.token();
-        flags.tell(term.terminal, format_args!("Leading with the token {token}, starting the command"));
+        flags.progress(term.terminal, format_args!("Leading with the token {token}, starting the command"));
         match term.serve(leadership).await {
             Some(status) => return Ok(status),
             None if flags.once => return Ok(LOST),
@@ -99,7 +99,7 @@ async fn run_in(discovery: &Discovery, flags: &Flags, terminal: &mut Terminal<'_
 }
 
 impl Flags {
-    fn tell(&self, terminal: &mut Terminal<'_>, text: std::fmt::Arguments<'_>) {
+    fn progress(&self, terminal: &mut Terminal<'_>, text: std::fmt::Arguments<'_>) {
         if self.verbose {
             let _ = writeln!(terminal.stderr, "{text}");
         }
@@ -115,14 +115,14 @@ async fn observe(
 ) -> Result<u8, Failure> {
     let mut interrupt = Interrupt::catch()?;
     let mut leaders = discovery.election(name).observe();
-    let mut away = std::pin::pin!(away(discovery, name));
-    let mut is_told = false;
+    let mut unavailability = std::pin::pin!(unavailability(discovery, name));
+    let mut has_warned = false;
     loop {
         let leader = tokio::select! {
             () = interrupt.wait() => return Ok(0),
             leader = leaders.next() => leader.ok_or(Failure::Silent)??,
-            why = &mut away, if !is_told => {
-                is_told = true;
+            why = &mut unavailability, if !has_warned => {
+                has_warned = true;
                 terminal.warn(format_args!("{why}; waiting for it"));
                 continue;
             }
@@ -135,7 +135,7 @@ async fn observe(
             }
             (Format::Json, None) => terminal.line("null")?,
             (Format::Text, Some((proposal, token))) => {
-                // Locks, which are elections at agents, say nothing of their holders.
+                // Locks are elections without a proposal.
                 let who = if proposal.is_empty() { "Somebody" } else { &proposal };
                 terminal.line(format_args!("{} leads with the token {token}", EscapedText(who)))?;
             }
@@ -144,7 +144,7 @@ async fn observe(
     }
 }
 
-/// The time from standing to the end of the command.
+/// One term, from the campaign to the command's exit.
 struct Term<'a, 'b> {
     name: &'a str,
     ttl: Duration,
@@ -154,18 +154,18 @@ struct Term<'a, 'b> {
 }
 
 impl Term<'_, '_> {
-    /// Waits until it leads; the exit status, if a signal came first.
+    /// Waits for leadership. Returns the exit status if a signal arrives first.
     async fn wait(&mut self, election: &Election) -> Result<Result<Leadership, u8>, Failure> {
         let (mut signal, signals) = (None, &mut *self.signals);
-        let enough = async { signal = Some(signals.end().await) };
+        let cancelled = async { signal = Some(signals.end().await) };
         let leadership = tokio::select! {
-            leadership = election.lead_unless(enough) => leadership?,
+            leadership = election.lead_unless(cancelled) => leadership?,
             never = leading::warn(election, self.terminal) => never,
         };
         Ok(leadership.ok_or_else(|| signal.map_or(1, |signal| signals::status(signal as i32))))
     }
 
-    /// Runs the command while it leads. `None`: the lead was lost, and the command has ended.
+    /// Runs the command as leader. `None`: leadership was lost, and the command was stopped.
     async fn serve(&mut self, leadership: Leadership) -> Option<u8> {
         let token = leadership.token().to_string();
         let env = [("TIDINGS_ELECTION", self.name), ("TIDINGS_ELECTION_TOKEN", &token)];
@@ -189,19 +189,19 @@ impl Term<'_, '_> {
             let _ =
                 writeln!(self.terminal.stderr, "Error: the lead of '{name}' is lost, stopping the command");
         }
-        // Nothing of it may be left when another one leads.
+        // No process may remain when the next leader starts.
         child.stop(leadership.end_by().into()).await;
         if ended.is_some() {
             self.resign(leadership).await;
         }
-        // A lead that was lost is given back as soon as the store is there again.
+        // Lost leadership is released as soon as the store is available again.
         ended
     }
 
-    /// Lets the next one lead. Whoever interrupts that does not wait for a store that is away.
+    /// Hands leadership on. A signal ends the wait for an unavailable store.
     async fn resign(&mut self, leadership: Leadership) {
         let is_free = tokio::select! {
-            resigned = timeout(RESIGNING, leadership.resign()) => matches!(resigned, Ok(Ok(()))),
+            resigned = timeout(RESIGN_TIMEOUT, leadership.resign()) => matches!(resigned, Ok(Ok(()))),
             _ = self.signals.end() => false,
         };
         if !is_free {
@@ -225,7 +225,7 @@ mod tests {
     use super::*;
     use crate::cli::flags::{Order, parse};
 
-    /// Runs `tidings elect` with a script in a store of this process: the status and what it said on stderr.
+    /// Runs `tidings elect` with a script and an in-memory store. Returns the status and stderr.
     async fn elect(store: &Memory, flags: &[&str], script: &str) -> (Result<u8, Failure>, String) {
         let words: Vec<OsString> =
             [flags, &["job", "sh", "-c", script]].concat().iter().map(OsString::from).collect();
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_loses_the_lead_ends_in_time_and_stands_again() {
+    async fn a_deposed_leader_stops_in_time_and_campaigns_again() {
         let (store, dir) = (Memory::new(), tempfile::tempdir().unwrap());
         // Neither it nor its child ends by itself.
         let script = format!(
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_store_that_is_away_is_waited_for_and_one_that_refuses_is_not() {
+    async fn an_unavailable_store_is_awaited_but_a_refusal_is_final() {
         let store = Memory::new();
         store.cut();
         let heal = async {

@@ -1,4 +1,4 @@
-//! `event`: sends a user event, and finds out who has it.
+//! `event`: sends a user event, and collects its receipts.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -21,16 +21,16 @@ use crate::operations::announce::{Answer, Request};
     override_usage = "tidings event [options] name payload"
 )]
 pub(crate) struct Flags {
-    /// Let receivers fold events of this name that arrive shortly after one another into the newest
+    /// Let receivers coalesce events of this name that arrive close together into the newest
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "true")]
     coalesce: bool,
-    /// How to write what -wait has found: text or json
+    /// Output format for -wait: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Wait until every live member has the event, for so long at most (10s if no time is given), and say how
-    /// many have it; the exit status is 1 if some do not
-    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, value_parser = patience)]
+    /// Wait up to this time (10s if omitted) until every live member has received the event, and print how many have;
+    /// the exit status is 1 if some have not
+    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, value_parser = parse_wait)]
     wait: Option<Duration>,
     #[command(flatten)]
     rpc: RpcFlags,
@@ -38,8 +38,8 @@ pub(crate) struct Flags {
     words: Vec<OsString>,
 }
 
-/// How long `-wait` waits; a flag without a value says `true`.
-fn patience(text: &str) -> Result<Duration, &'static str> {
+/// Parses `-wait`, which arrives as `true` if it has no value.
+fn parse_wait(text: &str) -> Result<Duration, &'static str> {
     match text {
         "true" => Ok(Duration::from_secs(10)),
         _ => duration::parse(text)
@@ -53,7 +53,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let Flags { coalesce, format, wait, rpc, words } = flags;
     let (name, payload) = name_and_payload(&words, "An event name must be specified.")?;
     if wait.is_some() && words.len() > 1 && duration::parse(&name).is_ok() {
-        // Nobody has it yet: an event cannot be called back.
+        // Fail before sending: an event cannot be recalled.
         let why = format!("Error: -wait takes its time after an equals sign: -wait={name}");
         return Err(Failure::Line(why));
     }
@@ -71,7 +71,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         let answer: Answer = operate(&client, "announce", &request).await.context("Error sending event")?;
         if format == Format::Text {
             terminal.line(format_args!("Event '{name}' dispatched! Coalescing enabled: {coalesce}"))?;
-            // The result is the event; this is about it.
+            // stdout is reserved for the result.
             let _ = writeln!(terminal.stderr, "{}", summary(&answer));
         } else {
             format.print(terminal, &answer, String::new)?;
@@ -87,7 +87,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(0)
 }
 
-/// Who has an event, in a line.
+/// The receipts of an event, in one line.
 fn summary(answer: &Answer) -> String {
     let Answer { members, have, lack, silent, cannot_say, .. } = answer;
     let mut text = format!("{have} of {members} members have it");
@@ -103,7 +103,7 @@ fn summary(answer: &Answer) -> String {
     }
 }
 
-/// The words of an event and of a query. The payload may be any bytes.
+/// The arguments of an event or a query. The payload may be any bytes.
 pub(super) fn name_and_payload(
     words: &[OsString],
     missing: &'static str,
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_has_an_event_is_told_in_a_line() {
+    fn receipts_are_summarised_in_one_line() {
         let names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         for (have, lack, silent, cannot_say, expected) in [
             (5, &[][..], &[][..], &[][..], "5 of 5 members have it"),
@@ -151,7 +151,7 @@ mod tests {
         for (text, expected) in
             [("true", Some(10_000)), ("1.5s", Some(1500)), ("0", None), ("5", None), ("x", None)]
         {
-            assert_eq!(patience(text).ok(), expected.map(Duration::from_millis), "{text}");
+            assert_eq!(parse_wait(text).ok(), expected.map(Duration::from_millis), "{text}");
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Flags in Go's grammar, parsed by clap.
 //!
-//! `-x=v`, `-x v` and the same with two dashes; booleans take a value only with `=`. `--` ends the flags, and in
-//! Serf's commands the first other word does, too. The words are brought into the one form that clap cannot
-//! misread, `--x=v ... -- word ...`; clap then knows the flags, parses their values and writes the help.
+//! `-x=v`, `-x v` and the same with two dashes; booleans take a value only with `=`. `--` ends the flags, and in Serf's
+//! commands so does the first positional argument. Arguments are normalised to `--x=v ... -- word ...`, which clap
+//! cannot misread; clap then parses the values and renders the help.
 
 use std::ffi::{OsStr, OsString};
 
@@ -12,24 +12,23 @@ use clap::{ArgMatches, Command, Parser};
 use crate::go::{self, NoInteger};
 use crate::quote::Quoted;
 
-/// Why flags were not taken: the text for stderr, in Go's words. The usage follows on stdout.
+/// A flag error: Go's text for stderr. The usage follows on stdout.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FlagError(pub(crate) Option<String>);
 
-/// Where the flags of a command may stand.
+/// Where flags may appear.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// Before the first other word.
+    /// Before the first positional argument.
     First,
-    /// Anywhere.
     Any,
 }
 
-/// The flags among the words behind a command that are taken for other words, since they stand behind one.
+/// The flags that are treated as positional arguments because they follow one.
 pub(crate) fn late(command: Command, words: &[OsString]) -> Vec<String> {
     let Ok(normal) = normalise(&command, words, Order::First) else { return Vec::new() };
     if words.iter().any(|word| word == "--") {
-        // It says that they are words.
+        // The user marked them as positional.
         return Vec::new();
     }
     let rest = normal.iter().skip_while(|word| *word != "--").skip(2);
@@ -39,10 +38,10 @@ pub(crate) fn late(command: Command, words: &[OsString]) -> Vec<String> {
         .collect()
 }
 
-/// Parses the words behind a command.
+/// Parses the arguments after a command's name.
 pub(crate) fn parse<F: Parser>(words: &[OsString], order: Order) -> Result<F, FlagError> {
     F::from_arg_matches(&match_words(F::command(), words, order)?)
-        .map_err(|error| FlagError(Some(in_words_of_go(&error))))
+        .map_err(|error| FlagError(Some(go_error_text(&error))))
 }
 
 /// Not generic, so that it is compiled once for all commands.
@@ -51,7 +50,7 @@ fn match_words(command: Command, words: &[OsString], order: Order) -> Result<Arg
     let name = OsString::from(command.get_name());
     configure(command)
         .try_get_matches_from(std::iter::once(name).chain(normal))
-        .map_err(|error| FlagError(Some(in_words_of_go(&error))))
+        .map_err(|error| FlagError(Some(go_error_text(&error))))
 }
 
 pub(crate) fn usage<F: Parser>() -> String {
@@ -122,7 +121,7 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
     Ok(normal)
 }
 
-/// The flag that a word is meant to be whose dashes a web page, a chat or a word processor has changed.
+/// The intended flag, if an argument was pasted with typographic dashes.
 fn mistyped(command: &Command, word: &OsStr) -> Option<String> {
     let text = word.to_str()?;
     let rest =
@@ -132,7 +131,7 @@ fn mistyped(command: &Command, word: &OsStr) -> Option<String> {
     (is_flag && !text.starts_with('-') && rest.len() < text.len()).then(|| format!("-{rest}"))
 }
 
-/// Splits a flag into its name and the value behind `=`, if there is one; `None`: it is no flag.
+/// Splits a flag into its name and its value after `=`; `None` if it is not a flag.
 fn flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
     // Flags are texts; other bytes become an unknown name, or a value that is refused.
     let text = word.to_string_lossy();
@@ -144,8 +143,8 @@ fn flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
     })
 }
 
-/// Go's words for what clap did not take. Only values are left to refuse.
-fn in_words_of_go(error: &clap::Error) -> String {
+/// Translates clap's error into Go's text. Only values can be invalid at this point.
+fn go_error_text(error: &clap::Error) -> String {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
@@ -320,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_in_the_words_of_go() {
+    fn errors_have_the_texts_of_go() {
         let cases: [(&[&str], &str); 9] = [
             (&["-nope"], "flag provided but not defined: -nope"),
             (&["--nope=1"], "flag provided but not defined: -nope"),

@@ -1,4 +1,4 @@
-//! `force-leave`: makes a failed member one that left, and says what the members hold of it then.
+//! `force-leave`: marks a failed member as left, and reports its status at all members.
 
 use clap::{ArgAction, Parser};
 use tidings_client::protocol::MembersFiltered;
@@ -11,19 +11,18 @@ use super::terminal::{Context as _, Failure, Terminal};
 use crate::operations::remove::{Answer, Request};
 use crate::quote::{EscapedText, Quoted};
 
-/// What comes before the agent's own words.
+/// Prefix of the agent's errors.
 const FAILED: &str = "Error force leaving";
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Forces a failed member into the state \"left\", so that nobody tries to reconnect to it.\n  \
-             A member that is still alive will object and stay. Ends when all members agree, and tells\n  \
-             on stderr how they hold it; with status 1 if it has objected, or if they still differ after\n  \
-             40 s.",
+    about = "Forces a failed member into the state \"left\", so that no member tries to reconnect to it. A\n  \
+             live member refutes this and stays. Waits until all members agree, and prints the result on\n  \
+             stderr. Exits with status 1 after a refutation, or if members still disagree after 40 s.",
     override_usage = "tidings force-leave [options] name"
 )]
 pub(crate) struct Flags {
-    /// How to tell what has happened: text or json
+    /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     /// Forget the member at once, instead of after the tombstone time-out
@@ -46,8 +45,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if is_tidings(&client).await.context(FAILED)? {
         let request = Request { name: node.clone(), prune: flags.prune };
         match client.call("remove", serde_json::to_vec(&request).context(FAILED)?).await {
-            Ok(said) => answer = Some(serde_json::from_slice::<Answer>(&said).context(FAILED)?),
-            // An older one does not know the request, and closes the connection.
+            Ok(body) => answer = Some(serde_json::from_slice::<Answer>(&body).context(FAILED)?),
+            // An older agent closes the connection on an unknown request.
             Err(Error::Closed) => client = flags.rpc.connect(terminal).await?,
             Err(error) => return Err(Failure::because(FAILED, error)),
         }
@@ -58,7 +57,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(answer.status())
         }
         (Some(answer), Format::Text) => {
-            // Scripts read stdout, where Serf says nothing.
+            // Scripts read stdout, where Serf prints nothing.
             let _ = writeln!(terminal.stderr, "{}", summary(&answer, flags.prune));
             Ok(answer.status())
         }
@@ -66,19 +65,18 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             let why = "this agent does not say what becomes of it, as -format=json wants; nothing was done";
             Err(Failure::because(FAILED, why))
         }
-        (None, Format::Text) => only_ask(&client, node, flags.prune).await,
+        (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,
     }
 }
 
-/// Whether the agent is not one of Serf's.
 async fn is_tidings(client: &Client) -> Result<bool, Error> {
     let stats = client.stats().await?;
     let version = stats.get("runtime").and_then(|runtime| runtime.get("version"));
     Ok(version.is_some_and(|version| version.starts_with("tidings ")))
 }
 
-/// Tells an agent that does not say what becomes of it.
-async fn only_ask(client: &Client, node: &str, prune: bool) -> Result<u8, Failure> {
+/// The fallback for agents that do not report the outcome.
+async fn force_leave_unverified(client: &Client, node: &str, prune: bool) -> Result<u8, Failure> {
     let named = MembersFiltered { name: regex::escape(node), ..MembersFiltered::default() };
     let known = client.members_filtered(named).await.context(FAILED)?;
     // Others may know a member that this agent has forgotten.
@@ -126,7 +124,7 @@ mod tests {
     use crate::operations::remove::MemberView;
 
     #[test]
-    fn one_line_says_what_has_happened() {
+    fn the_outcome_is_summarised_in_one_line() {
         let answer = |status: &str, objected| Answer {
             name: "web-1".into(),
             status: status.into(),

@@ -6,7 +6,6 @@ use super::terminal::{Failure, Terminal};
 use super::{json, table};
 use crate::quote::Quoted;
 
-/// How a command writes its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     Text,
@@ -23,13 +22,13 @@ impl Format {
         }
     }
 
-    /// The same, in the words of `info` and `members` for what is no format.
+    /// Like `from_name`, with the error text of Serf's `info` and `members`.
     pub(crate) fn parse(name: &str) -> Result<Format, Failure> {
         let unknown = || Failure::Line(format!("Encoding error: Invalid output format {}", Quoted(name)));
         Format::from_name(name).ok_or_else(unknown)
     }
 
-    /// Writes a list, of which the text is a table, and gives the exit status. Of an empty one nothing is said.
+    /// Prints a list as a table or JSON, and returns the exit status. An empty table prints nothing.
     pub(crate) fn list(
         self,
         terminal: &mut Terminal<'_>,

@@ -27,7 +27,7 @@ pub(super) const WORD: &str = "gate-of-a-command";
 pub(super) struct Gate(UnixStream);
 
 impl Gate {
-    /// Returns the gate, and the process to spawn in place of the command `words`.
+    /// Returns the gate, and the process to spawn instead of the command `words`.
     pub(super) fn new(words: &[OsString]) -> io::Result<(Gate, Command)> {
         let (ours, theirs) = UnixStream::pair()?;
         let mut command = Command::new(OWN_PROGRAM);

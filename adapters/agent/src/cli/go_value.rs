@@ -74,7 +74,7 @@ fn member(member: &Member) -> String {
     ])
 }
 
-/// A map whose values are shown already.
+/// Formats a map of already formatted values.
 fn map(pairs: &[(&str, String)]) -> String {
     let mut shown = String::from("map[interface {}]interface {}{");
     for (index, (key, value)) in pairs.iter().enumerate() {

@@ -1,7 +1,7 @@
-//! The process beside a command that ends it if we cannot: when we were killed, or have stood still for too long.
+//! A watchdog process that kills a command if this process dies or stalls.
 //!
-//! It is this program once more, so that it is there in images without a shell. We write to its standard input by when
-//! the command has to have ended; the end of the input means that we are gone.
+//! The guard is this same program, so it works in images without a shell. It reads deadlines from its standard input;
+//! end of input means that its parent has died.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead as _, PipeWriter, Read as _, Write as _};
@@ -22,15 +22,15 @@ use super::gate;
 
 /// The running program, even if an upgrade has replaced its file.
 pub(super) const OWN_PROGRAM: &str = "/proc/self/exe";
-/// The first word of a guard's command line, and no command for people.
+/// The internal subcommand that starts a guard.
 const WORD: &str = "guard-of-a-command";
-/// The clock is read this often: while a machine is suspended no timer runs, but locks elsewhere do.
-const LOOK: Duration = Duration::from_millis(500);
+/// Timers stop while the machine is suspended, but locks still expire, so the clock is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether the process's own arguments reach [`dispatch`]. They do not in a program that runs commands as a library.
 static IS_DISPATCHED: AtomicBool = AtomicBool::new(false);
 
-/// Ends a command with all it has started.
+/// Kills a command with its process group.
 #[derive(Debug)]
 pub(super) struct Guard {
     // Dropped first, which kills the guard: if it saw the end of its input, it would end the command.
@@ -48,7 +48,7 @@ impl Guard {
     /// the group no longer end it.
     pub(super) fn start(id: Pid, is_group: bool, deadline: Option<Instant>) -> io::Result<Guard> {
         let mut command = Command::new(OWN_PROGRAM);
-        // In the same group, whose number nobody else can get while the guard is in it.
+        // Joining the group prevents reuse of its ID while the guard runs.
         let (target, group) = if is_group { (-id.as_raw(), id.as_raw()) } else { (id.as_raw(), 0) };
         command.args([WORD, &target.to_string()]).process_group(group).kill_on_drop(true);
         let ((stdin, input), (mut ready, stdout)) = (io::pipe()?, io::pipe()?);
@@ -62,16 +62,15 @@ impl Guard {
         Ok(guard)
     }
 
-    /// The guard's own process ID.
     pub(super) fn id(&self) -> Option<u32> {
         self.process.id()
     }
 
-    /// The command must have ended by this moment, unless a later one is given meanwhile.
+    /// Sets the time at which the command is killed. A later call extends it.
     pub(super) fn end_by(&mut self, deadline: Instant) {
         // In this order: a pause between the two readings must not postpone the deadline.
         let (now, left) = (now(), deadline.saturating_duration_since(Instant::now()));
-        // A guard that is gone can do no more.
+        // Nothing can be done if the guard has exited.
         let _ = writeln!(self.input, "{}", (now + left).as_nanos());
     }
 
@@ -81,7 +80,7 @@ impl Guard {
     }
 }
 
-/// Time since the machine was started, with that in which it was suspended.
+/// Time since boot, including suspension.
 fn now() -> Duration {
     clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default()
 }
@@ -100,7 +99,7 @@ pub(super) fn dispatch(args: &[OsString]) -> Option<io::Result<()>> {
 fn run(target: i32) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _context = runtime.enter();
-    // What is sent to the whole group, by a terminal for instance, is not meant for the guard.
+    // Signals to the group, from a terminal for instance, are not meant for the guard.
     for kind in [
         SignalKind::hangup(),
         SignalKind::interrupt(),
@@ -110,7 +109,7 @@ fn run(target: i32) -> io::Result<()> {
         SignalKind::user_defined2(),
         SignalKind::from_raw(Signal::SIGTSTP as i32),
     ] {
-        // Caught once, it has no effect any more.
+        // The handler stays installed after the drop.
         drop(signal(kind)?);
     }
     let (sender, deadlines) = mpsc::channel();
@@ -122,7 +121,7 @@ fn run(target: i32) -> io::Result<()> {
     writeln!(io::stdout())?;
     let mut deadline = Duration::MAX;
     while now() < deadline {
-        match deadlines.recv_timeout(LOOK.min(deadline.saturating_sub(now()))) {
+        match deadlines.recv_timeout(POLL_INTERVAL.min(deadline.saturating_sub(now()))) {
             Ok(next) => deadline = next,
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => break,

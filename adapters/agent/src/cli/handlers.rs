@@ -1,4 +1,4 @@
-//! `handlers`: what the agent runs on events.
+//! `handlers`: lists, adds and removes event handlers.
 
 use clap::Parser;
 use serde_json::{Map, Value};
@@ -12,11 +12,11 @@ use crate::quote::{EscapedText, Quoted};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists what the agent runs on events: for which, what, and how it fares.",
+    about = "Lists event handlers with their filters and statistics.",
     override_usage = "tidings handlers [options]"
 )]
 pub(crate) struct ListFlags {
-    /// How to write it: text or json
+    /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub(crate) struct ListFlags {
 pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     no_words(&flags.words)?;
     let format = Format::parse(&flags.format)?;
-    let Answer { handlers } = ask(&flags.rpc, terminal, "handlers", Map::new()).await?;
+    let Answer { handlers } = call(&flags.rpc, terminal, "handlers", Map::new()).await?;
     let row = |it: &Report| vec![it.filter.clone(), title(it), it.counts.to_string()];
     let rows: Vec<Vec<String>> = handlers.iter().map(row).collect();
     format.list(terminal, &handlers, &rows)
@@ -36,22 +36,22 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Has the agent run a script on events, or send them to a URL or a Unix socket (unix:PATH), until the agent\n  \
-             ends. It is written as for the flag -event-handler of the agent, as one word. Programs and sockets need an\n  \
-             agent with -enable-script-checks.",
+    about = "Adds an event handler until the agent exits: a script, a webhook URL or a Unix socket\n  \
+             (unix:PATH). Give it as one argument, as for the agent's -event-handler. Scripts and sockets\n  \
+             need an agent with -enable-script-checks.",
     override_usage = "tidings handlers add [options] [EVENT,...=]SCRIPT"
 )]
 pub(crate) struct AddFlags {
-    /// Time after which a run is ended and has failed; none for scripts, 30s for others
+    /// Time-out of a run; by default none for scripts, 30s for others
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     timeout: String,
-    /// Events that are taken at the same time; with one they are taken in their order
+    /// Events handled concurrently; 1 preserves their order
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     concurrency: usize,
-    /// Further attempts after one that failed, 1s later, then 2s, 4s and so on
+    /// Retries after a failure, with a back-off of 1s, 2s, 4s and so on
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     retry: usize,
-    /// Events that may wait; beyond that the oldest are dropped
+    /// Queue size in events; on overflow the oldest are dropped
     #[arg(long, value_name = "NUMBER", default_value = "4096")]
     queue: usize,
     #[command(flatten)]
@@ -72,7 +72,7 @@ pub(crate) async fn add(flags: AddFlags, terminal: &mut Terminal<'_>) -> Result<
             handler.insert(key.to_owned(), value.into());
         }
     }
-    for added in ask(&flags.rpc, terminal, "add-handler", handler).await?.handlers {
+    for added in call(&flags.rpc, terminal, "add-handler", handler).await?.handlers {
         terminal.line(format_args!("Handler added: {}", spec(&added)))?;
     }
     Ok(0)
@@ -80,9 +80,9 @@ pub(crate) async fn add(flags: AddFlags, terminal: &mut Terminal<'_>) -> Result<
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Ends what the agent runs on events; a run under way goes on. It is named as `tidings handlers` shows it, as\n  \
-             one word: all that run this, or with events before it those alone. A handler of the configuration comes\n  \
-             back when that is read again. The exit status is 2 if there is none.",
+    about = "Removes event handlers; a run in progress continues. Give the script as `tidings handlers` shows\n  \
+             it, as one argument, optionally limited to some events. A reload restores handlers from the\n  \
+             configuration. The exit status is 2 if none matches.",
     override_usage = "tidings handlers remove [options] [EVENT,...=]SCRIPT"
 )]
 pub(crate) struct RemoveFlags {
@@ -94,17 +94,17 @@ pub(crate) struct RemoveFlags {
 
 pub(crate) async fn remove(flags: RemoveFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     let handler = named(&flags.words)?;
-    let removed = ask(&flags.rpc, terminal, "remove-handler", handler).await?.handlers;
+    let removed = call(&flags.rpc, terminal, "remove-handler", handler).await?.handlers;
     if removed.is_empty() {
         return Err(Failure::Nothing(format!("No handler {}", Quoted(&flags.words[0]))));
     }
-    for gone in removed {
-        terminal.line(format_args!("Handler removed: {}", spec(&gone)))?;
+    for report in removed {
+        terminal.line(format_args!("Handler removed: {}", spec(&report)))?;
     }
     Ok(0)
 }
 
-/// The object for the one word that names a handler.
+/// Parses the handler argument into a request object.
 fn named(words: &[String]) -> Result<Map<String, Value>, Failure> {
     let [word] = words else {
         return Err(Failure::Usage(Some("The handler must be given as one word: put it in quotes.")));
@@ -115,7 +115,7 @@ fn named(words: &[String]) -> Result<Map<String, Value>, Failure> {
     Ok(object)
 }
 
-async fn ask(
+async fn call(
     rpc: &RpcFlags,
     terminal: &Terminal<'_>,
     operation: &str,
@@ -125,12 +125,12 @@ async fn ask(
     operate(&client, operation, &request).await.map_err(Failure::Line)
 }
 
-/// The word that names a handler.
+/// A handler as `FILTER=SCRIPT`.
 fn spec(handler: &Report) -> String {
     EscapedText(&format!("{}={}", handler.filter, parts(handler).0)).to_string()
 }
 
-/// What runs, and behind it the bounds that are not the usual ones.
+/// A handler's action, followed by its non-default options.
 pub(super) fn title(handler: &Report) -> String {
     let (action, bounds) = parts(handler);
     action + &bounds

@@ -1,4 +1,4 @@
-//! `health`: lists checks and how they fare.
+//! `health`: lists health checks and their status.
 
 use clap::Parser;
 use serde_json::Value;
@@ -35,11 +35,11 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     };
     let client = flags.web.client(terminal)?;
     let found = client.get(&path).await?;
-    let wanted = |check: &&Value| flags.state == "any" || check["Status"] == flags.state.as_str();
-    let found: Vec<&Value> = found.as_array().into_iter().flatten().filter(wanted).collect();
+    let has_state = |check: &&Value| flags.state == "any" || check["Status"] == flags.state.as_str();
+    let found: Vec<&Value> = found.as_array().into_iter().flatten().filter(has_state).collect();
     let rows: Vec<Vec<String>> = found.iter().copied().map(row).collect();
     let status = format.list(terminal, &found, &rows)?;
-    // An empty list in JSON says it to a program.
+    // For JSON, the empty list is answer enough.
     if let ([name], [], Format::Text) = (flags.words.as_slice(), rows.as_slice(), format) {
         check_service(&client, name).await?;
     }

@@ -18,7 +18,7 @@ use crate::quote::EscapedText;
     override_usage = "tidings info [options]"
 )]
 pub(crate) struct Flags {
-    /// How to write it: text or json
+    /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Format::parse(&flags.format)?.print(terminal, &stats, || text(&stats).trim().to_owned())
 }
 
-/// How handlers fare, which Serf's agents do not tell; what the RPC says of them is as theirs.
+/// Adds handler statistics. They need a separate request, since the `stats` RPC matches Serf's.
 async fn add_handlers(client: &Client, stats: &mut StatsResponse) {
     let version = stats.get("runtime").and_then(|runtime| runtime.get("version"));
     if !version.is_some_and(|version| version.starts_with("tidings ")) {

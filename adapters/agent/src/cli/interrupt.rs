@@ -1,4 +1,4 @@
-//! Waiting for the user to have enough.
+//! Waiting for Ctrl-C.
 
 use std::io;
 
@@ -9,7 +9,7 @@ type Signals = tokio::signal::unix::Signal;
 #[cfg(windows)]
 type Signals = tokio::signal::windows::CtrlC;
 
-/// Ctrl-C, caught from its making on: it no longer ends the process by itself.
+/// Catches Ctrl-C from its creation on, so that it no longer ends the process.
 pub(crate) struct Interrupt(Signals);
 
 impl Interrupt {
@@ -17,7 +17,7 @@ impl Interrupt {
         signals().map(Interrupt).context("Cannot catch signals")
     }
 
-    /// Waits for it. Can be given up and called again.
+    /// Waits for the next signal. Cancel safe.
     pub(crate) async fn wait(&mut self) {
         self.0.recv().await;
     }

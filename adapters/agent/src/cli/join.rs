@@ -8,8 +8,8 @@ use super::terminal::{Context as _, Failure, Terminal};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Tells a running agent to join a cluster through any of its members. An address is\n  \
-             HOST, HOST:PORT or NODE-NAME/HOST:PORT; without a port the agent's own is used.",
+    about = "Makes a running agent join a cluster through any of its members. An address is HOST, HOST:PORT\n  \
+             or NODE-NAME/HOST:PORT; without a port the agent's own is used.",
     override_usage = "tidings join [options] address ..."
 )]
 pub(crate) struct Flags {

@@ -5,7 +5,7 @@ use serde::Serialize;
 /// Renders a value with an indent of two spaces.
 pub(crate) fn render(value: &impl Serialize) -> String {
     let text = serde_json::to_string_pretty(value).expect("maps have text keys and nothing else can fail");
-    // These stand in texts only; Go escapes them so that JSON can stand in HTML and scripts.
+    // These occur only in strings; Go escapes them so that JSON can be embedded in HTML.
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

@@ -1,4 +1,4 @@
-//! `register -keep`: a service is known for as long as its command runs.
+//! `register -keep`: registers a service for as long as its command runs.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -11,18 +11,18 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::child::{self, Child};
-use super::discovery::away;
+use super::discovery::unavailability;
 use super::signals::{self, Signals};
 use super::terminal::{Failure, Terminal};
 use crate::quote::EscapedText;
 
-/// How long it is tried to withdraw a service while the store is away.
-const WITHDRAWING: Duration = Duration::from_secs(5);
+/// Time-out for deregistering while the store is unavailable.
+const DEREGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Registers a service, runs its command, withdraws the service, and gives the command's exit status.
+/// Registers a service, runs its command, deregisters, and returns the command's exit status.
 ///
-/// A store that refuses the service ends this before the command starts. One that is away does not: it gets the service
-/// once it is there, so that both can be started in any order.
+/// If the store refuses the service, the command does not start. If the store is unavailable, the service is registered
+/// later, so both can start in any order.
 pub(super) async fn run(
     discovery: &Discovery,
     service: Registration,
@@ -35,10 +35,10 @@ pub(super) async fn run(
     let is_known = tokio::select! {
         accepted = registered.accepted() => accepted.map(|()| true)?,
         signal = signals.end() => {
-            withdraw(registered, name, terminal).await;
+            deregister(registered, name, terminal).await;
             return Ok(signals::status(signal as i32));
         }
-        why = away(discovery, name) => {
+        why = unavailability(discovery, name) => {
             terminal.warn(format_args!("{why}; '{}' is registered once it answers", EscapedText(name)));
             false
         }
@@ -46,31 +46,31 @@ pub(super) async fn run(
     let mut child = match Child::exec(command, &[], terminal) {
         Ok(child) => child,
         Err(status) => {
-            withdraw(registered, name, terminal).await;
+            deregister(registered, name, terminal).await;
             return Ok(status);
         }
     };
     let early = tokio::select! {
-        ended = run_until(&mut child, &mut signals, asks_to_end) => ended,
-        never = tell(&registered, name, is_known, terminal) => match never {},
+        ended = run_until(&mut child, &mut signals, is_terminating) => ended,
+        never = report_status(&registered, name, is_known, terminal) => match never {},
     };
-    // Who was asked to end gets no new requests while it finishes the old ones.
+    // Deregister at once, so that the command gets no new requests while it drains.
     let end = async {
         match early {
             Some(status) => Some(status),
             None => run_until(&mut child, &mut signals, |_| false).await,
         }
     };
-    let (status, ()) = tokio::join!(end, withdraw(registered, name, terminal));
+    let (status, ()) = tokio::join!(end, deregister(registered, name, terminal));
     Ok(status.unwrap_or(1))
 }
 
-/// Whether a program that gets this signal will end soon. By a hang-up many are asked to read their files again.
-fn asks_to_end(signal: Signal) -> bool {
+/// Whether a program exits on this signal. SIGHUP often means reload.
+fn is_terminating(signal: Signal) -> bool {
     matches!(signal, Signal::SIGINT | Signal::SIGTERM | Signal::SIGQUIT)
 }
 
-/// Passes signals on until the command has ended: its status. `None`: one came that is the last one here.
+/// Forwards signals until the command exits, and returns its status. `None`: a signal matched `is_last`.
 async fn run_until(child: &mut Child, signals: &mut Signals, is_last: fn(Signal) -> bool) -> Option<u8> {
     loop {
         tokio::select! {
@@ -85,8 +85,8 @@ async fn run_until(child: &mut Child, signals: &mut Signals, is_last: fn(Signal)
     }
 }
 
-/// Tells when others do not know the service any more, and when they do again.
-async fn tell(
+/// Warns when the registration is lost, and when it is restored.
+async fn report_status(
     registered: &ServiceHandle,
     name: &str,
     mut is_known: bool,
@@ -126,21 +126,21 @@ async fn tell(
     }
 }
 
-/// Waits until a registration stands so.
+/// Waits until the registration's status matches.
 async fn state(
     link: &mut watch::Receiver<RegistrationStatus>,
-    is_so: fn(&RegistrationStatus) -> bool,
+    is_match: fn(&RegistrationStatus) -> bool,
 ) -> RegistrationStatus {
-    match link.wait_for(is_so).await {
+    match link.wait_for(is_match).await {
         Ok(state) => state.clone(),
-        // It is being withdrawn, and nothing will change any more.
+        // The service is being deregistered; its status is final.
         Err(_) => std::future::pending().await,
     }
 }
 
-async fn withdraw(registered: ServiceHandle, name: &str, terminal: &mut Terminal<'_>) {
+async fn deregister(registered: ServiceHandle, name: &str, terminal: &mut Terminal<'_>) {
     let was_known = !matches!(*registered.link().borrow(), RegistrationStatus::Starting);
-    let is_withdrawn = matches!(timeout(WITHDRAWING, registered.leave()).await, Ok(Ok(())));
+    let is_withdrawn = matches!(timeout(DEREGISTER_TIMEOUT, registered.leave()).await, Ok(Ok(())));
     if was_known && !is_withdrawn {
         let name = EscapedText(name);
         terminal.warn(format_args!("'{name}' could not be withdrawn; the store forgets it after its TTL"));
@@ -154,10 +154,10 @@ mod tests {
 
     use super::*;
 
-    /// Longer than a busy machine stands still.
+    /// Longer than a busy machine stalls.
     const TTL: Duration = Duration::from_secs(3);
 
-    /// Registers a script in a store of this process: the status and what it said on stderr.
+    /// Registers a script in an in-memory store. Returns the status and stderr.
     async fn keep(store: &Memory, port: u16, script: &str) -> (Result<u8, Failure>, String) {
         let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
         let mut terminal = Terminal { stdout: &mut stdout, stderr: &mut stderr, env: &|_| None };
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_store_may_come_after_the_service_and_be_away_for_a_while() {
+    async fn the_store_may_start_late_and_have_outages() {
         let (store, dir) = (Memory::new(), tempfile::tempdir().unwrap());
         let up = dir.path().join("up");
         store.cut();

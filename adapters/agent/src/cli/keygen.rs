@@ -17,7 +17,7 @@ pub(crate) fn usage() -> String {
 /// A new key in base64.
 ///
 /// # Errors
-/// There are no random numbers, in words for the user.
+/// The system provides no random numbers.
 pub(super) fn key() -> Result<String, String> {
     let mut key = [0; KEY_BYTES];
     match getrandom::fill(&mut key) {

@@ -1,4 +1,4 @@
-//! `keys`: the encryption keys of the whole cluster.
+//! `keys`: manages the cluster's encryption keys.
 
 use clap::{ArgAction, Parser};
 use tidings_client::protocol::KeyResponse;
@@ -13,33 +13,32 @@ use super::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists and changes the keys that gossip is encrypted with, on all members at once. -rotate does all\n  \
-             that a new key needs: installs it, uses it, removes the old ones, and verifies each step. It goes on\n  \
-             where an earlier call was interrupted.",
+    about = "Lists and changes the gossip encryption keys on all members. -rotate installs a new key, makes\n  \
+             it primary, removes the old ones, and verifies each step. It resumes an interrupted rotation.",
     override_usage = "tidings keys [options]..."
 )]
 pub(crate) struct Flags {
-    /// Give every member a further key
+    /// Install a key on every member
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     install: String,
     /// List the keys, with how many members have each
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     list: bool,
-    /// Take a key from every member; the one in use cannot be removed
+    /// Remove a key from every member; the primary key cannot be removed
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     remove: String,
-    /// Give all members a new key, and take all others from them
+    /// Install a new primary key on all members, and remove all others
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     rotate: bool,
-    /// The new key for -rotate [default: a fresh one]
+    /// The new key for -rotate [default: a random one]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     key: String,
-    /// Make every member encrypt with a key it has
+    /// Make an installed key the primary key on every member
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     r#use: String,
-    /// How to write what -list and -rotate find: text or json
+    /// Output format for -list and -rotate: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     #[command(flatten)]
@@ -48,28 +47,28 @@ pub(crate) struct Flags {
     words: Vec<String>,
 }
 
-struct Words {
+struct Messages {
     start: &'static str,
     done: &'static str,
     failed: &'static str,
 }
 
-static LIST: Words = Words {
+static LIST: Messages = Messages {
     start: "Asking all members for installed keys...",
     done: "Keys gathered, listing cluster keys...",
     failed: "Failed to gather member keys",
 };
-static INSTALL: Words = Words {
+static INSTALL: Messages = Messages {
     start: "Installing key on all members...",
     done: "Successfully installed key!",
     failed: "Error installing key",
 };
-static USE: Words = Words {
+static USE: Messages = Messages {
     start: "Changing primary key on all members...",
     done: "Successfully changed primary key!",
     failed: "Error changing primary key",
 };
-static REMOVE: Words = Words {
+static REMOVE: Messages = Messages {
     start: "Removing key on all members...",
     done: "Successfully removed key!",
     failed: "Error removing key",
@@ -84,10 +83,10 @@ enum Action {
 }
 
 impl Action {
-    /// The action asked for; there must be exactly one.
+    /// The requested action; there must be exactly one.
     fn of(flags: &Flags) -> Result<Action, Failure> {
         let given = |make: fn(String) -> Action, key: &String| (!key.is_empty()).then(|| make(key.clone()));
-        let mut asked = [
+        let mut requested = [
             flags.list.then_some(Action::List),
             flags.rotate.then_some(Action::Rotate),
             given(Action::Install, &flags.install),
@@ -96,8 +95,8 @@ impl Action {
         ]
         .into_iter()
         .flatten();
-        let action = asked.next().ok_or(Failure::Usage(None))?;
-        match asked.next() {
+        let action = requested.next().ok_or(Failure::Usage(None))?;
+        match requested.next() {
             None if !flags.key.is_empty() && !flags.rotate => {
                 Err(Failure::Line("Error: -key is the new key for -rotate, which is not given".to_owned()))
             }
@@ -110,7 +109,7 @@ impl Action {
         }
     }
 
-    fn words(&self) -> &'static Words {
+    fn words(&self) -> &'static Messages {
         match self {
             Action::List | Action::Rotate => &LIST,
             Action::Install(_) => &INSTALL,
@@ -119,7 +118,7 @@ impl Action {
         }
     }
 
-    async fn ask(&self, client: &Client) -> Result<KeyResponse, Error> {
+    async fn send(&self, client: &Client) -> Result<KeyResponse, Error> {
         match self {
             Action::List | Action::Rotate => client.list_keys().await,
             Action::Install(key) => client.install_key(key).await,
@@ -148,7 +147,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let client = flags.rpc.connect(terminal).await?;
     let words = action.words();
     terminal.line(format_args!("==> {}", words.start))?;
-    let report = match action.ask(&client).await {
+    let report = match action.send(&client).await {
         Ok(report) => report,
         Err(error) => return fail(words, error, terminal),
     };
@@ -160,8 +159,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(0)
 }
 
-/// Tells what each node said, then what went wrong altogether.
-fn fail(words: &Words, error: Error, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+/// Prints each node's message, then returns the overall error.
+fn fail(words: &Messages, error: Error, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     if let Error::Keys { report, .. } = &error
         && !report.messages.is_empty()
     {

@@ -1,4 +1,4 @@
-//! What `elect` and `lock` share: a command that runs only while a lead or a lock is ours.
+//! Shared by `elect` and `lock`: supervises a command that may run only under leadership or a lock.
 
 use std::io;
 use std::process::ExitStatus;
@@ -13,22 +13,22 @@ use super::signals::Signals;
 use super::terminal::Terminal;
 use crate::quote::EscapedText;
 
-/// How often the guard learns that the command may run on.
-const LOOK: Duration = Duration::from_millis(250);
+/// How often the guard's deadline is extended.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What ended a wait for the command.
 pub(super) enum End {
-    /// It has ended.
+    /// The command exited.
     Command(io::Result<ExitStatus>),
-    /// The lead or the lock is lost: the command has to end by [`Leadership::end_by`].
+    /// Leadership or the lock is lost: the command must exit by [`Leadership::end_by`].
     Lost,
-    /// This was sent to us.
+    /// This process received a signal.
     Signal(Signal),
 }
 
-/// Waits for the end of the command, for that of the lead, or for a signal.
+/// Waits until the command exits, leadership is lost, or a signal arrives.
 pub(super) async fn watch(child: &mut Child, leadership: &Leadership, signals: &mut Signals) -> End {
-    let (mut look, mut end_by) = (interval(LOOK), None);
+    let (mut ticks, mut end_by) = (interval(POLL_INTERVAL), None);
     loop {
         let next = leadership.end_by();
         if end_by.replace(next) != Some(next) {
@@ -39,12 +39,12 @@ pub(super) async fn watch(child: &mut Child, leadership: &Leadership, signals: &
             _ = leadership.lost() => return End::Lost,
             ended = child.wait() => return End::Command(ended),
             signal = signals.wait() => return End::Signal(signal),
-            _ = look.tick() => {}
+            _ = ticks.tick() => {}
         }
     }
 }
 
-/// Warns once if the store cannot hold an election now, for as long as somebody waits for it.
+/// Warns once if the store is unavailable for the election.
 pub(super) async fn warn(election: &Election, terminal: &mut Terminal<'_>) -> ! {
     let why = election.trouble().await.to_string();
     let is_agent = why.starts_with("tidings://") && why.ends_with("connection refused");

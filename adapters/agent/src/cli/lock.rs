@@ -1,4 +1,4 @@
-//! `lock`: runs a command while it holds a lock, so that it runs on one host at a time.
+//! `lock`: runs a command under a distributed lock.
 //!
 //! A lock is an election whose keys are those of Consul's command of the same name, so that both can contend for one.
 
@@ -26,27 +26,27 @@ const COMMAND_FAILED: u8 = 2;
 const NOT_FREE: u8 = 3;
 /// Exit status where the lock was lost, so that the command was stopped.
 const LOST: u8 = 4;
-/// For so long after a renewal the lock is nobody else's. The command has ended after four fifths of it. Consul ends the
-/// session that is made with it after 20 s without a renewal, and then has 20 s of lock-delay.
+/// The lock is safe for this long after a renewal; the command is stopped after four fifths of it. Consul invalidates
+/// the session after 20 s without a renewal, and then applies a lock delay of 20 s.
 const TTL: Duration = Duration::from_secs(20);
-/// How long a command may take to end after it was asked to; then it is killed.
+/// Time between SIGTERM and SIGKILL for the command.
 const GRACE: Duration = Duration::from_secs(5);
-/// How long it is tried to free the lock while the agent is away.
-const FREEING: Duration = Duration::from_secs(10);
-/// How long an agent may take to show that it is there.
-const FIRST: Duration = Duration::from_secs(10);
+/// Time-out for releasing the lock while the agent is unavailable.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time-out of the first request to the agent.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Runs a command once it has the lock PREFIX, and frees the lock when the command has ended. If the lock\n  \
-             is lost, or this command is interrupted, the command is asked to end (SIGTERM), with all it has\n  \
-             started, and killed after 5 s. `consul lock` contends for the same locks. Exit status: 0 the command\n  \
-             has run, 1 something failed, 2 see -child-exit-code, 3 the lock was not free within -timeout, 4 the\n  \
-             lock was lost, 128 and its number after a signal. Flags stand before the prefix.",
+    about = "Acquires the lock PREFIX, runs the command, and releases the lock when it exits. If the lock is\n  \
+             lost, or on an interrupt, the command's process group gets SIGTERM, and is killed after 5 s.\n  \
+             `consul lock` contends for the same locks. Exit status: 0 the command has run, 1 on error, 2 see\n  \
+             -child-exit-code, 3 the lock was not free within -timeout, 4 the lock was lost, 128 plus the\n  \
+             number of a signal. Flags precede the prefix.",
     override_usage = "tidings lock [options] PREFIX COMMAND..."
 )]
 pub(crate) struct Flags {
-    /// How many may have the lock at a time; all must name the same number
+    /// Number of concurrent holders; all must give the same number
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     n: usize,
     /// Name of the session; by default it names the command
@@ -55,26 +55,26 @@ pub(crate) struct Flags {
     /// How long to wait for the lock, such as 30s; 0s: for ever
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse)]
     timeout: Duration,
-    /// The same as -timeout, as older scripts have it
+    /// Old form of -timeout
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse, hide_default_value = true)]
     r#try: Duration,
     /// Let the command read the standard input
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     pass_stdin: bool,
-    /// End with status 2 if the command fails
+    /// Exit with status 2 if the command fails
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     child_exit_code: bool,
-    /// Run the command by $SHELL or /bin/sh, which splits it into words; otherwise as it is given
+    /// Run the command through $SHELL or /bin/sh, instead of directly
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "true")]
     shell: bool,
-    /// Tell what happens on stderr
+    /// Print progress on stderr
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     verbose: bool,
-    /// (not supported) An agent that is away is asked as long as the lock may be ours
+    /// (not supported) Requests to an unavailable agent are retried while the lock may still be valid
     #[arg(long, value_name = "NUMBER", default_value = "", hide_default_value = true)]
     monitor_retry: String,
     #[command(flatten)]
@@ -90,8 +90,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if flags.n == 0 {
         return Err(Failure::Usage(Some("-n must be 1 or more.")));
     }
-    // An agent that is not there at all is more likely mistyped than away.
-    flags.web.client(terminal)?.ask(http::Method::GET, "/v1/status/leader", "", FIRST).await?;
+    // If the first request fails, a mistyped address is more likely than an outage.
+    flags.web.client(terminal)?.request(http::Method::GET, "/v1/status/leader", "", CONNECT_TIMEOUT).await?;
     let session = match flags.name.as_str() {
         "" => format!("Lock for '{}' at '{prefix}'", joined(command).to_string_lossy()),
         name => name.to_owned(),
@@ -99,46 +99,47 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let vars = |name: &str| flags.web.setting(name, terminal);
     let election = Election::lock(vars, &prefix, flags.n, &session)?.ttl(TTL);
     let mut signals = Signals::with_pause()?;
-    flags.tell(terminal, format_args!("Waiting for the lock '{}'", EscapedText(&prefix)));
+    flags.progress(terminal, format_args!("Waiting for the lock '{}'", EscapedText(&prefix)));
     match flags.wait(&election, &mut signals, terminal).await? {
         Ok(leadership) => flags.run_under(&prefix, leadership, command, &mut signals, terminal).await,
         Err(Some(signal)) => Ok(signals::status(signal as i32)),
         Err(None) => {
-            let (prefix, patience) = (EscapedText(&prefix), duration::format(flags.patience()));
-            let _ = writeln!(terminal.stderr, "Error: the lock '{prefix}' was not free within {patience}");
+            let (prefix, wait_timeout) = (EscapedText(&prefix), duration::format(flags.wait_timeout()));
+            let _ =
+                writeln!(terminal.stderr, "Error: the lock '{prefix}' was not free within {wait_timeout}");
             Ok(NOT_FREE)
         }
     }
 }
 
 impl Flags {
-    fn tell(&self, terminal: &mut Terminal<'_>, text: std::fmt::Arguments<'_>) {
+    fn progress(&self, terminal: &mut Terminal<'_>, text: std::fmt::Arguments<'_>) {
         if self.verbose {
             let _ = writeln!(terminal.stderr, "{text}");
         }
     }
 
     /// How long the lock is waited for; zero: for ever.
-    fn patience(&self) -> Duration {
+    fn wait_timeout(&self) -> Duration {
         self.timeout.max(self.r#try)
     }
 
-    /// Waits for the lock. Otherwise gives the signal that came first; `None`: the time was over.
+    /// Waits for the lock. Otherwise returns the signal that arrived first, or `None` on time-out.
     async fn wait(
         &self,
         election: &Election,
         signals: &mut Signals,
         terminal: &mut Terminal<'_>,
     ) -> Result<Result<Leadership, Option<Signal>>, Failure> {
-        let (deadline, mut ended_by) = (Instant::now() + self.patience(), None);
-        let enough = async {
+        let (deadline, mut ended_by) = (Instant::now() + self.wait_timeout(), None);
+        let cancelled = async {
             tokio::select! {
                 signal = signals.end() => ended_by = Some(signal),
-                () = sleep_until(deadline), if !self.patience().is_zero() => {}
+                () = sleep_until(deadline), if !self.wait_timeout().is_zero() => {}
             }
         };
         let leadership = tokio::select! {
-            leadership = election.lead_unless(enough) => leadership?,
+            leadership = election.lead_unless(cancelled) => leadership?,
             never = leading::warn(election, terminal) => never,
         };
         Ok(leadership.ok_or(ended_by))
@@ -153,7 +154,7 @@ impl Flags {
         signals: &mut Signals,
         terminal: &mut Terminal<'_>,
     ) -> Result<u8, Failure> {
-        self.tell(terminal, format_args!("The lock is ours, starting the command"));
+        self.progress(terminal, format_args!("The lock is ours, starting the command"));
         let words = if self.shell { by_shell(command, terminal) } else { command.to_vec() };
         let (key, token, seat) =
             (format!("{prefix}/.lock"), leadership.token().to_string(), leadership.seat());
@@ -183,12 +184,12 @@ impl Flags {
         let deadline = || (Instant::now() + GRACE).min(leadership.end_by().into());
         let status = match end {
             End::Command(status) => {
-                self.tell(terminal, format_args!("The command has ended, freeing the lock"));
+                self.progress(terminal, format_args!("The command has ended, freeing the lock"));
                 let has_failed = !status.is_ok_and(|status| status.success());
                 if self.child_exit_code && has_failed { COMMAND_FAILED } else { 0 }
             }
             End::Signal(signal) => {
-                self.tell(terminal, format_args!("{signal}, stopping the command"));
+                self.progress(terminal, format_args!("{signal}, stopping the command"));
                 child.stop(deadline()).await;
                 signals::status(signal as i32)
             }
@@ -212,10 +213,10 @@ fn usage() -> Failure {
     Failure::Usage(Some("A prefix and a command must be given."))
 }
 
-/// Frees the lock. Whoever interrupts that does not wait for an agent that is away.
+/// Releases the lock. A signal ends the wait for an unavailable agent.
 async fn free(key: &str, leadership: Leadership, signals: &mut Signals, terminal: &mut Terminal<'_>) {
     let is_freed = tokio::select! {
-        freed = timeout(FREEING, leadership.resign()) => matches!(freed, Ok(Ok(()))),
+        freed = timeout(RELEASE_TIMEOUT, leadership.resign()) => matches!(freed, Ok(Ok(()))),
         _ = signals.end() => false,
     };
     if !is_freed {
@@ -226,7 +227,7 @@ async fn free(key: &str, leadership: Leadership, signals: &mut Signals, terminal
     }
 }
 
-/// A prefix as Consul's command joins it with names behind it: a path without empty parts, `.` and `..`.
+/// Normalises a prefix as Consul's command does: no empty segments, `.` or `..`.
 fn clean(prefix: &str) -> String {
     let mut parts = Vec::new();
     for part in prefix.split('/') {
@@ -239,7 +240,6 @@ fn clean(prefix: &str) -> String {
     parts.join("/")
 }
 
-/// Words with spaces between them.
 fn joined(words: &[OsString]) -> OsString {
     words.join(std::ffi::OsStr::new(" "))
 }

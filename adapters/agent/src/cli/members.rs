@@ -19,9 +19,9 @@ use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists the members a running agent knows. Filters are regular expressions that must match\n  \
-             the whole value; all given filters must match. With -watch, each change follows: + came,\n  \
-             - went, ~ changed.",
+    about = "Lists the members a running agent knows. Filters are regular expressions that must match the\n  \
+             complete value; all given filters must match. With -watch, each change follows: + added, -\n  \
+             removed, ~ changed.",
     override_usage = "tidings members [options]"
 )]
 pub(crate) struct Flags {
@@ -29,7 +29,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     detailed: bool,
-    /// How to write them: text or json
+    /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     /// Only members whose name matches
@@ -41,10 +41,10 @@ pub(crate) struct Flags {
     /// Only members whose status matches: alive, leaving, left, failed or none
     #[arg(long, value_name = "REGEX", default_value = "", hide_default_value = true)]
     status: String,
-    /// Only members whose tag matches; may be given several times
+    /// Only members whose tag matches; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// Print each change as well, until it is interrupted; as JSON, each line holds all members
+    /// Also print each change, until interrupted; in JSON, each line contains all members
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     watch: bool,
@@ -54,8 +54,8 @@ pub(crate) struct Flags {
     words: Vec<String>,
 }
 
-/// Time between two looks at the members.
-const PACE: Duration = Duration::from_secs(1);
+/// Polling interval of `-watch`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     terminal.warn_of_words(&flags.words);
@@ -80,7 +80,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     format.print(terminal, &Listing::of(&members), || text(&members, flags.detailed))
 }
 
-/// Tells of each change until the user has enough. An agent that goes away is asked until it is there again.
+/// Prints each change until interrupted. Reconnects if the agent becomes unavailable.
 async fn watch(
     rpc: &RpcFlags,
     client: Client,
@@ -92,7 +92,7 @@ async fn watch(
     let mut client = Some(client);
     let mut known: Option<BTreeMap<String, String>> = None;
     loop {
-        let look = async {
+        let poll = async {
             let client = match &client {
                 Some(client) => client.clone(),
                 None => rpc.connect(terminal).await?,
@@ -102,7 +102,7 @@ async fn watch(
         };
         let found = tokio::select! {
             () = interrupt.wait() => return Ok(0),
-            found = look => found,
+            found = poll => found,
         };
         match found {
             Ok((connected, members)) => {
@@ -110,13 +110,13 @@ async fn watch(
                     writeln!(terminal.stderr, "The agent answers again")?;
                 }
                 client = Some(connected);
-                let now = standing(&members);
+                let now = states(&members);
                 if known.as_ref() != Some(&now) {
-                    tell(&members, known.as_ref(), &now, format, terminal)?;
+                    print_changes(&members, known.as_ref(), &now, format, terminal)?;
                     known = Some(now);
                 }
             }
-            // A filter that is none, or an agent that was never there.
+            // The filter is invalid, or the agent never answered.
             Err(failure) if known.is_none() => return Err(failure),
             Err(Failure::Line(why)) => {
                 if client.take().is_some() {
@@ -127,12 +127,12 @@ async fn watch(
         }
         tokio::select! {
             () = interrupt.wait() => return Ok(0),
-            () = tokio::time::sleep(PACE) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }
 }
 
-fn tell(
+fn print_changes(
     members: &[Member],
     before: Option<&BTreeMap<String, String>>,
     now: &BTreeMap<String, String>,
@@ -149,13 +149,13 @@ fn tell(
     Ok(())
 }
 
-/// How each member stands, by its name.
-fn standing(members: &[Member]) -> BTreeMap<String, String> {
-    let stands = |member: &Member| {
-        let stands = format!("{} {} {}", member.gossip_addr(), member.status, tag::joined(&member.tags));
-        (member.name.clone(), stands.trim_end().to_owned())
+/// Each member's state, by name.
+fn states(members: &[Member]) -> BTreeMap<String, String> {
+    let state = |member: &Member| {
+        let state = format!("{} {} {}", member.gossip_addr(), member.status, tag::joined(&member.tags));
+        (member.name.clone(), state.trim_end().to_owned())
     };
-    members.iter().map(stands).collect()
+    members.iter().map(state).collect()
 }
 
 fn text(members: &[Member], detailed: bool) -> String {

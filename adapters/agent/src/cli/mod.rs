@@ -1,6 +1,6 @@
 //! The command line: finds the command, parses its flags, runs it.
 //!
-//! Output goes to the writers given, so that everything but signals can be tried in a process.
+//! Output goes to the given writers, so that everything but signals can be tested in-process.
 
 mod blued;
 mod changes;
@@ -74,43 +74,43 @@ struct Command {
     /// One line for the list of commands.
     synopsis: &'static str,
     usage: fn() -> String,
-    /// Whose manners it has with these words.
-    manners: fn(&[OsString]) -> FlagStyle,
-    /// What the pages and completions of a package say about its flags.
+    /// The flag style, which may depend on the arguments.
+    flag_style: fn(&[OsString]) -> FlagStyle,
+    /// The flags, for manual pages and completions.
     #[cfg(test)]
     flags: fn() -> Vec<flags::FlagHelp>,
-    /// Runs it with the words behind its name and returns the exit status.
+    /// Runs the command with the arguments after its name, and returns the exit status.
     run: fn(&[OsString], &mut Terminal<'_>) -> u8,
 }
 
-/// Whose manners a client command has.
+/// How a client command parses flags and reports errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FlagStyle {
-    /// As Serf has it: its flags stand first, and its errors go to stdout.
+    /// Flags come first, and errors go to stdout.
     Serf,
-    /// Ours: its flags stand anywhere, and its errors go to stderr.
+    /// Flags may appear anywhere, and errors go to stderr.
     Own,
-    /// The same, but its flags stand first: the other words are a value or another program's, whatever they look like.
+    /// Like `Own`, but flags come first: the remaining arguments are a value or another program's.
     Verbatim,
 }
 
 /// A client command: `module` has its `Flags` and its `run`, or both are named.
 macro_rules! client {
-    ($manners:ident, $module:ident, $name:literal, $synopsis:literal) => {
-        client!($manners, $module::Flags, $module::run, $name, $synopsis)
+    ($flag_style:ident, $module:ident, $name:literal, $synopsis:literal) => {
+        client!($flag_style, $module::Flags, $module::run, $name, $synopsis)
     };
-    ($manners:ident, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
-        client!(|_| FlagStyle::$manners, $flags, $run, $name, $synopsis)
+    ($flag_style:ident, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
+        client!(|_| FlagStyle::$flag_style, $flags, $run, $name, $synopsis)
     };
-    ($manners:expr, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
+    ($flag_style:expr, $flags:path, $run:path, $name:literal, $synopsis:literal) => {
         Command {
             name: $name,
             synopsis: $synopsis,
             usage: flags::usage::<$flags>,
-            manners: $manners,
+            flag_style: $flag_style,
             #[cfg(test)]
             flags: flags::shown::<$flags>,
-            run: |words, terminal| run_client(($manners)(words), words, terminal, $run),
+            run: |words, terminal| run_client(($flag_style)(words), words, terminal, $run),
         }
     };
 }
@@ -121,7 +121,7 @@ const COMMANDS: &[Command] = &[
         name: "agent",
         synopsis: "Runs a Tidings agent",
         usage: crate::config::Flags::usage,
-        manners: |_| FlagStyle::Serf,
+        flag_style: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: flags::of_agent,
         run: |words, _| crate::start::run(words),
@@ -149,7 +149,7 @@ const COMMANDS: &[Command] = &[
         name: "keygen",
         synopsis: "Generates a new encryption key",
         usage: keygen::usage,
-        manners: |_| FlagStyle::Serf,
+        flag_style: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: Vec::new,
         run: keygen::run,
@@ -170,7 +170,7 @@ const COMMANDS: &[Command] = &[
     client!(Serf, query, "query", "Send a query to the cluster"),
     client!(Serf, reachability, "reachability", "Test network reachability"),
     client!(
-        register::manners,
+        register::flag_style,
         register::Flags,
         register::run,
         "register",
@@ -199,14 +199,14 @@ const COMMANDS: &[Command] = &[
         name: "version",
         synopsis: "Prints the version of Tidings",
         usage: version::usage,
-        manners: |_| FlagStyle::Serf,
+        flag_style: |_| FlagStyle::Serf,
         #[cfg(test)]
         flags: Vec::new,
         run: version::run,
     },
     client!(Own, check::WarnFlags, check::warn, "warn", "Reports that checks warn"),
     client!(
-        watch::manners,
+        watch::flag_style,
         watch::Flags,
         watch::run,
         "watch",
@@ -216,10 +216,10 @@ const COMMANDS: &[Command] = &[
 
 /// Exit status when there is no such command, or none was given.
 const NO_COMMAND: u8 = 127;
-/// Exit status when the agent was asked, and there is nothing of that name.
+/// Exit status when the agent has nothing of the given name.
 const NOTHING_FOUND: u8 = 2;
 
-/// Runs the program with the words behind its name, and returns the exit status.
+/// Runs the program with the arguments after its name, and returns the exit status.
 ///
 /// `env` looks up variables of the environment.
 pub fn run(
@@ -232,41 +232,40 @@ pub fn run(
         return u8::from(outcome.is_err());
     }
     let terminal = &mut Terminal { stdout, stderr, env };
-    let place = args.iter().position(|arg| arg == "--" || !arg.is_empty() && !starts_with_dash(arg));
-    let found = place.and_then(|place| Some((place, find(&args[place..])?)));
-    let asked = &args[..found.map_or(args.len(), |(place, command)| command.asked(args, place))];
-    if asked.iter().any(|arg| arg == "-v" || arg == "--version") {
+    let position = args.iter().position(|arg| arg == "--" || !arg.is_empty() && !starts_with_dash(arg));
+    let found = position.and_then(|position| Some((position, find(&args[position..])?)));
+    let own_args = &args[..found.map_or(args.len(), |(position, command)| command.own_args(args, position))];
+    if own_args.iter().any(|arg| arg == "-v" || arg == "--version") {
         return version::run(&[], terminal);
     }
-    let wants_help = asked.iter().take_while(|arg| *arg != "--").any(is_help);
-    let Some((place, command)) = found else {
-        let words = place.map(|place| &args[place..]).unwrap_or_default();
-        return without_command(words, wants_help, terminal);
+    let needs_help = own_args.iter().take_while(|arg| *arg != "--").any(is_help);
+    let Some((position, command)) = found else {
+        let words = position.map(|position| &args[position..]).unwrap_or_default();
+        return without_command(words, needs_help, terminal);
     };
-    if wants_help {
-        return tell(terminal, &(command.usage)(), 0);
+    if needs_help {
+        return print_stderr(terminal, &(command.usage)(), 0);
     }
-    if args[..place].iter().any(starts_with_dash) {
+    if args[..position].iter().any(starts_with_dash) {
         let text = format!(
             "Invalid flags before the subcommand. If these flags are for\n\
              the subcommand, please put them after the subcommand.\n\n{}",
             (command.usage)()
         );
-        return tell(terminal, &text, 1);
+        return print_stderr(terminal, &text, 1);
     }
-    (command.run)(&args[place + command.words()..], terminal)
+    (command.run)(&args[position + command.words()..], terminal)
 }
 
 impl Command {
-    /// The words that its name has.
     fn words(&self) -> usize {
         self.name.split(' ').count()
     }
 
-    /// How many of all words may ask for help or the version: none behind those that are not for us.
-    fn asked(&self, args: &[OsString], place: usize) -> usize {
-        let behind = place + self.words();
-        match (self.manners)(&args[behind..]) {
+    /// How many leading arguments may request help or the version. Verbatim arguments may not.
+    fn own_args(&self, args: &[OsString], position: usize) -> usize {
+        let behind = position + self.words();
+        match (self.flag_style)(&args[behind..]) {
             FlagStyle::Verbatim => {
                 behind + args[behind..].iter().take_while(|arg| starts_with_dash(arg) && *arg != "--").count()
             }
@@ -275,7 +274,7 @@ impl Command {
     }
 }
 
-/// The command whose name stands at the beginning: the longest, where one has commands of its own.
+/// The command with the longest name that matches the first arguments.
 fn find(words: &[OsString]) -> Option<&'static Command> {
     let is_named = |command: &&Command| {
         words.len() >= command.words() && command.name.split(' ').zip(words).all(|(name, word)| word == name)
@@ -283,21 +282,23 @@ fn find(words: &[OsString]) -> Option<&'static Command> {
     COMMANDS.iter().filter(is_named).max_by_key(|command| command.words())
 }
 
-/// Tells what commands there are, to who names none: all, or those that begin with the word given.
-fn without_command(words: &[OsString], wants_help: bool, terminal: &mut Terminal<'_>) -> u8 {
-    let word = |place: usize| words.get(place).map(|word| word.to_string_lossy());
+/// Lists the commands if none was given: all, or those of the given group.
+fn without_command(words: &[OsString], needs_help: bool, terminal: &mut Terminal<'_>) -> u8 {
+    let word = |position: usize| words.get(position).map(|word| word.to_string_lossy());
     let Some(first) = word(0).filter(|word| word != "--") else {
-        return tell(terminal, &usage(""), if wants_help { 0 } else { NO_COMMAND });
+        return print_stderr(terminal, &usage(""), if needs_help { 0 } else { NO_COMMAND });
     };
     let group = format!("{first} ");
     if !COMMANDS.iter().any(|command| command.name.starts_with(&group)) {
-        return tell(terminal, &(unknown_command(&first) + &usage("")), NO_COMMAND);
+        return print_stderr(terminal, &(unknown_command(&first) + &usage("")), NO_COMMAND);
     }
     match word(1).filter(|word| !word.starts_with('-')) {
-        Some(second) => {
-            tell(terminal, &(unknown_command(&(group.clone() + &second)) + &usage(&group)), NO_COMMAND)
-        }
-        None => tell(terminal, &usage(&group), if wants_help { 0 } else { NO_COMMAND }),
+        Some(second) => print_stderr(
+            terminal,
+            &(unknown_command(&(group.clone() + &second)) + &usage(&group)),
+            NO_COMMAND,
+        ),
+        None => print_stderr(terminal, &usage(&group), if needs_help { 0 } else { NO_COMMAND }),
     }
 }
 
@@ -309,7 +310,7 @@ fn is_help(arg: &OsString) -> bool {
     ["-h", "-help", "--help"].iter().any(|help| arg == help)
 }
 
-/// What is said of a word that is no command, with the command that was most likely meant.
+/// The error for an unknown command, with a suggestion.
 fn unknown_command(word: &str) -> String {
     let near = COMMANDS.iter().map(|command| (distance(word, command.name), command.name)).min();
     let meant = match near {
@@ -319,7 +320,7 @@ fn unknown_command(word: &str) -> String {
     format!("Unknown command {}{meant}\n\n", Quoted(word))
 }
 
-/// How many letters have to be put in, taken out or replaced to make one word of another.
+/// Levenshtein distance.
 fn distance(from: &str, to: &str) -> usize {
     let mut row: Vec<usize> = (0..=to.chars().count()).collect();
     for (line, a) in from.chars().enumerate() {
@@ -333,7 +334,7 @@ fn distance(from: &str, to: &str) -> usize {
     row.pop().unwrap_or(0)
 }
 
-/// The usage of the whole program, or of the commands whose names begin so.
+/// The usage of the program, or of a group of commands.
 fn usage(group: &str) -> String {
     let commands = || COMMANDS.iter().filter(|command| command.name.starts_with(group));
     let width = commands().map(|command| command.name.len()).max().unwrap_or(0);
@@ -346,34 +347,34 @@ fn usage(group: &str) -> String {
 }
 
 /// Writes to stderr. If that fails, the status stays the same.
-fn tell(terminal: &mut Terminal<'_>, text: &str, status: u8) -> u8 {
+fn print_stderr(terminal: &mut Terminal<'_>, text: &str, status: u8) -> u8 {
     let _ = writeln!(terminal.stderr, "{text}");
     status
 }
 
 /// Parses a client command's flags and runs it. This is compiled once per command, so it stays thin.
 fn run_client<F: Parser>(
-    manners: FlagStyle,
+    flag_style: FlagStyle,
     words: &[OsString],
     terminal: &mut Terminal<'_>,
     run: impl AsyncFnOnce(F, &mut Terminal<'_>) -> Result<u8, Failure>,
 ) -> u8 {
-    let order = if manners == FlagStyle::Own { Order::Any } else { Order::First };
+    let order = if flag_style == FlagStyle::Own { Order::Any } else { Order::First };
     let outcome = match flags::parse::<F>(words, order) {
         Ok(flags) => {
-            if manners == FlagStyle::Serf {
+            if flag_style == FlagStyle::Serf {
                 warn_of_late_flags(F::command(), words, terminal);
             }
             block_on(pin!(run(flags, terminal)))
         }
         Err(FlagError(message)) => {
             if let Some(message) = message {
-                tell(terminal, &message, 1);
+                print_stderr(terminal, &message, 1);
             }
             Err(Failure::Usage(None))
         }
     };
-    outcome.unwrap_or_else(|failure| report(manners, failure, flags::usage::<F>, terminal))
+    outcome.unwrap_or_else(|failure| report(flag_style, failure, flags::usage::<F>, terminal))
 }
 
 fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut Terminal<'_>) {
@@ -388,7 +389,7 @@ fn block_on(command: Pin<&mut dyn Future<Output = Result<u8, Failure>>>) -> Resu
 }
 
 /// Prints why a command failed, and returns the exit status.
-fn report(manners: FlagStyle, failure: Failure, usage: fn() -> String, terminal: &mut Terminal<'_>) -> u8 {
+fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, terminal: &mut Terminal<'_>) -> u8 {
     let mut status = 1;
     let text = match failure {
         Failure::Line(line) => line,
@@ -400,18 +401,18 @@ fn report(manners: FlagStyle, failure: Failure, usage: fn() -> String, terminal:
         Failure::Usage(Some(message)) => format!("{message}\n\n{}", usage()),
         Failure::Silent | Failure::Output => return 1,
     };
-    match manners {
-        // Without a reader there is nothing left to say.
+    match flag_style {
+        // A closed output cannot be reported.
         FlagStyle::Serf => _ = terminal.line(&text),
-        FlagStyle::Own | FlagStyle::Verbatim => _ = tell(terminal, &text, status),
+        FlagStyle::Own | FlagStyle::Verbatim => _ = print_stderr(terminal, &text, status),
     }
     match advice(&text) {
-        Some(advice) => tell(terminal, &format!("Hint: {advice}"), status),
+        Some(advice) => print_stderr(terminal, &format!("Hint: {advice}"), status),
         None => status,
     }
 }
 
-/// What mends a failure, which Serf's words leave out.
+/// A hint on how to fix a failure, which Serf's error texts lack.
 fn advice(failure: &str) -> Option<&'static str> {
     if failure.starts_with("Error connecting to Serf agent: dial unix ") {
         let advice = [
@@ -430,9 +431,9 @@ fn advice(failure: &str) -> Option<&'static str> {
     if failure.starts_with("Error connecting to Serf agent: ") && failure.ends_with("connection refused") {
         return Some("start an agent there (`tidings agent`), or give the address of another with -rpc-addr");
     }
-    let wants_key = ["Authentication required", "Invalid authentication token"];
-    let wants_key = wants_key.iter().any(|end| failure.ends_with(end));
-    wants_key.then_some("the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth")
+    let needs_key = ["Authentication required", "Invalid authentication token"];
+    let needs_key = needs_key.iter().any(|end| failure.ends_with(end));
+    needs_key.then_some("the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth")
 }
 
 #[cfg(test)]
@@ -440,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistyped_command_is_told_from_a_foreign_word() {
+    fn only_a_near_miss_gets_a_suggestion() {
         for (word, expected) in [
             ("membrs", "Unknown command \"membrs\"; did you mean members?\n\n"),
             ("regsiter", "Unknown command \"regsiter\"; did you mean register?\n\n"),

@@ -32,8 +32,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let mut log = client.monitor(&flags.log_level.to_uppercase()).await.context("Error starting monitor")?;
     let mut interrupt = Interrupt::catch()?;
     let is_lost = loop {
-        // The log is looked at first, so that the lines before an event come before it. A record that
-        // cannot be understood is passed over.
+        // The log is polled first, so that earlier lines precede an event. Undecodable records are skipped.
         tokio::select! {
             biased;
             () = interrupt.wait() => break false,
@@ -57,7 +56,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         terminal.line("remote side has exited or crashed.")?;
         return Ok(1);
     }
-    // The agent may be gone by now.
+    // The agent may have exited.
     let _ = log.stop().await;
     let _ = events.stop().await;
     Ok(0)

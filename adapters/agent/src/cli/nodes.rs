@@ -30,11 +30,11 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if format == Format::Json {
         return format.print(terminal, &nodes, String::new);
     }
-    // Those of the node itself, and not of its services.
+    // Node checks only, without service checks.
     let checks = client.get("/v1/health/state/any?filter=ServiceID%3D%3D%22%22").await?;
-    let mut fare: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    let mut by_node: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for check in checks.as_array().into_iter().flatten() {
-        fare.entry(text(&check["Node"])).or_default().push(check.clone());
+        by_node.entry(text(&check["Node"])).or_default().push(check.clone());
     }
     let rows: Vec<Vec<String>> = nodes
         .as_array()
@@ -42,7 +42,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         .flatten()
         .map(|node| {
             let name = text(&node["Node"]);
-            let status = fare.get(&name).map_or("external", |checks| worst(&Value::from(checks.clone())));
+            let status = by_node.get(&name).map_or("external", |checks| worst(&Value::from(checks.clone())));
             vec![name, text(&node["Address"]), text(&node["Datacenter"]), status.to_owned()]
         })
         .collect();

@@ -1,4 +1,4 @@
-//! `query`: asks the cluster and shows the answers.
+//! `query`: sends a query and prints the responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -18,35 +18,35 @@ use super::tag;
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::duration;
 
-/// Larger queries fit no datagram, and agents that others cannot connect to do not get them.
+/// Larger queries need TCP, so they miss agents that accept no connections.
 const LARGE: usize = 1024;
-/// Members that a note names.
+/// Maximum names listed; the rest are counted.
 const NAMED_MAX: usize = 10;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Asks every member of the cluster, or those that pass all filters, and shows the answers\n  \
-             until the time is over.",
+    about = "Sends a query to every member, or to those that match all filters, and prints the responses\n  \
+             until it times out.",
     override_usage = "tidings query [options] name payload"
 )]
 pub(crate) struct Flags {
-    /// How to write the answers: text, as they come, or json, at the end
+    /// Output format: text, as responses arrive, or json, at the end
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
-    /// Do not ask for acknowledgements
+    /// Do not request acknowledgements
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     no_ack: bool,
-    /// Ask only this node; may be given several times
+    /// Query only this node; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
-    /// Pass each answer on through so many other members as well, 0 to 255
+    /// Also relay each response through this many other members, 0 to 255
     #[arg(long, value_name = "N", value_parser = integer, default_value = "0")]
     relay_factor: i64,
-    /// Ask only nodes whose tag matches (anywhere in its value); may be given several times
+    /// Query only nodes whose tag matches (anywhere in its value); repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// How long to wait for answers, such as 15s; 0: until all that live have answered
+    /// How long to wait for responses, such as 15s; 0: until all live members have responded
     #[arg(long, value_name = "TIME", value_parser = timeout, default_value = "0s")]
     timeout: i64,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) struct Flags {
     words: Vec<OsString>,
 }
 
-/// A duration in nanoseconds. Go's flags do not tell what is wrong with it.
+/// Parses a duration into nanoseconds. Go's flags report only "parse error".
 fn timeout(text: &str) -> Result<i64, &'static str> {
     duration::parse_nanos(text).map_err(|_| "parse error: a duration has a unit, such as 5s")
 }
@@ -71,8 +71,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let Some(format) = Format::from_name(&flags.format) else {
         return Err(Failure::Line(format!("Invalid format: {}", flags.format)));
     };
-    let asks_all = flags.node.is_empty() && tags.is_empty() && !flags.no_ack;
-    let must_reach = asks_all && name.len() + payload.len() > LARGE;
+    let targets_all = flags.node.is_empty() && tags.is_empty() && !flags.no_ack;
+    let must_reach = targets_all && name.len() + payload.len() > LARGE;
     let query = Query {
         filter_nodes: flags.node,
         filter_tags: Some(tags),
@@ -83,7 +83,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         timeout: flags.timeout,
     };
     let mut answers = client.query(query).await.context("Error sending query")?;
-    let mut show = Show {
+    let mut show = ResponsePrinter {
         format,
         no_ack: flags.no_ack,
         acks: Vec::new(),
@@ -101,14 +101,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         match record {
             Ok(Some(record)) => show.record(record, terminal)?,
             Err(Error::Answer(_)) => {}
-            // An agent that goes away ends the query as its time does.
+            // A closed connection ends the query like a time-out.
             Ok(None) | Err(_) => break,
         }
     }
     if must_reach {
         show.note_unreached(&client, terminal).await;
     }
-    // Those that nodes answer by themselves have no other answer.
+    // Internal queries need no handler.
     if !name.starts_with("_serf_") {
         show.note_silent(terminal);
     }
@@ -127,13 +127,13 @@ fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
 }
 
 /// The answers so far, and how they are shown.
-struct Show {
+struct ResponsePrinter {
     format: Format,
     no_ack: bool,
     acks: Vec<String>,
-    /// What they say is kept for JSON only.
+    /// Payloads are stored only for JSON.
     responses: BTreeMap<String, String>,
-    /// Who has acknowledged and not answered.
+    /// Members that acknowledged but have not responded.
     silent: BTreeSet<String>,
     count: usize,
 }
@@ -141,12 +141,12 @@ struct Show {
 /// The JSON form; without acknowledgements it holds null.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Collected {
+struct QueryJson {
     acks: Option<Vec<String>>,
     responses: BTreeMap<String, String>,
 }
 
-impl Show {
+impl ResponsePrinter {
     fn start(&self, name: &str, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
         match self.format {
             Format::Text => terminal.line(format_args!("Query '{name}' dispatched")),
@@ -193,8 +193,8 @@ impl Show {
         let Ok(members) = client.members().await else { return };
         let live =
             members.iter().filter(|member| member.status == "alive").map(|member| member.name.as_str());
-        let heard: BTreeSet<&str> = self.acks.iter().map(String::as_str).collect();
-        let missing: Vec<&str> = live.filter(|name| !heard.contains(name)).collect();
+        let acked: BTreeSet<&str> = self.acks.iter().map(String::as_str).collect();
+        let missing: Vec<&str> = live.filter(|name| !acked.contains(name)).collect();
         if !missing.is_empty() {
             terminal.warn(format_args!(
                 "not acknowledged by {}, alive, which may not have the query. One of this size travels by TCP: see \
@@ -204,7 +204,7 @@ impl Show {
         }
     }
 
-    /// Names those that have the query and sent no answer.
+    /// Warns of members that acknowledged but did not respond.
     fn note_silent(&self, terminal: &mut Terminal<'_>) {
         if !self.silent.is_empty() {
             terminal.warn(format_args!(
@@ -219,7 +219,7 @@ impl Show {
     fn end(self, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
         if self.format == Format::Json {
             let acks = (!self.acks.is_empty()).then_some(self.acks);
-            return terminal.line(json::render(&Collected { acks, responses: self.responses }));
+            return terminal.line(json::render(&QueryJson { acks, responses: self.responses }));
         }
         if !self.no_ack {
             terminal.line(format_args!("Total Acks: {}", self.acks.len()))?;

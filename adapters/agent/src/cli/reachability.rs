@@ -1,4 +1,4 @@
-//! `reachability`: does every live member hear, and is it heard?
+//! `reachability`: tests that every live member receives a query and can acknowledge it.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -38,13 +38,12 @@ const TIPS: &str = "\nTroubleshooting tips:\n\
 * If nodes are behind firewalls or iptables, check that Serf traffic is permitted (UDP and TCP)\n\
 * Verify networking equipment is functional";
 
-/// The longest that the members are asked for what they know of those that did not answer.
-const EXPLANATION: Duration = Duration::from_secs(30);
+/// Time-out for diagnosing the members that did not acknowledge.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a query gets around, by the words of `doctor`.
+/// Findings of `doctor` that a gossiped query does not reveal.
 const BLOCKED: &[&str] = &["udp", "tcp", "one-way"];
 
-/// What the query brought.
 #[derive(Default)]
 struct Acks {
     from: BTreeSet<String>,
@@ -85,13 +84,13 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(status)
 }
 
-/// What the members know is wrong with one another. Serf's agents know nothing of it.
+/// The findings of `doctor`; `None` from a Serf agent.
 async fn findings(client: &Client) -> Option<Vec<Finding>> {
-    let examined = tokio::time::timeout(EXPLANATION, doctor::examine(client)).await;
+    let examined = tokio::time::timeout(DIAGNOSIS_TIMEOUT, doctor::examine(client)).await;
     examined.ok()?.ok().map(|answer| answer.findings)
 }
 
-/// Tells on stderr which members cannot connect to one another: the query went by UDP, through whomever it reached.
+/// Warns of members that cannot reach each other directly: the query may have taken any path over UDP.
 async fn has_blocked(client: &Client, terminal: &mut Terminal<'_>) -> bool {
     let mut blocked = findings(client).await.unwrap_or_default();
     blocked.retain(|finding| !finding.past && BLOCKED.contains(&&*finding.trouble));
@@ -102,7 +101,7 @@ async fn has_blocked(client: &Client, terminal: &mut Terminal<'_>) -> bool {
     !blocked.is_empty()
 }
 
-/// Tells on stderr what the members know of those that did not answer.
+/// Prints the findings about members that did not acknowledge on stderr.
 async fn explain(client: &Client, missing: &[&String], terminal: &mut Terminal<'_>) {
     let Some(findings) = findings(client).await else { return };
     for name in missing {
@@ -118,7 +117,7 @@ async fn explain(client: &Client, missing: &[&String], terminal: &mut Terminal<'
     }
 }
 
-/// Takes acknowledgements until the query's time is over.
+/// Collects acknowledgements until the query times out.
 async fn collect(
     mut answers: Subscription<QueryRecord>,
     verbose: bool,

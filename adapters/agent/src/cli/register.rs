@@ -22,15 +22,14 @@ use crate::text;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Registers instances at the agent: those of a file in JSON or HCL, or one that flags describe.\n  \
-             The file holds an instance, or an object with \"service\" or \"services\".\n  \
-             With -keep, a command follows the flags instead of a file. It is run, and is an instance for as long as\n  \
-             it runs, in any store: `tidings register -keep -name=NAME [options] COMMAND...`. It is withdrawn when it\n  \
-             ends, or is asked to. Signals are passed on, and the exit status is that of the command.",
+    about = "Registers instances at the agent, from a JSON or HCL file or from flags. The file contains an\n  \
+             instance, or an object with \"service\" or \"services\". `tidings register -keep -name=NAME\n  \
+             [options] COMMAND...` runs a command and registers it, in any store, until it exits or gets a\n  \
+             terminating signal. Signals are forwarded, and the exit status is the command's.",
     override_usage = "tidings register [options] [FILE]"
 )]
 pub(crate) struct Flags {
-    /// Run the command that follows, and keep it registered until it ends
+    /// Run the command that follows, registered until it exits
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     keep: bool,
@@ -39,24 +38,23 @@ pub(crate) struct Flags {
     /// Name of the service
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     name: String,
-    /// ID of the instance; if there is none its name, with -keep a random one
+    /// ID of the instance; by default its name, or a random one with -keep
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
-    /// Address of the instance, if not its node's; in a store that is no agent, if not $EXTERNAL_IP, $HOST or
-    /// this host's
+    /// Address of the instance; by default its node's, or in other stores $EXTERNAL_IP, $HOST or this host's
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     address: String,
     /// Port of the instance
     #[arg(long, value_name = "PORT", default_value = "0", value_parser = port, hide_default_value = true)]
     port: u16,
-    /// Tag of the instance; may be given several times
+    /// Tag of the instance; repeatable
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
-    /// What is known of the instance; may be given several times
+    /// Metadata of the instance; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
-    /// Time within which somebody reports, or it is critical; with -keep, time after which it is forgotten if
-    /// nothing is heard of this command (15s)
+    /// TTL of a check that turns critical without an update; with -keep, time without a heartbeat after which the
+    /// instance is removed (15s)
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     ttl: String,
     /// URL to probe
@@ -65,7 +63,7 @@ pub(crate) struct Flags {
     /// Address to connect to
     #[arg(long, value_name = "ADDR", default_value = "", hide_default_value = true)]
     tcp: String,
-    /// State in which the checks begin: passing, warning or critical (default)
+    /// Initial status of the checks: passing, warning or critical (default)
     #[arg(long, value_name = "STATUS", default_value = "", hide_default_value = true)]
     status: String,
     /// Time between two probes
@@ -77,8 +75,8 @@ pub(crate) struct Flags {
     words: Vec<OsString>,
 }
 
-/// With `-keep`, flags stand before the command, which may have flags of the same names.
-pub(crate) fn manners(words: &[OsString]) -> FlagStyle {
+/// With `-keep`, flags precede the command, which may have flags of the same names.
+pub(crate) fn flag_style(words: &[OsString]) -> FlagStyle {
     let is_keeping = flags::parse::<Flags>(words, Order::First).is_ok_and(|flags| flags.keep);
     if is_keeping { FlagStyle::Verbatim } else { FlagStyle::Own }
 }
@@ -94,7 +92,7 @@ impl Flags {
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     if flags.keep {
-        let service = kept(&flags)?;
+        let service = registration(&flags)?;
         let discovery = flags.store.open(&flags.web, terminal)?;
         return keep::run(&discovery, service, &flags.name, &flags.words, terminal).await;
     }
@@ -128,14 +126,14 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(0)
 }
 
-/// The instances of a file, each with its place, if all of them can be registered.
+/// The instances of a file with their locations, if all of them can be registered.
 async fn read(file: &str, client: &HttpClient) -> Result<Vec<(String, Value)>, Failure> {
     let services: Vec<Definition> = stanzas(file)?
         .into_iter()
         .map(|(key, value)| Definition { kind: DefinitionKind::Service, file: file.into(), key, value })
         .collect();
     let defined = Defined::read(&services, Allowed::ALL).map_err(|error| Failure::Line(error.to_string()))?;
-    // A single one is refused as a whole anyway.
+    // A single registration is atomic anyway.
     if services.len() > 1
         && let Some(why) = find_refusal(&defined, client).await
     {
@@ -175,7 +173,7 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
     })
 }
 
-/// The objects of a file that describe instances, and where they stand.
+/// The service objects of a file, with their keys.
 fn stanzas(file: &str) -> Result<Vec<(String, Value)>, Failure> {
     let bytes = std::fs::read(file).map_err(|error| {
         Failure::Line(format!("Error reading '{file}': open {file}: {}", crate::errors::reason(&error)))
@@ -239,8 +237,8 @@ fn described(flags: &Flags) -> Result<Value, Failure> {
     Ok(service.into())
 }
 
-/// What the flags say of an instance that is kept.
-fn kept(flags: &Flags) -> Result<Registration, Failure> {
+/// The registration for `-keep`.
+fn registration(flags: &Flags) -> Result<Registration, Failure> {
     let Flags { name, id, address, port, tag, ttl, http, tcp, status, .. } = flags;
     if name.is_empty() || flags.words.is_empty() {
         return Err(Failure::Usage(Some("With -keep, -name and a command must be given.")));

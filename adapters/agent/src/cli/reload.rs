@@ -1,4 +1,4 @@
-//! `reload`: has the agent read its configuration again, and tells what came of it.
+//! `reload`: reloads the agent's configuration, and reports the outcome.
 
 use clap::Parser;
 
@@ -8,15 +8,15 @@ use crate::config;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Has the agent read its configuration again, as SIGHUP does, and waits until it is in force. If the\n  \
-             configuration cannot be used, nothing changes.",
+    about = "Reloads the agent's configuration, as SIGHUP does, and waits until it is applied. If the\n  \
+             configuration is invalid, nothing changes.",
     override_usage = "tidings reload [options]"
 )]
 pub(crate) struct Flags {
-    /// File of the agent's configuration, in which address and key of its RPC may stand; may be given several times
+    /// Configuration file of the agent, to read the RPC address and key from; repeatable
     #[arg(long, value_name = "FILE")]
     config_file: Vec<String>,
-    /// Directory with such files; may be given several times
+    /// Directory with such files; repeatable
     #[arg(long, value_name = "DIR")]
     config_dir: Vec<String>,
     #[command(flatten)]
@@ -29,7 +29,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     no_words(&flags.words)?;
     let files = flags.config_file.iter().map(|file| format!("-config-file={file}"));
     let directories = flags.config_dir.iter().map(|dir| format!("-config-dir={dir}"));
-    // These flags have texts, which are never wrong.
+    // String flags cannot fail to parse.
     let sources = config::Flags::parse(files.chain(directories)).unwrap_or_default();
     let settings = sources.read().map_err(|error| Failure::Line(error.to_string()))?;
     let client = flags.rpc.or(&settings.rpc_addr, &settings.rpc_auth).connect(terminal).await?;

@@ -1,7 +1,6 @@
-//! `keys -rotate`: a new key for the whole cluster, and no other left (`adapters/agent/docs/control.md#key-rotation`).
+//! `keys -rotate`: replaces all keys of the cluster with a new one (`adapters/agent/docs/control.md#key-rotation`).
 //!
-//! What is to be done next follows from the keys that the members have, and from nothing else: so a rotation that was
-//! interrupted goes on, whoever calls for it, and wherever.
+//! The next step depends only on the members' keyrings, so any client on any host can resume an interrupted rotation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,11 +17,11 @@ use super::terminal::{Context as _, Failure, Terminal};
 use crate::config::decode_key;
 use crate::operations::KeyReport;
 
-/// How often members are asked until it is looked whom questions do not reach: they are gossip, which may miss somebody.
+/// Attempts of a query before members are pinged. Gossip may miss a member.
 const TRIES: usize = 4;
-/// How often that is done while everybody can be reached.
+/// Rounds of such attempts while all members are reachable.
 const ROUNDS: usize = 6;
-/// Who answers none of so many pings is silent.
+/// A member that misses this many pings is unreachable.
 const PINGS: usize = 3;
 /// Steps of a rotation at most. Members that join meanwhile with the old key may need some twice.
 const STEPS_MAX: usize = 200;
@@ -33,7 +32,7 @@ struct KeyUsage {
     members: usize,
     /// How many have each key.
     held: BTreeMap<String, usize>,
-    /// How many encrypt with each. Early versions of Serf do not tell.
+    /// How many have each key as primary. Early Serf versions do not report it.
     used: BTreeMap<String, usize>,
 }
 
@@ -44,28 +43,27 @@ enum Step {
     Remove(String),
 }
 
-/// The way to one key for all.
 struct Rotation {
     key: String,
-    /// Tells the new key from the old ones, see [`mark`].
+    /// Distinguishes the new key from the old ones, see [`mark`].
     mark: String,
-    /// Every member has said that it encrypts with the new key from now on.
+    /// Every member has confirmed the new primary key.
     confirmed: bool,
 }
 
-/// A key made from another one, which nobody encrypts with. While a key is being brought in, members have its mark as
-/// well: two keys alone do not tell which is the old one.
+/// A marker key derived from `key`, never used to encrypt. Members hold it during a rotation, because two keys alone do
+/// not show which is the new one.
 fn mark(key: &str) -> String {
     let mut bytes = STANDARD.decode(key).unwrap_or_default();
     bytes.iter_mut().for_each(|byte| *byte = !*byte);
     // Else the key would be the mark of its mark.
-    let places = bytes.len().min(1);
-    bytes.rotate_left(places);
+    let shift = bytes.len().min(1);
+    bytes.rotate_left(shift);
     STANDARD.encode(bytes)
 }
 
 impl KeyUsage {
-    /// The key that an interrupted rotation was bringing in.
+    /// The new key of an interrupted rotation.
     fn marked(&self) -> Option<&String> {
         let mut marked = self.held.keys().filter(|key| self.held.contains_key(&mark(key)));
         marked.next().filter(|_| marked.next().is_none())
@@ -77,14 +75,14 @@ impl Rotation {
         Rotation { mark: mark(&key), key, confirmed: false }
     }
 
-    /// What is to be done next; `None`: all have this key alone. At each point everybody can read everybody.
-    fn next(&self, rings: &KeyUsage) -> Option<Step> {
-        let all_have = |key: &String| rings.held.get(key) == Some(&rings.members);
-        let old = rings.held.keys().find(|key| **key != self.key && **key != self.mark);
-        let others_used = rings.used.keys().any(|key| *key != self.key);
-        let all_use = !others_used && (self.confirmed || rings.used.get(&self.key) == Some(&rings.members));
+    /// The next step; `None`: all members have only this key. They can decrypt each other's gossip at every step.
+    fn next(&self, usage: &KeyUsage) -> Option<Step> {
+        let all_have = |key: &String| usage.held.get(key) == Some(&usage.members);
+        let old = usage.held.keys().find(|key| **key != self.key && **key != self.mark);
+        let others_used = usage.used.keys().any(|key| *key != self.key);
+        let all_use = !others_used && (self.confirmed || usage.used.get(&self.key) == Some(&usage.members));
         if old.is_none() && all_have(&self.key) && !others_used {
-            return rings.held.contains_key(&self.mark).then(|| Step::Remove(self.mark.clone()));
+            return usage.held.contains_key(&self.mark).then(|| Step::Remove(self.mark.clone()));
         }
         for key in [&self.mark, &self.key] {
             if !all_have(key) {
@@ -101,8 +99,8 @@ impl Rotation {
 /// The keys of the cluster, by way of an agent.
 pub(super) struct Cluster {
     client: Client,
-    /// The agent tells with which key members encrypt.
-    tells_used: bool,
+    /// The agent reports the members' primary keys.
+    reports_primary: bool,
 }
 
 impl Cluster {
@@ -110,17 +108,17 @@ impl Cluster {
         let client = flags.connect(terminal).await?;
         // Agents of Serf, and early ones of Tidings, close the connection for a command that they do not know.
         if client.call("get-coordinate", "").await.is_ok() {
-            return Ok(Cluster { client, tells_used: true });
+            return Ok(Cluster { client, reports_primary: true });
         }
-        Ok(Cluster { client: flags.connect(terminal).await?, tells_used: false })
+        Ok(Cluster { client: flags.connect(terminal).await?, reports_primary: false })
     }
 
     /// Lists the keys of all members.
     ///
     /// # Errors
-    /// The agent does not answer. What members say is in the report.
+    /// The agent is unavailable. Errors of members are in the report.
     pub(super) async fn list(&self) -> Result<KeyReport, Error> {
-        if self.tells_used {
+        if self.reports_primary {
             let answer = self.client.call("list-keys", "").await?;
             return serde_json::from_slice(&answer).map_err(|error| Error::Agent(error.to_string()));
         }
@@ -132,7 +130,7 @@ impl Cluster {
     }
 
     /// The keys of all members, once all have answered.
-    async fn rings(&self) -> Result<KeyUsage, RotationError> {
+    async fn usage(&self) -> Result<KeyUsage, RotationError> {
         let report = self.until_all_answer(async || self.list().await).await?;
         Ok(KeyUsage { members: report.num_nodes, held: report.keys, used: report.primary_keys })
     }
@@ -153,14 +151,14 @@ impl Cluster {
         self.until_all_answer(act).await.map(drop)
     }
 
-    /// Asks again while somebody does not answer. All that is asked may be asked twice.
+    /// Repeats an idempotent request until all members respond.
     async fn until_all_answer(
         &self,
-        ask: impl AsyncFn() -> Result<KeyReport, Error>,
+        request: impl AsyncFn() -> Result<KeyReport, Error>,
     ) -> Result<KeyReport, RotationError> {
         for _ in 0..ROUNDS {
             for _ in 0..TRIES {
-                let report = ask().await.map_err(|error| RotationError::Agent(error.to_string()))?;
+                let report = request().await.map_err(|error| RotationError::Agent(error.to_string()))?;
                 if report.num_err > 0 {
                     return Err(RotationError::Refused(report.messages));
                 }
@@ -176,7 +174,7 @@ impl Cluster {
         Err(RotationError::Silent(BTreeSet::new()))
     }
 
-    /// The members that live and do not answer.
+    /// The live members that do not acknowledge a ping.
     async fn silent(&self) -> BTreeSet<String> {
         let ping = Query { name: "_serf_ping".to_owned(), request_ack: true, ..Query::default() };
         let mut silent = self.with_status("alive").await.unwrap_or_default();
@@ -212,17 +210,17 @@ fn as_report(report: KeyResponse, error: String) -> KeyReport {
     }
 }
 
-/// Why a rotation stops. It can go on from there.
+/// Why a rotation stopped. It can be resumed.
 #[derive(Debug, PartialEq, Eq)]
 enum RotationError {
     Agent(String),
-    /// What members said.
+    /// The members' error messages.
     Refused(BTreeMap<String, String>),
-    /// Members that live and do not answer; none: all do, to something else.
+    /// Live members that do not respond; empty if all acknowledge pings.
     Silent(BTreeSet<String>),
     /// Members that may come back with the old key alone.
     Failed(BTreeSet<String>),
-    Restless,
+    Churn,
 }
 
 impl std::fmt::Display for RotationError {
@@ -232,13 +230,15 @@ impl std::fmt::Display for RotationError {
         let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
         match self {
             RotationError::Agent(error) => f.write_str(error),
-            RotationError::Refused(said) if said.values().any(|it| it.contains("encryption not enabled")) => {
-                let names: BTreeSet<String> = said.keys().cloned().collect();
+            RotationError::Refused(messages)
+                if messages.values().any(|it| it.contains("encryption not enabled")) =>
+            {
+                let names: BTreeSet<String> = messages.keys().cloned().collect();
                 write!(f, "no encryption at {}: there is no key to rotate. Turn it on first", list(&names))
             }
-            RotationError::Refused(said) => {
+            RotationError::Refused(messages) => {
                 f.write_str("members refuse:")?;
-                said.iter().try_for_each(|(name, why)| write!(f, "\n    {name}: {why}"))?;
+                messages.iter().try_for_each(|(name, why)| write!(f, "\n    {name}: {why}"))?;
                 write!(f, "\n{GOES_ON}")
             }
             RotationError::Silent(names) if names.is_empty() => {
@@ -255,7 +255,7 @@ impl std::fmt::Display for RotationError {
                  `tidings force-leave`. {GOES_ON}",
                 list(names)
             ),
-            RotationError::Restless => {
+            RotationError::Churn => {
                 write!(f, "members come and go with other keys all the time. {GOES_ON}")
             }
         }
@@ -271,7 +271,7 @@ struct Report {
     members: usize,
     /// An earlier rotation was finished.
     resumed: bool,
-    /// Members that did not tell with which key they encrypt. They have confirmed the change.
+    /// Members that confirmed the change, but do not report their primary key.
     unverified: usize,
     /// `install`, `use` and `remove`, as they were needed.
     steps: Vec<&'static str>,
@@ -289,8 +289,8 @@ pub(super) async fn run(
     };
     let cluster = Cluster::connect(flags, terminal).await?;
     let mut report = Report::default();
-    let mut say = |line: String| if format == Format::Text { terminal.line(line) } else { Ok(()) };
-    let halt = rotate(&cluster, given, &mut report, &mut say).await?.err();
+    let mut print = |line: String| if format == Format::Text { terminal.line(line) } else { Ok(()) };
+    let halt = rotate(&cluster, given, &mut report, &mut print).await?.err();
     report.error = halt.as_ref().map(RotationError::to_string).unwrap_or_default();
     match (format, halt) {
         (Format::Json, halt) => {
@@ -308,14 +308,14 @@ pub(super) async fn run(
     }
 }
 
-/// Does what is left to do. The outer error is that of the output.
+/// Runs the remaining steps. The outer error is an output error.
 async fn rotate(
     cluster: &Cluster,
     given: Option<String>,
     report: &mut Report,
-    say: &mut impl FnMut(String) -> Result<(), Failure>,
+    print: &mut impl FnMut(String) -> Result<(), Failure>,
 ) -> Result<Result<(), RotationError>, Failure> {
-    // Ends with what stops a rotation.
+    // Returns early with a `RotationError`.
     macro_rules! or_halt {
         ($result:expr) => {
             match $result {
@@ -324,23 +324,23 @@ async fn rotate(
             }
         };
     }
-    let mut rings = or_halt!(cluster.rings().await);
-    report.resumed = given.is_none() && rings.marked().is_some();
-    let key = match given.or_else(|| rings.marked().cloned()) {
+    let mut usage = or_halt!(cluster.usage().await);
+    report.resumed = given.is_none() && usage.marked().is_some();
+    let key = match given.or_else(|| usage.marked().cloned()) {
         Some(key) => key,
         None => keygen::key().map_err(Failure::Line)?,
     };
     let how = if report.resumed { "Going on with the rotation of" } else { "Rotating" };
-    let plural = if rings.members == 1 { "" } else { "s" };
-    say(format!("==> {how} the key of {} member{plural}...", rings.members))?;
+    let plural = if usage.members == 1 { "" } else { "s" };
+    print(format!("==> {how} the key of {} member{plural}...", usage.members))?;
     let mut rotation = Rotation::to(key.clone());
     report.key.clone_from(&key);
     for _ in 0..STEPS_MAX {
-        report.members = rings.members;
-        report.unverified = rings.members.saturating_sub(rings.used.values().sum());
-        let Some(step) = rotation.next(&rings) else { return Ok(Ok(())) };
+        report.members = usage.members;
+        report.unverified = usage.members.saturating_sub(usage.used.values().sum());
+        let Some(step) = rotation.next(&usage) else { return Ok(Ok(())) };
         if !matches!(step, Step::Install(_)) {
-            // From now on who has the old key alone cannot read the others.
+            // From here on, a member with only the old key cannot decrypt gossip.
             let failed = or_halt!(cluster.with_status("failed").await);
             if !failed.is_empty() {
                 return Ok(Err(RotationError::Failed(failed)));
@@ -348,23 +348,23 @@ async fn rotate(
         }
         or_halt!(cluster.carry_out(&step, &key).await);
         rotation.confirmed |= step == Step::Use;
-        rings = or_halt!(cluster.rings().await);
+        usage = or_halt!(cluster.usage().await);
         let (name, line) = match &step {
             Step::Install(it) if *it == key => ("install", "New key installed"),
             Step::Use => ("use", "New key in use"),
             Step::Remove(it) if *it != rotation.mark => ("remove", "Old key removed"),
-            // The mark is nothing that anybody has to know of.
+            // The marker key is internal.
             _ => continue,
         };
         report.steps.push(name);
-        let untold = rings.members.saturating_sub(rings.used.values().sum());
-        let note = match (&step, untold) {
-            (Step::Use, 1..) => format!(" ({untold} cannot show it, but said so)"),
+        let unverified = usage.members.saturating_sub(usage.used.values().sum());
+        let note = match (&step, unverified) {
+            (Step::Use, 1..) => format!(" ({unverified} cannot show it, but said so)"),
             _ => String::new(),
         };
-        say(format!("    {line}: {0}/{0}{note}", rings.members))?;
+        print(format!("    {line}: {0}/{0}{note}", usage.members))?;
     }
-    Ok(Err(RotationError::Restless))
+    Ok(Err(RotationError::Churn))
 }
 
 #[cfg(test)]
@@ -373,25 +373,25 @@ mod tests {
 
     use super::*;
 
-    /// Members with their keys, the one that encrypts first.
+    /// Each member's keys, primary first.
     #[derive(Clone, Debug)]
     struct Members(Vec<Vec<String>>);
 
-    /// A key whose bytes differ, as those of all that are drawn.
+    /// A key with differing bytes, like a random one.
     fn key(number: u8) -> String {
         STANDARD.encode([number, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15])
     }
 
     impl Members {
-        fn rings(&self, tell_used: bool) -> KeyUsage {
-            let mut rings = KeyUsage { members: self.0.len(), ..KeyUsage::default() };
+        fn usage(&self, reports_primary: bool) -> KeyUsage {
+            let mut usage = KeyUsage { members: self.0.len(), ..KeyUsage::default() };
             for ring in &self.0 {
-                ring.iter().for_each(|key| *rings.held.entry(key.clone()).or_default() += 1);
-                if tell_used {
-                    *rings.used.entry(ring[0].clone()).or_default() += 1;
+                ring.iter().for_each(|key| *usage.held.entry(key.clone()).or_default() += 1);
+                if reports_primary {
+                    *usage.used.entry(ring[0].clone()).or_default() += 1;
                 }
             }
-            rings
+            usage
         }
 
         /// The members that are reached carry out a step.
@@ -416,11 +416,16 @@ mod tests {
     }
 
     /// A call for a rotation that is interrupted in the middle of a step, or never.
-    fn call(members: &mut Members, fresh: String, tell_used: bool, interrupted: Option<(u8, u8)>) -> String {
-        let key = members.rings(tell_used).marked().cloned().unwrap_or(fresh);
+    fn call(
+        members: &mut Members,
+        new_key: String,
+        reports_primary: bool,
+        interrupted: Option<(u8, u8)>,
+    ) -> String {
+        let key = members.usage(reports_primary).marked().cloned().unwrap_or(new_key);
         let mut rotation = Rotation::to(key.clone());
         for number in 0..100 {
-            let Some(step) = rotation.next(&members.rings(tell_used)) else { return key };
+            let Some(step) = rotation.next(&members.usage(reports_primary)) else { return key };
             if let Some((last, reached)) = interrupted
                 && number == last % 8
             {
@@ -436,15 +441,15 @@ mod tests {
     quickcheck! {
         fn all_end_with_one_new_key_however_often_it_is_interrupted(
             count: u8,
-            tell_used: bool,
+            reports_primary: bool,
             interruptions: Vec<(u8, u8)>
         ) -> bool {
             let mut members = Members(vec![vec![key(0)]; usize::from(count % 6) + 1]);
-            let mut fresh = (1..=200).map(key);
+            let mut new_key = (1..=200).map(key);
             for interrupted in interruptions.into_iter().take(20) {
-                call(&mut members, fresh.next().unwrap(), tell_used, Some(interrupted));
+                call(&mut members, new_key.next().unwrap(), reports_primary, Some(interrupted));
             }
-            let last = call(&mut members, fresh.next().unwrap(), tell_used, None);
+            let last = call(&mut members, new_key.next().unwrap(), reports_primary, None);
             members.0.iter().all(|ring| *ring == [last.clone()])
         }
     }
@@ -476,13 +481,13 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_it_up_is_named_with_what_to_do() {
+    fn errors_name_the_blocking_members_and_the_remedy() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let silent = RotationError::Silent(names(&["db-1", "db-2"])).to_string();
         assert!(silent.starts_with("no answer from db-1, db-2. See to it"), "{silent}");
         let failed = RotationError::Failed(names(&["db-3"])).to_string();
         assert!(failed.contains("`tidings force-leave`") && failed.contains("run this again"), "{failed}");
-        let said = [("db-4".to_owned(), "Keyring is empty (encryption not enabled)".to_owned())];
-        assert!(RotationError::Refused(said.into()).to_string().starts_with("no encryption at db-4"));
+        let messages = [("db-4".to_owned(), "Keyring is empty (encryption not enabled)".to_owned())];
+        assert!(RotationError::Refused(messages.into()).to_string().starts_with("no encryption at db-4"));
     }
 }

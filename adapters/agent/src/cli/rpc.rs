@@ -22,7 +22,7 @@ pub(crate) struct RpcFlags {
 }
 
 impl RpcFlags {
-    /// These, and of what is not given here that of a configuration; empty: it does not say.
+    /// Fills unset flags from a configuration; empty means unset.
     pub(crate) fn or(mut self, addr: &str, key: &str) -> RpcFlags {
         let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         self.rpc_addr = self.rpc_addr.or_else(|| given(addr));
@@ -30,14 +30,14 @@ impl RpcFlags {
         self
     }
 
-    /// The key, if there is one; flags beat the environment.
+    /// The RPC key; flags override the environment.
     pub(crate) fn key(&self, terminal: &Terminal<'_>) -> Option<String> {
         let key = self.rpc_auth.clone();
         let key = key.or_else(|| terminal.variable(&["TIDINGS_RPC_AUTH", "SERF_RPC_AUTH"]));
         key.filter(|key| !key.is_empty())
     }
 
-    /// Connects to the agent; flags beat the environment.
+    /// Connects to the agent; flags override the environment.
     pub(crate) async fn connect(&self, terminal: &Terminal<'_>) -> Result<Client, Failure> {
         let addr = self.rpc_addr.clone();
         let addr = addr.or_else(|| terminal.variable(&["TIDINGS_RPC_ADDR", "SERF_RPC_ADDR"]));
@@ -46,7 +46,7 @@ impl RpcFlags {
     }
 }
 
-/// Has the agent carry out an operation that Serf's agents do not know.
+/// Calls an operation that only Tidings agents have.
 pub(crate) async fn operate<Answer: DeserializeOwned>(
     client: &Client,
     operation: &str,

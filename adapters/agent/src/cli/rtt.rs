@@ -1,4 +1,4 @@
-//! `rtt`: how far two members are from each other.
+//! `rtt`: estimates the round-trip time between two members.
 
 use clap::Parser;
 use tidings_client::Client;
@@ -10,8 +10,8 @@ use crate::quote::Quoted;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Estimates the round trip time between two members from their network coordinates.\n  \
-             Without a second name, the agent asked is the other one.",
+    about = "Estimates the round trip time between two members from their network coordinates. The second\n  \
+             member defaults to the agent itself.",
     override_usage = "tidings rtt [options] node1 [node2]"
 )]
 pub(crate) struct Flags {

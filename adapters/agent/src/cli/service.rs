@@ -1,4 +1,4 @@
-//! `service`: shows the instances of a service and how they fare.
+//! `service`: shows the instances of a service and their health.
 
 use std::time::Duration;
 
@@ -30,11 +30,11 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     passing: bool,
-    /// Only instances with this tag; may be given several times
+    /// Only instances with this tag; repeatable
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
-    /// Wait so long, such as 10s, for the agent and an instance that is not critical; the exit status is 2 if no
-    /// instance comes
+    /// Wait up to this time, such as 10s, for the agent and a non-critical instance; the exit status is 2 if none
+    /// appears
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     wait: Option<Duration>,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         })?,
     };
     let rows: Vec<Vec<String>> = found.as_array().into_iter().flatten().map(row).collect();
-    // An empty list in JSON says it to a program.
+    // For JSON, the empty list is answer enough.
     if rows.is_empty() && format == Format::Text {
         check_service(&client, name).await?;
         return Err(Failure::Nothing(format!("No instance of '{}' is as asked for", EscapedText(name))));
@@ -100,7 +100,7 @@ async fn wait_for_instance(
     outcome
 }
 
-/// Fails if there is no service of this name: of one that is there, nothing to show is an answer.
+/// Fails if the service does not exist. For an existing one, an empty result is valid.
 pub(super) async fn check_service(client: &HttpClient, name: &str) -> Result<(), Failure> {
     match client.get("/v1/catalog/services").await?.get(name) {
         Some(_) => Ok(()),

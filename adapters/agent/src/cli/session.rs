@@ -14,12 +14,11 @@ use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists sessions: ID, node, the time within which they are renewed, what becomes of their keys, and\n  \
-             name.",
+    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name.",
     override_usage = "tidings session list [options]"
 )]
 pub(crate) struct ListFlags {
-    /// Only those of this node
+    /// Only sessions of this node
     #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
     node: String,
     #[command(flatten)]
@@ -44,28 +43,28 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Makes a session and shows its ID, with which `tidings kv put -acquire` locks keys. It ends when its\n  \
-             node fails, when one of its checks is critical, or when it is not renewed in time.",
+    about = "Creates a session and prints its ID, with which `tidings kv put -acquire` locks keys. It is\n  \
+             invalidated when its node fails, one of its checks is critical, or its TTL expires.",
     override_usage = "tidings session create [options]"
 )]
 pub(crate) struct CreateFlags {
-    /// What people are to know of it
+    /// Name of the session, for display
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     name: String,
-    /// Time within which it is renewed, from 10s to 24h; it ends after twice that time at the latest.
-    /// Without one it needs no renewal
+    /// TTL, from 10s to 24h; without renewal the session is invalidated within twice that time. By default it needs no
+    /// renewal
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     ttl: String,
-    /// Time for which nobody can lock its keys after it was lost, 60s at most
+    /// Time after invalidation in which its keys cannot be locked, at most 60s
     #[arg(long, value_name = "TIME", default_value = "15s")]
     lock_delay: String,
-    /// What becomes of the keys that it holds at its end: release or delete
+    /// What happens to its keys on invalidation: release or delete
     #[arg(long, value_name = "BEHAVIOR", default_value = "release")]
     behavior: String,
-    /// Node whose failure ends it, if not that of the agent
+    /// Node whose failure invalidates it; the agent's by default
     #[arg(long, value_name = "NODE", default_value = "", hide_default_value = true)]
     node: String,
-    /// ID of a check of that node that must not be critical; may be given several times
+    /// ID of a check of that node that must not be critical; repeatable
     #[arg(long, value_name = "ID")]
     check: Vec<String>,
     #[command(flatten)]
@@ -90,9 +89,9 @@ pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> R
         session.insert("Checks".to_owned(), check.into());
     }
     let store = Store::new(web.client(terminal)?);
-    let asked = store.session(Method::PUT, "create", Value::from(session).to_string());
-    let made: Value = store.wait(terminal, asked).await?.success()?.json()?;
-    format.print(terminal, &made, || text(&made["ID"]))
+    let request = store.session(Method::PUT, "create", Value::from(session).to_string());
+    let created: Value = store.wait(terminal, request).await?.success()?.json()?;
+    format.print(terminal, &created, || text(&created["ID"]))
 }
 
 #[derive(Debug, Parser)]
@@ -117,7 +116,7 @@ pub(crate) async fn info(flags: InfoFlags, terminal: &mut Terminal<'_>) -> Resul
     }
     let fields = session.as_object().into_iter().flatten();
     let mut rows: Vec<_> = fields.map(|(name, value)| vec![name.clone(), shown(name, value)]).collect();
-    // Consul's agents cannot tell.
+    // Consul has no such endpoint.
     let locks = store.wait(terminal, store.session(Method::GET, "locks", String::new())).await?;
     if let Ok(locks) = locks.success().and_then(|reply| reply.json::<Value>()) {
         rows.push(vec!["Holds".to_owned(), shown("Holds", &locks[session["ID"].as_str().unwrap_or(id)])]);
@@ -125,7 +124,7 @@ pub(crate) async fn info(flags: InfoFlags, terminal: &mut Terminal<'_>) -> Resul
     terminal.line(table::render(&rows)).map(|()| 0)
 }
 
-/// The session with this ID, which must be there.
+/// The session with this ID, which must exist.
 async fn find(store: &Store, id: &str) -> Result<Value, Failure> {
     let found = store.sessions(Method::GET, &format!("info/{}", part(id))).await?;
     found.into_iter().next().ok_or_else(|| unknown(id))
@@ -135,7 +134,7 @@ fn unknown(id: &str) -> Failure {
     Failure::Nothing(format!("Error: no session '{}'; `tidings session list` lists all", EscapedText(id)))
 }
 
-/// A field of a session for people.
+/// Formats a session's field for display.
 fn shown(name: &str, value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -155,7 +154,7 @@ fn shown(name: &str, value: &Value) -> String {
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Starts the time of sessions anew within which they have to be renewed.",
+    about = "Renews sessions, which resets their TTL.",
     override_usage = "tidings session renew [options] ID..."
 )]
 pub(crate) struct RenewFlags {
@@ -182,7 +181,8 @@ pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Res
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Ends sessions. Their keys are freed or deleted, and cannot be locked until the lock-delay is over.",
+    about = "Destroys sessions. Their keys are released or deleted, and cannot be locked during the lock\n  \
+             delay.",
     override_usage = "tidings session destroy [options] ID..."
 )]
 pub(crate) struct DestroyFlags {
@@ -195,7 +195,7 @@ pub(crate) struct DestroyFlags {
 pub(crate) async fn destroy(flags: DestroyFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     some(&flags.words)?;
     let store = Store::new(flags.web.client(terminal)?);
-    // The agent takes any ID: one that is not there counts as ended. A mistyped ID is worth an error.
+    // The agent accepts unknown IDs, but a typing error should be reported.
     for id in &flags.words {
         store.wait(terminal, find(&store, id)).await?;
     }

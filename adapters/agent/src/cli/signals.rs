@@ -1,4 +1,4 @@
-//! The signals that reach a command which runs another one.
+//! Signal handling for commands that run a child process.
 
 use std::fs;
 use std::future::poll_fn;
@@ -9,25 +9,25 @@ use tokio::signal::unix::{self, SignalKind, signal};
 
 use super::terminal::{Context as _, Failure};
 
-/// Signals that are caught from the making on.
+/// Catches signals from its creation on.
 #[derive(Debug)]
 pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
-    /// Those that end a command which others wait for: interrupt, request to end, and the end of the terminal.
+    /// Catches SIGINT, SIGTERM and SIGHUP.
     pub(super) fn of_end() -> Result<Signals, Failure> {
         let ends = [
             (Signal::SIGINT, SignalKind::interrupt()),
             (Signal::SIGTERM, SignalKind::terminate()),
             (Signal::SIGHUP, SignalKind::hangup()),
         ];
-        // Who ignores the end of the terminal was started to outlive it, as by `nohup`.
-        let wanted = ends.into_iter().filter(|(name, _)| *name != Signal::SIGHUP || !ignores_hang_up());
-        let caught = wanted.map(|(name, kind)| Ok((name, signal(kind).context("Cannot catch signals")?)));
+        // A process started with SIGHUP ignored, as by `nohup`, is meant to outlive the terminal.
+        let handled = ends.into_iter().filter(|(name, _)| *name != Signal::SIGHUP || !ignores_hang_up());
+        let caught = handled.map(|(name, kind)| Ok((name, signal(kind).context("Cannot catch signals")?)));
         caught.collect::<Result<_, Failure>>().map(Signals)
     }
 
-    /// The same, and those to which programs give a meaning of their own.
+    /// Also catches the signals whose meaning the child defines.
     pub(super) fn all() -> Result<Signals, Failure> {
         let Signals(mut caught) = Signals::of_end()?;
         for (name, kind) in [
@@ -37,13 +37,13 @@ impl Signals {
         ] {
             caught.push((name, signal(kind).context("Cannot catch signals")?));
         }
-        // Ctrl-Z would stop us alone, and cost the lead or the registration of a command that runs on. Caught once, it
-        // has no effect any more.
+        // Ctrl-Z would suspend only this process, and the running child would lose its leadership or registration. The
+        // handler stays installed after the drop.
         drop(signal(SignalKind::from_raw(Signal::SIGTSTP as i32)).context("Cannot catch signals")?);
         Ok(Signals(caught))
     }
 
-    /// Those that end a command, and Ctrl-Z: who catches it has to [pause] by himself.
+    /// Catches the terminating signals and Ctrl-Z, on which the caller must [pause].
     pub(super) fn with_pause() -> Result<Signals, Failure> {
         let Signals(mut caught) = Signals::of_end()?;
         let kind = SignalKind::from_raw(Signal::SIGTSTP as i32);
@@ -51,7 +51,7 @@ impl Signals {
         Ok(Signals(caught))
     }
 
-    /// Waits for one of them. Can be given up and called again.
+    /// Waits for the next signal. Cancel safe.
     pub(super) async fn wait(&mut self) -> Signal {
         poll_fn(|cx| {
             let come =
@@ -61,7 +61,7 @@ impl Signals {
         .await
     }
 
-    /// Waits for one that ends a command which has nothing to pass it on to. Can be given up and called again.
+    /// Waits for a terminating signal while there is no child. Cancel safe.
     pub(super) async fn end(&mut self) -> Signal {
         loop {
             match self.wait().await {
@@ -73,7 +73,7 @@ impl Signals {
     }
 }
 
-/// Stands still until somebody continues this process.
+/// Suspends this process until SIGCONT.
 pub(super) fn pause() {
     let _ = raise(Signal::SIGSTOP);
 }
@@ -83,7 +83,7 @@ pub(super) fn status(signal: i32) -> u8 {
     u8::try_from(128 + signal).unwrap_or(u8::MAX)
 }
 
-/// Whether whoever started us had the end of the terminal ignored; known on Linux only.
+/// Whether the process was started with SIGHUP ignored. Linux only.
 fn ignores_hang_up() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -12,20 +12,20 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpClient, PATIENCE, Reply, RequestError, part};
+use super::web::{HttpClient, REQUEST_TIMEOUT, Reply, RequestError, part};
 use crate::quote::EscapedText;
 
-/// How long an answer may take that holds many keys, or a request with a large value.
-const LONG: Duration = Duration::from_secs(600);
-/// A request is repeated for so long while the cluster has no store that answers.
+/// Time-out of requests with many keys or a large value.
+const BULK_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long requests are retried while the store is unavailable.
 const STORE_WAIT: Duration = Duration::from_secs(30);
 /// Pause before it is repeated.
 const RETRY: Duration = Duration::from_millis(500);
-/// Bytes of a value that every agent takes.
+/// The value size that every agent accepts.
 pub(super) const VALUE_MAX: usize = 512 << 10;
 /// Bytes of a key in a path: agents take URLs of 64 KiB.
 const PATH_MAX: usize = 60_000;
-/// What stands in a path as it is.
+/// Characters to percent-encode in a path.
 const IN_PATHS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.');
 
 /// An entry, as the agent shows it.
@@ -42,7 +42,6 @@ pub(super) struct Entry {
     pub(super) flags: u64,
     /// In base64; none if it is empty.
     pub(super) value: Option<String>,
-    /// Who holds it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) session: Option<String>,
     #[serde(default)]
@@ -80,9 +79,9 @@ pub(super) enum Condition<'a> {
     Always,
     /// The last change has this index; 0: there is no such key.
     Index(u64),
-    /// The key is free, or this session's.
+    /// The key is unlocked, or held by this session.
     Acquire(&'a str),
-    /// The key is this session's, and is free from now on.
+    /// This session holds the key, and releases it.
     Release(&'a str),
 }
 
@@ -96,8 +95,7 @@ pub(super) struct Store {
     missing: watch::Sender<Option<String>>,
 }
 
-/// A key as the rest of a path. `None`: on its way it would become another key, or it is too long, so that only a
-/// transaction can name it.
+/// Encodes a key for a URL. `None`: path cleaning would alter it, or it is too long; it then needs a transaction.
 pub(super) fn in_path(bytes: impl AsRef<[u8]>) -> Option<String> {
     let key = String::from_utf8_lossy(bytes.as_ref());
     let is_changed = key.starts_with('/')
@@ -109,8 +107,8 @@ pub(super) fn in_path(bytes: impl AsRef<[u8]>) -> Option<String> {
         .filter(|path| path.len() <= PATH_MAX)
 }
 
-/// The agent's answer to a condition.
-fn truth(reply: Reply) -> Result<bool, RequestError> {
+/// Whether the condition of a write held.
+fn boolean(reply: Reply) -> Result<bool, RequestError> {
     reply.success()?.json()
 }
 
@@ -137,7 +135,7 @@ impl Store {
         }
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -147,17 +145,16 @@ impl Store {
         let (body, end) = (body.into(), Instant::now() + STORE_WAIT);
         loop {
             let begun = Instant::now();
-            let reply = self.client.ask(method.clone(), path, body.clone(), limit).await?;
+            let reply = self.client.request(method.clone(), path, body.clone(), limit).await?;
             // The next attempt may take as long as this one.
             if !reply.has_missed_store() || Instant::now() + RETRY + begun.elapsed() > end {
                 return Ok(reply);
             }
-            self.missing.send_if_modified(|missing| missing.replace(reply.words()).is_none());
+            self.missing.send_if_modified(|missing| missing.replace(reply.error_text()).is_none());
             sleep(RETRY).await;
         }
     }
 
-    /// What stands at a key; nothing if it is not there.
     pub(super) async fn get(&self, key: &str) -> Result<Option<Entry>, RequestError> {
         match in_path(key) {
             Some(path) => Ok(self.read(&format!("{path}?")).await?.entries.pop()),
@@ -168,7 +165,7 @@ impl Store {
         }
     }
 
-    /// All entries whose keys begin so.
+    /// All entries with this prefix.
     pub(super) async fn below(&self, prefix: &str) -> Result<Vec<Entry>, RequestError> {
         let (mut entries, mut next) = (Vec::new(), Some(String::new()));
         while let Some(cursor) = next {
@@ -184,31 +181,30 @@ impl Store {
         if let Some(path) = in_path(prefix) {
             return self.read(&format!("{path}?recurse=&page={cursor}")).await;
         }
-        // A prefix that no path can name is part of a shorter one.
+        // The prefix cannot be put in a URL: read a shorter one and filter.
         let plain: String = prefix.chars().take_while(|c| c.is_alphanumeric()).take(100).collect();
         let mut page = self.read(&format!("{}?recurse=&page={cursor}", part(&plain))).await?;
         page.entries.retain(|entry| entry.key.starts_with(prefix));
         Ok(page)
     }
 
-    /// Has the store give all later changes an index above this one. Returns the index that it has reached; 0: it does not
-    /// know such a request.
+    /// Makes all later indexes exceed this one. Returns the store's index, or 0 if it does not support the request.
     pub(super) async fn raise(&self, index: u64) -> Result<u64, RequestError> {
         let path = format!("/v1/txn?above={index}");
-        Ok(self.ask(Method::PUT, &path, "[]", PATIENCE).await?.success()?.index)
+        Ok(self.request(Method::PUT, &path, "[]", REQUEST_TIMEOUT).await?.success()?.index)
     }
 
-    /// Reads with parameters that stand in the path already.
+    /// Reads a path that includes its query string.
     async fn read(&self, path: &str) -> Result<Page, RequestError> {
-        let reply = self.ask(Method::GET, &format!("/v1/kv/{path}"), "", LONG).await?;
+        let reply = self.request(Method::GET, &format!("/v1/kv/{path}"), "", BULK_TIMEOUT).await?;
         let (index, next) = (reply.index, reply.next_page.clone());
-        // An agent without a store says 501, and one that knows no such path says why in its body.
+        // An agent without a store returns 501, and a 404 for an unknown path has a body.
         let is_empty = reply.status == StatusCode::NOT_FOUND && reply.body.is_empty();
         let entries = if is_empty { Vec::new() } else { reply.success()?.json()? };
         Ok(Page { entries, index, next })
     }
 
-    /// The keys that begin so, each cut behind the first separator that follows.
+    /// The keys with this prefix, each truncated after the next separator.
     pub(super) async fn keys(&self, prefix: &str, separator: &str) -> Result<Vec<String>, RequestError> {
         let Some(path) = in_path(prefix) else {
             let mut keys: Vec<String> = self
@@ -221,7 +217,7 @@ impl Store {
             return Ok(keys);
         };
         let path = format!("/v1/kv/{path}?keys=&separator={}", part(separator));
-        let reply = self.ask(Method::GET, &path, "", LONG).await?;
+        let reply = self.request(Method::GET, &path, "", BULK_TIMEOUT).await?;
         if reply.status == StatusCode::NOT_FOUND && reply.body.is_empty() {
             return Ok(Vec::new());
         }
@@ -248,12 +244,15 @@ impl Store {
             Condition::Release(session) => format!("&release={}", part(session)),
         };
         let size = value.len();
-        match self.ask(Method::PUT, &format!("/v1/kv/{path}?flags={flags}{condition}"), value, LONG).await {
-            // An agent refuses it before it is sent, and may not wait for all of it.
+        match self
+            .request(Method::PUT, &format!("/v1/kv/{path}?flags={flags}{condition}"), value, BULK_TIMEOUT)
+            .await
+        {
+            // An agent may refuse the value and close the connection before the upload ends.
             Err(RequestError::Unavailable(why)) if size > VALUE_MAX => Err(RequestError::Refused(format!(
                 "{why}; the value has {size} bytes, agents take {VALUE_MAX}"
             ))),
-            reply => truth(reply?),
+            reply => boolean(reply?),
         }
     }
 
@@ -286,15 +285,17 @@ impl Store {
             return self.holds(operation).await;
         };
         let condition = index.map(|index| format!("?cas={index}")).unwrap_or_default();
-        truth(self.ask(Method::DELETE, &format!("/v1/kv/{path}{condition}"), "", PATIENCE).await?)
+        boolean(
+            self.request(Method::DELETE, &format!("/v1/kv/{path}{condition}"), "", REQUEST_TIMEOUT).await?,
+        )
     }
 
-    /// Deletes all keys that begin so.
+    /// Deletes all keys with this prefix.
     pub(super) async fn delete_below(&self, prefix: &str) -> Result<bool, RequestError> {
         match in_path(prefix) {
-            Some(path) => {
-                truth(self.ask(Method::DELETE, &format!("/v1/kv/{path}?recurse="), "", LONG).await?)
-            }
+            Some(path) => boolean(
+                self.request(Method::DELETE, &format!("/v1/kv/{path}?recurse="), "", BULK_TIMEOUT).await?,
+            ),
             None => self.holds(json!({ "Verb": "delete-tree", "Key": prefix })).await,
         }
     }
@@ -311,13 +312,13 @@ impl Store {
         }
     }
 
-    /// Carries out all operations or none: the entries they give, or why some failed.
+    /// Runs operations atomically. Returns their entries, or their errors.
     pub(super) async fn transact(
         &self,
         operations: &[Value],
     ) -> Result<Result<Vec<Entry>, Vec<String>>, RequestError> {
         let body: Vec<Value> = operations.iter().map(|operation| json!({ "KV": operation })).collect();
-        let reply = self.ask(Method::PUT, "/v1/txn", Value::from(body).to_string(), LONG).await?;
+        let reply = self.request(Method::PUT, "/v1/txn", Value::from(body).to_string(), BULK_TIMEOUT).await?;
         if reply.status == StatusCode::CONFLICT {
             let Refusal { errors } = reply.json()?;
             return Ok(Err(errors.into_iter().map(|error| error.what).collect()));
@@ -326,17 +327,15 @@ impl Store {
         Ok(Ok(results.into_iter().flatten().filter_map(|result| result.kv).collect()))
     }
 
-    /// Sends something about a session, or reads of it.
     pub(super) async fn session(
         &self,
         method: Method,
         path: &str,
         body: String,
     ) -> Result<Reply, RequestError> {
-        self.ask(method, &format!("/v1/session/{path}"), body, PATIENCE).await
+        self.request(method, &format!("/v1/session/{path}"), body, REQUEST_TIMEOUT).await
     }
 
-    /// The sessions that an answer about them holds.
     pub(super) async fn sessions(&self, method: Method, path: &str) -> Result<Vec<Value>, Failure> {
         let found: Option<Vec<Value>> = self.session(method, path, String::new()).await?.success()?.json()?;
         Ok(found.unwrap_or_default())
@@ -351,11 +350,11 @@ pub(super) fn set(key: &str, value: &str, flags: u64) -> Value {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Outcome {
-    results: Option<Vec<Done>>,
+    results: Option<Vec<OperationResult>>,
 }
 
 #[derive(Deserialize)]
-struct Done {
+struct OperationResult {
     #[serde(rename = "KV")]
     kv: Option<Entry>,
 }
@@ -363,16 +362,16 @@ struct Done {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Refusal {
-    errors: Vec<Failed>,
+    errors: Vec<OperationError>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Failed {
+struct OperationError {
     what: String,
 }
 
-/// A key up to and with the first separator behind the prefix.
+/// Truncates a key after the first separator that follows the prefix.
 fn cut(mut key: String, prefix: &str, separator: &str) -> String {
     let rest = key.get(prefix.len()..).unwrap_or_default();
     if !separator.is_empty()

@@ -1,4 +1,4 @@
-//! `sync`: takes over another agent's routers.
+//! `sync`: copies the service addresses (Blued's routers) that another agent knows.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,14 +11,14 @@ use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::blued::RPC_ADDR;
 
-/// How long another agent may take to be reached: the next answer may be a better one.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// Time-out for each agent; short, since the next one may work.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Asks the named nodes for the addresses of their RPC, reads the routers of the first that can\n  \
-             be reached, and has the agent take them over in the place of what it heard of agents\n  \
-             without a registry. Agents with one agree by themselves.",
+    about = "Queries the named nodes for their RPC addresses, and copies the routers of the first reachable\n  \
+             one. They replace the agent's data about agents without a registry. Agents with a registry\n  \
+             synchronise automatically.",
     override_usage = "tidings sync [options] node ..."
 )]
 pub(crate) struct Flags {
@@ -58,7 +58,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
                 terminal.line(format_args!("Successfully sync router table from {addr}"))?;
                 return Ok(0);
             }
-            // The warning may be lost: another answer may do.
+            // The warning is best effort, and another response may succeed.
             Err(problem) => _ = writeln!(terminal.stderr, "{from}: {problem}"),
         }
     }
@@ -83,13 +83,13 @@ fn reachable(text: &str, home: Option<IpAddr>) -> Result<String, String> {
 
 async fn read(rpc: &RpcFlags, terminal: &Terminal<'_>, addr: &str) -> Result<Vec<Router>, String> {
     let mut limits = Limits::default();
-    limits.connect = PATIENCE;
+    limits.connect = TIMEOUT;
     let key = rpc.key(terminal);
     let reading = async {
         let other = Client::connect_with(addr, key.as_deref(), limits).await?;
         other.routers().await
     };
-    match tokio::time::timeout(PATIENCE, reading).await {
+    match tokio::time::timeout(TIMEOUT, reading).await {
         Ok(routers) => routers.map_err(|error| error.to_string()),
         Err(_) => Err(format!("{addr} does not answer")),
     }

@@ -1,12 +1,11 @@
-//! Columns.
+//! Text tables.
 
 use crate::quote::EscapedText;
 
 /// Renders rows in left-aligned columns with two spaces between them.
 ///
-/// Every cell but a row's last is padded to its column's widest. White space at both ends of the
-/// whole is cut off, as Serf's commands do, so rows that end in empty cells keep their padding
-/// unless they are the last. What is in a cell stays in it: names and tags are chosen by others.
+/// Every cell but a row's last is padded to its column's width. The output is trimmed, as in Serf's commands, so
+/// trailing empty cells stay padded except in the last row. Cells are escaped, since names and tags are untrusted.
 pub(crate) fn render(rows: &[Vec<String>]) -> String {
     let tame = |cell: &String| EscapedText(cell).to_string();
     let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(tame).collect()).collect();
@@ -52,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_the_whole_are_trimmed() {
+    fn the_output_is_trimmed() {
         assert_eq!(render(&rows(&[&["a", ""], &["b", ""]])), "a  \nb");
         assert_eq!(render(&[]), "");
     }

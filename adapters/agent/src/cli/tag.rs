@@ -8,17 +8,17 @@ use crate::text;
 /// Splits each text at its first `=`.
 ///
 /// # Errors
-/// One has none, or a key stands there twice: one of its values would be lost.
+/// A text has no `=`, or a key has two different values.
 pub(crate) fn parse(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     collect(texts, "tag", "")
 }
 
-/// The same of patterns, all of which have to match.
+/// Like [`parse`], for patterns that must all match.
 pub(crate) fn patterns(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     collect(texts, "tag", "; to match one of several values, join them: -tag='KEY=(A|B)'")
 }
 
-/// The same of anything else, which is named in errors.
+/// Like [`parse`], for other pairs; `what` names them in errors.
 pub(crate) fn pairs(what: &str, texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     collect(texts, what, "")
 }
@@ -29,14 +29,13 @@ pub(crate) fn joined(tags: &BTreeMap<String, String>) -> String {
     tags.join(",")
 }
 
-/// Tells that a flag's pattern is none. Serf's commands send it all the same, and its agents do not say what is wrong.
+/// Warns of an invalid pattern. Serf's commands send it anyway, and its agents report no reason.
 pub(crate) fn warn_of_pattern(terminal: &mut Terminal<'_>, flag: &str, pattern: &str) {
     if let Err(error) = text::check_expression(pattern) {
         terminal.warn(format_args!("{flag}{error}"));
     }
 }
 
-/// The same of all patterns for tags.
 pub(crate) fn warn_of_patterns(terminal: &mut Terminal<'_>, tags: &BTreeMap<String, String>) {
     for (key, pattern) in tags {
         warn_of_pattern(terminal, &format!("-tag={key}="), pattern);

@@ -8,15 +8,15 @@ use super::terminal::{Context as _, Failure, Terminal, no_words};
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Changes the tags of a running agent; every member hears of it. Deletions come before\n  \
-             settings, other tags stay.",
+    about = "Changes the tags of a running agent, and gossips them to all members. -delete is applied before\n  \
+             -set; other tags stay.",
     override_usage = "tidings tags [options] ..."
 )]
 pub(crate) struct Flags {
-    /// Remove a tag; may be given several times
+    /// Remove a tag; repeatable
     #[arg(long, value_name = "KEY")]
     delete: Vec<String>,
-    /// Set a tag; may be given several times
+    /// Set a tag; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]

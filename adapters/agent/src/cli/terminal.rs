@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use crate::quote::Quoted;
 use crate::text;
 
-/// What a command needs of the world.
+/// A command's output streams and environment.
 pub(crate) struct Terminal<'a> {
     pub(crate) stdout: &'a mut dyn Write,
     pub(crate) stderr: &'a mut dyn Write,
@@ -13,16 +13,16 @@ pub(crate) struct Terminal<'a> {
     pub(crate) env: &'a dyn Fn(&str) -> Option<String>,
 }
 
-/// Why a command failed. It is told on stderr; Serf's commands tell it on stdout.
+/// Why a command failed. Printed on stderr, or on stdout for Serf's commands.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// In words.
+    /// An error message.
     Line(String),
-    /// There is nothing of the name given, which has an exit status of its own.
+    /// Not found, which has its own exit status.
     Nothing(String),
-    /// Called wrongly: the words, if any, an empty line and the usage.
+    /// A usage error: the message, if any, an empty line and the usage.
     Usage(Option<&'static str>),
-    /// Everything was said already.
+    /// Nothing more needs printing.
     Silent,
     /// The output is closed.
     Output,
@@ -34,7 +34,7 @@ impl Failure {
     }
 }
 
-/// Says what failed.
+/// Adds context to an error.
 pub(crate) trait Context<T> {
     /// An error ends the command: `WHAT: ERROR`.
     fn context(self, what: &str) -> Result<T, Failure>;
@@ -53,36 +53,35 @@ impl From<io::Error> for Failure {
 }
 
 impl Terminal<'_> {
-    /// Writes a line, and sees that it is seen.
+    /// Writes a line and flushes.
     pub(crate) fn line(&mut self, text: impl std::fmt::Display) -> Result<(), Failure> {
         writeln!(self.stdout, "{text}")?;
         Ok(self.stdout.flush()?)
     }
 
-    /// Tells on stderr what may not be as the user thinks. It may be lost.
+    /// Prints a warning on stderr, ignoring write errors.
     pub(crate) fn warn(&mut self, text: impl std::fmt::Display) {
         let _ = writeln!(self.stderr, "Warning: {text}");
     }
 
-    /// For commands that show something and take no words, which Serf's ignore.
+    /// Warns of positional arguments to a read-only command. Serf ignores them.
     pub(crate) fn warn_of_words(&mut self, words: &[String]) {
         if let Some(word) = words.first() {
             self.warn(format_args!("{} has no effect: this command takes flags alone", Quoted(word)));
         }
     }
 
-    /// The value of the first variable that is set and not empty, without what a file that it was read from
-    /// has around it.
+    /// The first non-empty variable, trimmed, since it may come from a file.
     pub(crate) fn variable(&self, names: &[&str]) -> Option<String> {
         let values = names.iter().filter_map(|name| (self.env)(name));
         values.map(|value| text::trimmed(&value).to_owned()).find(|value| !value.is_empty())
     }
 }
 
-/// For commands that change something and take no words.
+/// Rejects positional arguments to a command that changes state.
 ///
 /// # Errors
-/// There is a word, which would have no effect.
+/// There is an argument, which would have no effect.
 pub(crate) fn no_words(words: &[String]) -> Result<(), Failure> {
     match words.first() {
         Some(word) => Err(Failure::Line(format!("Error: Unexpected argument {}", Quoted(word)))),

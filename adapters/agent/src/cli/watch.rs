@@ -29,18 +29,17 @@ use super::web::{HttpClient, HttpFlags, RequestError, part, text};
 use crate::errors::not_started;
 use crate::quote::EscapedText;
 
-/// The time until an agent that went away is asked again.
+/// Pause before retrying an unavailable agent.
 const RETRY: Duration = Duration::from_secs(1);
-/// The time that a running command has to end when the watch does.
+/// Time between SIGTERM and SIGKILL for the command.
 const GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Prints the instances of a service and then each change, until it is interrupted: + came,\n  \
-             - went, ~ changed. As JSON, each line holds all instances. An agent or a store that does not\n  \
-             answer is asked until it does.\n  \
-             With a command, that is run instead: at the start and after each change, one run at a time,\n  \
-             with all instances as JSON on its standard input.",
+    about = "Prints the instances of a service and then each change, until interrupted: + added, - removed, ~\n  \
+             changed. In JSON, each line contains all instances. An unavailable agent or store is retried.\n  \
+             With a command, runs that instead: at the start and after each change, one run at a time, with\n  \
+             all instances as JSON on its standard input.",
     override_usage = "tidings watch [options] [service] NAME [COMMAND...]"
 )]
 pub(crate) struct Flags {
@@ -59,7 +58,7 @@ fn name_and_command(words: &[OsString]) -> Option<(&str, &[OsString])> {
 }
 
 /// Flags may follow the name, unless a command does: that may have flags of the same names.
-pub(crate) fn manners(words: &[OsString]) -> FlagStyle {
+pub(crate) fn flag_style(words: &[OsString]) -> FlagStyle {
     let words = flags::parse::<Flags>(words, Order::First).map(|flags| flags.words).unwrap_or_default();
     let is_flag = |word: &str| word.starts_with(|c| c == '-' || crate::text::meant(c).is_some());
     match name_and_command(&words) {
@@ -170,9 +169,9 @@ fn essentials(found: &Value) -> BTreeMap<Vec<String>, [&Value; 3]> {
         .collect()
 }
 
-/// Who tells of the instances.
+/// The source of the instances.
 enum Source {
-    /// An agent's HTTP interface, whose answers have more to say than a store has.
+    /// An agent's HTTP API, which has more detail than a store.
     Agent {
         client: HttpClient,
         path: String,
@@ -198,7 +197,7 @@ impl Source {
         }
     }
 
-    /// What stands before the reason of a failure.
+    /// The prefix of error messages.
     fn failed(&self) -> &'static str {
         match self {
             Source::Agent { .. } => "Error querying agent",
@@ -223,7 +222,7 @@ impl Source {
                         return Ok(found);
                     }
                 }
-                // What has answered once will do so again, if only after a restart with other settings.
+                // After a first success, a refusal may end with the agent's next restart.
                 Err(trouble @ RequestError::Refused(_)) if known.is_none() => return Err(trouble.into()),
                 Err(RequestError::Unavailable(why) | RequestError::Refused(why)) => {
                     if !std::mem::replace(&mut is_unreachable, true) {
@@ -236,10 +235,10 @@ impl Source {
         }
     }
 
-    /// Waits for what may be news: all instances as an agent lists them, or why there is no answer now.
+    /// Waits for a possible change. Returns all instances in an agent's format, or the request's error.
     ///
     /// # Errors
-    /// There will be none.
+    /// The watch has failed permanently.
     async fn next(&mut self) -> Result<Result<Value, RequestError>, Failure> {
         match self {
             Source::Agent { client, path, index } => match client.wait(path, *index).await {
@@ -284,14 +283,14 @@ fn key(instance: &Value) -> String {
     if node.is_empty() { id } else { format!("{node}/{id}") }
 }
 
-/// How each instance stands, by node and ID.
+/// Each instance's state, by node and ID.
 fn instances(found: &Value) -> BTreeMap<String, String> {
     let all = found.as_array().into_iter().flatten();
     all.map(|it| (key(it), row(it)[2..].join(" ").trim_end().to_owned())).collect()
 }
 
-/// The lines for a change. An instance with the same ID and address on another node has registered through another
-/// agent: it has changed, and neither gone nor come.
+/// The lines for a change. An instance with the same ID and address on another node has moved to another agent, and
+/// counts as changed.
 fn lines(known: &Value, found: &Value) -> Vec<String> {
     let only_in = |list: &Value, others: &BTreeMap<String, String>| -> BTreeMap<Vec<String>, String> {
         let all = list.as_array().into_iter().flatten().map(|it| (row(it)[1..3].to_vec(), key(it)));
@@ -328,7 +327,11 @@ mod tests {
             ("-token t web ls -format=json", FlagStyle::Verbatim),
             ("service web ls -l", FlagStyle::Verbatim),
         ] {
-            assert_eq!(manners(&line.split(' ').map(OsString::from).collect::<Vec<_>>()), expected, "{line}");
+            assert_eq!(
+                flag_style(&line.split(' ').map(OsString::from).collect::<Vec<_>>()),
+                expected,
+                "{line}"
+            );
         }
     }
 }

@@ -21,14 +21,14 @@ use crate::text;
 
 /// The port of an agent's HTTP where none is given.
 const PORT: u16 = 8500;
-/// Bytes of an answer at most.
+/// Maximum bytes of a response.
 const ANSWER_MAX: usize = 256 << 20;
-/// How long an answer may take that is not waited for.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// Time-out of a non-blocking request.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
-/// Where the agent serves HTTP, and what it wants to see.
+/// The address and credentials of the agent's HTTP API.
 #[derive(Debug, Args)]
 pub(crate) struct HttpFlags {
     /// Address of the agent's HTTP interface, port 8500 if none; https://ADDR if it is served over TLS
@@ -37,23 +37,21 @@ pub(crate) struct HttpFlags {
     #[arg(long, value_name = "ADDR")]
     http_addr: Option<String>,
 
-    /// PEM file of the authorities whose certificates are good, if it is served over TLS
-    /// [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system's]
+    /// PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system's]
     #[arg(long, value_name = "FILE")]
     http_ca_file: Option<PathBuf>,
 
-    /// Token to show to it
-    /// [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
+    /// Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]
     #[arg(long, value_name = "TOKEN")]
     token: Option<String>,
 
-    /// How to write the result: text or json
+    /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
 }
 
 impl HttpFlags {
-    /// The interface; flags beat the environment.
+    /// Builds the client; flags override the environment.
     pub(crate) fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
         let (secure, addr) = self.server(terminal);
         let token = self.token.clone();
@@ -79,16 +77,16 @@ impl HttpFlags {
         if let Some(path) = socket_path(&addr) {
             return (false, format!("unix://{}", path.display()));
         }
-        let wants_tls = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::parse_bool(&text));
+        let uses_tls = terminal.variable(&["CONSUL_HTTP_SSL"]).and_then(|text| go::parse_bool(&text));
         let (secure, addr) = match addr.split_once("://") {
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("https") => (true, addr),
             Some((scheme, addr)) if scheme.eq_ignore_ascii_case("http") => (false, addr),
-            _ => (wants_tls == Some(true), addr.as_str()),
+            _ => (uses_tls == Some(true), addr.as_str()),
         };
         (secure, with_port(addr.trim_end_matches('/')))
     }
 
-    /// What flags and environment say in the place of this variable, for those who read variables.
+    /// A variable's effective value after flags are applied, for code that reads variables.
     pub(crate) fn setting(&self, name: &str, terminal: &Terminal<'_>) -> Option<String> {
         if name == "TIDINGS_HTTP_ADDR" {
             let (secure, addr) = self.server(terminal);
@@ -100,17 +98,17 @@ impl HttpFlags {
         self.variable(name).or_else(|| (terminal.env)(name))
     }
 
-    /// Whether a flag says which agent is meant.
+    /// Whether a flag selects the agent.
     pub(crate) fn names_agent(&self) -> bool {
         self.http_addr.is_some()
     }
 
     /// Whether any flag is about the agent.
-    pub(crate) fn says_something(&self) -> bool {
+    pub(crate) fn has_agent_flags(&self) -> bool {
         self.names_agent() || self.http_ca_file.is_some() || self.token.is_some()
     }
 
-    /// What a flag says in the place of this variable.
+    /// The value of the flag that overrides this variable.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
         match name {
             "TIDINGS_HTTP_ADDR" => self.http_addr.clone(),
@@ -127,7 +125,7 @@ impl HttpFlags {
     }
 }
 
-/// An address with the port of agents if it has none.
+/// Adds the default port if the address has none.
 fn with_port(addr: &str) -> String {
     if addr.parse::<Ipv6Addr>().is_ok() {
         return format!("[{addr}]:{PORT}");
@@ -140,15 +138,14 @@ fn with_port(addr: &str) -> String {
     }
 }
 
-/// An agent's HTTP interface.
 #[derive(Debug)]
 pub(crate) struct HttpClient(Client);
 
-/// An answer as it came, whatever its status.
+/// A raw response with any status.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
-    /// Where a later request may wait from; 0 if the answer does not say it.
+    /// The index for a blocking query; 0 if the response has none.
     pub(crate) index: u64,
     /// The cursor of the next page, if there is one.
     pub(crate) next_page: Option<String>,
@@ -156,24 +153,24 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
-    /// The answer, if the agent did what it was asked for.
+    /// The response, if the request succeeded.
     ///
     /// # Errors
-    /// What the agent says instead.
+    /// The agent's error.
     pub(crate) fn success(self) -> Result<Reply, RequestError> {
         if self.status == StatusCode::OK {
             return Ok(self);
         }
-        let is_passing = matches!(self.status.as_u16(), 408 | 429 | 500..);
-        Err(if is_passing {
-            RequestError::Unavailable(self.words())
+        let is_transient = matches!(self.status.as_u16(), 408 | 429 | 500..);
+        Err(if is_transient {
+            RequestError::Unavailable(self.error_text())
         } else {
-            RequestError::Refused(self.words())
+            RequestError::Refused(self.error_text())
         })
     }
 
-    /// What it says, its status, and what to do.
-    pub(crate) fn words(&self) -> String {
+    /// The body, the status and advice, as an error message.
+    pub(crate) fn error_text(&self) -> String {
         let advice = if self.finds_no_leader() {
             "; the store is back once its agent, or the etcd behind it, is started again"
         } else {
@@ -188,7 +185,7 @@ impl Reply {
         self.status == StatusCode::NOT_IMPLEMENTED || self.finds_no_leader()
     }
 
-    /// Consul's own agents repeat writes after these words alone, too.
+    /// Consul's agents also retry writes only after this error.
     fn finds_no_leader(&self) -> bool {
         self.status == StatusCode::INTERNAL_SERVER_ERROR && self.body.starts_with(b"No cluster leader")
     }
@@ -199,52 +196,48 @@ impl Reply {
     }
 }
 
-/// Why an agent did not do what it was asked for.
 #[derive(Debug)]
 pub(crate) enum RequestError {
-    /// Nobody answers, or the agent cannot say: the same may work a moment later.
+    /// A transient failure: a retry may succeed.
     Unavailable(String),
-    /// It says no, and would say so again.
+    /// A permanent failure.
     Refused(String),
 }
 
 impl From<RequestError> for Failure {
-    fn from(trouble: RequestError) -> Failure {
-        let (RequestError::Unavailable(words) | RequestError::Refused(words)) = trouble;
+    fn from(error: RequestError) -> Failure {
+        let (RequestError::Unavailable(words) | RequestError::Refused(words)) = error;
         Failure::because("Error querying agent", words)
     }
 }
 
-/// What an agent answered.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    /// Where a later request may wait from.
+    /// The index for a blocking query; 0 if the response has none.
     pub(crate) index: u64,
     pub(crate) value: Value,
 }
 
-/// A name as a part of a path.
+/// Percent-encodes a path segment.
 pub(crate) fn part(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
 impl HttpClient {
-    /// Reads what stands under a path.
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
-        Ok(self.within(Method::GET, path, String::new(), PATIENCE).await?.value)
+        Ok(self.within(Method::GET, path, String::new(), REQUEST_TIMEOUT).await?.value)
     }
 
-    /// Reads, once there is something newer than `index` or the agent has waited long enough.
+    /// A blocking query: returns once the index exceeds `index`, or the wait times out.
     pub(crate) async fn wait(&self, path: &str, index: u64) -> Result<Answer, RequestError> {
         let wait = Duration::from_secs(60);
         let joint = if path.contains('?') { '&' } else { '?' };
         let path = format!("{path}{joint}index={index}&wait=60s");
-        self.within(Method::GET, &path, String::new(), wait + wait / 16 + PATIENCE).await
+        self.within(Method::GET, &path, String::new(), wait + wait / 16 + REQUEST_TIMEOUT).await
     }
 
-    /// Sends a body to a path.
     pub(crate) async fn put(&self, path: &str, body: String) -> Result<(), Failure> {
-        self.within(Method::PUT, path, body, PATIENCE).await?;
+        self.within(Method::PUT, path, body, REQUEST_TIMEOUT).await?;
         Ok(())
     }
 
@@ -255,24 +248,24 @@ impl HttpClient {
         body: String,
         limit: Duration,
     ) -> Result<Answer, RequestError> {
-        let reply = self.ask(method, path, body, limit).await?.success()?;
+        let reply = self.request(method, path, body, limit).await?.success()?;
         let value = if reply.body.is_empty() { Value::Null } else { reply.json()? };
         Ok(Answer { index: reply.index, value })
     }
 
-    /// Sends a request, and waits for the answer so long at most.
+    /// Sends a request with the time-out `limit`.
     ///
     /// # Errors
-    /// There is none; one with any status is an answer.
-    pub(crate) async fn ask(
+    /// No response arrived. An error status counts as a response.
+    pub(crate) async fn request(
         &self,
         method: Method,
         path: &str,
         body: impl Into<Bytes>,
         limit: Duration,
     ) -> Result<Reply, RequestError> {
-        let asked = self.0.ask(method, path, body, limit).await;
-        let reply = asked.map_err(|error| {
+        let response = self.0.ask(method, path, body, limit).await;
+        let reply = response.map_err(|error| {
             let advice = if error.contains("connection refused") || error.contains("connect: no such file") {
                 "; an agent serves this if it is started with -http-addr or -dev"
             } else if error.starts_with("dial unix") && error.ends_with("permission denied") {
@@ -289,12 +282,12 @@ impl HttpClient {
     }
 }
 
-/// A text in an answer; empty if it is none.
+/// A JSON string, or empty for other values.
 pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// A list of texts in an answer, with commas between them.
+/// Joins a JSON list of strings with commas.
 pub(crate) fn list(value: &Value) -> String {
     value.as_array().into_iter().flatten().map(text).collect::<Vec<_>>().join(",")
 }
@@ -327,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_and_variables_say_whether_it_is_served_over_tls() {
+    fn flags_and_variables_select_tls() {
         for (addr, variable, secure) in [
             ("h:1", "", false),
             ("h:1", "true", true),

@@ -1,4 +1,4 @@
-//! What may be set of who may ask the agent for what, and how (`adapters/agent/docs/control.md`).
+//! Settings for access control and gossip encryption (`adapters/agent/docs/control.md`).
 
 use tidings_core::Encryption;
 
@@ -8,16 +8,16 @@ use super::setting;
 use super::settings::Settings;
 use crate::listen::is_off;
 
-/// What was given; zero, empty and `false` mean "not given".
+/// Access control settings as given; empty and `None` mean unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ControlSettings {
     /// Permissions of the socket files of RPC and HTTP, in octal; `0600` by default.
     pub rpc_socket_mode: String,
-    /// `false` in a file: the agent is not commanded below `/v1/control/`.
+    /// `false` disables the control API at `/v1/control/`.
     pub http_control: Option<bool>,
-    /// `false` in a file: gossip is taken without encryption, too, though there is a key.
+    /// `false` accepts unencrypted gossip although there is a key.
     pub encrypt_verify_incoming: Option<bool>,
-    /// `false` in a file: gossip is sent without encryption, though there is a key.
+    /// `false` sends unencrypted gossip although there is a key.
     pub encrypt_verify_outgoing: Option<bool>,
 }
 
@@ -25,7 +25,7 @@ impl ControlSettings {
     /// The permissions of RPC's socket file.
     ///
     /// # Errors
-    /// They are none.
+    /// The text is not an octal file mode.
     pub(super) fn rpc_socket_mode(&self) -> Result<u32, ConfigError> {
         let text = setting::text("rpc_socket_mode", &self.rpc_socket_mode);
         u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777).ok_or_else(|| ConfigError::Setting {
@@ -37,14 +37,14 @@ impl ControlSettings {
     }
 }
 
-/// How gossip is encrypted, as far as a reload may change it.
+/// The reloadable settings of gossip encryption.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EncryptionConfig {
     /// The key in base64; empty: none.
     pub key: String,
-    /// Refuse what is not encrypted.
+    /// Rejects unencrypted gossip.
     pub verify_incoming: bool,
-    /// Encrypt all that is sent.
+    /// Encrypts all outgoing gossip.
     pub verify_outgoing: bool,
 }
 
@@ -57,10 +57,10 @@ impl EncryptionConfig {
         }
     }
 
-    /// The same for the node.
+    /// Converts to the core's type.
     ///
     /// # Errors
-    /// The key is none.
+    /// The key is invalid.
     pub(crate) fn checked(&self) -> Result<Encryption, ConfigError> {
         let EncryptionConfig { ref key, verify_incoming, verify_outgoing } = *self;
         let wrong = |reason: String| ConfigError::Setting {
@@ -80,8 +80,8 @@ impl EncryptionConfig {
     }
 }
 
-/// Tells of an agent that nobody can command.
-pub(super) fn warn_of_silence(settings: &Settings, has_http: bool, notice: &mut dyn FnMut(&str)) {
+/// Warns if both RPC and the HTTP control API are off.
+pub(super) fn warn_if_uncontrollable(settings: &Settings, has_http: bool, notice: &mut dyn FnMut(&str)) {
     if is_off(&settings.rpc_addr) && !(has_http && settings.control.http_control != Some(false)) {
         notice("Warning: RPC is off, and so is control over HTTP: this agent hears signals alone");
     }
@@ -119,16 +119,16 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_without_a_door_says_so() {
-        let told = |json: &str, has_http| {
-            let mut told = 0;
-            warn_of_silence(&file::decode(json).unwrap(), has_http, &mut |_| told += 1);
-            told == 1
+    fn an_agent_without_a_control_interface_warns() {
+        let warns = |json: &str, has_http| {
+            let mut warns = 0;
+            warn_if_uncontrollable(&file::decode(json).unwrap(), has_http, &mut |_| warns += 1);
+            warns == 1
         };
-        assert!(told(r#"{"rpc_addr": "off"}"#, false));
-        assert!(told(r#"{"rpc_addr": "none", "http_control": false}"#, true));
-        assert!(!told(r#"{"rpc_addr": "off"}"#, true));
-        assert!(!told(r#"{"http_control": false}"#, true));
-        assert!(!told("{}", false));
+        assert!(warns(r#"{"rpc_addr": "off"}"#, false));
+        assert!(warns(r#"{"rpc_addr": "none", "http_control": false}"#, true));
+        assert!(!warns(r#"{"rpc_addr": "off"}"#, true));
+        assert!(!warns(r#"{"http_control": false}"#, true));
+        assert!(!warns("{}", false));
     }
 }

@@ -1,6 +1,5 @@
-//! Services and checks that stand in configuration files: `service`, `services`, `check`, `checks`,
-//! in the fields of the HTTP interface (`adapters/agent/docs/http.md#services`), in small letters
-//! with `_`.
+//! Service and check definitions in configuration files: `service`, `services`, `check`, `checks`. They have the fields
+//! of the HTTP API (`adapters/agent/docs/http.md#services`) in snake case.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,7 +17,7 @@ use crate::catalog::{self, Allowed, Fields, Registration, RegistrationError};
 pub enum DefinitionKind {
     /// A service, perhaps with checks.
     Service,
-    /// A check of its own.
+    /// A standalone check.
     Check,
 }
 
@@ -27,7 +26,7 @@ pub enum DefinitionKind {
 pub struct Definition {
     /// What it defines.
     pub kind: DefinitionKind,
-    /// The file it stands in.
+    /// The file that contains it.
     pub file: PathBuf,
     /// Where in the file: `services[2]`.
     pub key: String,
@@ -36,7 +35,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Where it stands, for errors.
+    /// File and key, for error messages.
     pub(crate) fn place(&self) -> String {
         format!("'{}': {}", self.file.display(), self.key)
     }
@@ -57,8 +56,7 @@ impl Defined {
     /// Reads stanzas.
     ///
     /// # Errors
-    /// What is wrong with the first that cannot be registered: in which file, under which key, and
-    /// what is allowed there.
+    /// The first invalid stanza, with its file, its key and the allowed values.
     pub fn read(definitions: &[Definition], allowed: Allowed) -> Result<Defined, ConfigError> {
         let mut defined = Defined::default();
         // Where each ID comes from.
@@ -66,7 +64,7 @@ impl Defined {
         for definition in definitions {
             let at = definition.place();
             let wrong = |reason| ConfigError::Definition { place: at.clone(), reason };
-            let Registered { service, checks } =
+            let ParsedStanza { service, checks } =
                 registered(definition, allowed).map_err(|bad| wrong(bad.in_a_file()))?;
             let ids = service.iter().map(|(id, _)| (DefinitionKind::Service, id));
             for (kind, id) in ids.chain(checks.iter().map(|spec| (DefinitionKind::Check, &spec.id))) {
@@ -110,7 +108,7 @@ impl Defined {
         self.services.is_empty() && self.checks.is_empty()
     }
 
-    /// What stands here, as the text of a configuration file.
+    /// Renders the stanzas as a configuration file.
     #[must_use]
     pub fn render<'a>(all: impl IntoIterator<Item = &'a Defined>) -> String {
         let written: Vec<&Definition> = all.into_iter().flat_map(|defined| &defined.written).collect();
@@ -121,8 +119,8 @@ impl Defined {
         json!({ "services": services, "checks": checks }).to_string()
     }
 
-    /// The single stanzas of a text that [`render`](Self::render) made, each by itself, for one may
-    /// define anew what another does. What makes no sense is passed over.
+    /// Parses the output of [`render`](Self::render) stanza by stanza, since one may redefine another's ID. Skips
+    /// invalid stanzas.
     #[must_use]
     pub fn parse_each(text: &str) -> Vec<Defined> {
         let Ok(Value::Object(mut map)) = serde_json::from_str(text) else { return Vec::new() };
@@ -139,21 +137,21 @@ impl Defined {
     }
 }
 
-struct Registered {
+struct ParsedStanza {
     service: Option<(Text, Service)>,
     checks: Vec<CheckSpec>,
 }
 
-fn registered(definition: &Definition, allowed: Allowed) -> Result<Registered, RegistrationError> {
+fn registered(definition: &Definition, allowed: Allowed) -> Result<ParsedStanza, RegistrationError> {
     let fields = Fields::of(definition.value.clone(), &[])?;
     match definition.kind {
         DefinitionKind::Service => {
             let Registration { id, service, checks } = catalog::own_service(fields, allowed)?;
-            Ok(Registered { service: Some((id, service)), checks })
+            Ok(ParsedStanza { service: Some((id, service)), checks })
         }
         DefinitionKind::Check => {
             let check = catalog::lone_check(fields, allowed)?;
-            Ok(Registered { service: None, checks: vec![check] })
+            Ok(ParsedStanza { service: None, checks: vec![check] })
         }
     }
 }
@@ -172,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_in_small_letters_is_what_http_takes() {
+    fn stanzas_have_the_http_fields_in_snake_case() {
         let value = json!({
             "id": "web1", "name": "web", "tags": ["a"], "port": 80, "meta": {"k": "v"},
             "enable_tag_override": true, "tagged_addresses": {"wan": {"address": "h", "port": 1}},
@@ -191,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_place_and_what_is_allowed() {
+    fn errors_name_the_location_and_the_allowed_values() {
         let check = |value| definition(DefinitionKind::Check, "check", value);
         let script = json!({"name": "s", "args": ["true"], "interval": "10s"});
         for (definitions, expected) in [

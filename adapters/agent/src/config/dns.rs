@@ -1,5 +1,4 @@
-//! How names are served: what files and flags may set of it
-//! (`adapters/agent/docs/dns.md#settings`), and the checked result.
+//! Validated configuration of the DNS server (`adapters/agent/docs/dns.md#settings`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,23 +10,21 @@ use super::setting;
 use super::settings::Settings;
 use crate::duration;
 
-/// Where names are served if only the host is given.
 const DNS_PORT: u16 = 8600;
-/// The port of other name servers.
 const RECURSOR_PORT: u16 = 53;
-/// Characters of a domain, so that names in it stay below the 255 of DNS.
+/// Leaves room for service names within the 255 bytes of a DNS name.
 const DOMAIN_MAX: usize = 128;
 
-/// How names are served.
+/// Configuration of the DNS server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsConfig {
     /// Where the server listens, on UDP and TCP.
     pub addr: SocketAddr,
-    /// A second domain under which the same names are found, in small letters.
+    /// A second domain with the same names, in lower case.
     pub alt_domain: Option<String>,
-    /// Name servers that are asked for names outside the domain, in this order.
+    /// Upstream DNS servers for names outside the domain, tried in this order.
     pub recursors: Vec<SocketAddr>,
-    /// Time for each of them.
+    /// Time-out for each recursor.
     pub recursor_timeout: Duration,
     /// TTL of records about nodes, in seconds.
     pub node_ttl: u32,
@@ -35,28 +32,28 @@ pub struct DnsConfig {
     pub service_ttl: ServiceTtl,
     /// The times in the SOA record.
     pub soa: Soa,
-    /// Leaves out instances with a check that warns.
+    /// Omits instances with a warning.
     pub only_passing: bool,
-    /// Names point to where they occurred before in a message.
+    /// Compresses names in messages.
     pub compression: bool,
-    /// When an answer says that something was left out.
+    /// When a response with omitted records gets the `TC` bit.
     pub truncation: Truncation,
-    /// Answers in a datagram of 512 bytes at most.
+    /// Maximum answers in a datagram of 512 bytes.
     pub udp_answer_limit: usize,
-    /// Addresses in any answer at most; `None`: no limit.
+    /// Maximum addresses per answer; `None`: no limit.
     pub a_record_limit: Option<usize>,
-    /// Bytes of a datagram at most; `None`: 1,232 to other hosts, and to this one what the client takes.
+    /// Maximum bytes per datagram; `None`: 1,232 to other hosts, and the client's limit on this host.
     pub max_udp_size: Option<usize>,
-    /// Adds the meta data of nodes as TXT records.
+    /// Adds node metadata as TXT records.
     pub node_meta_txt: bool,
 }
 
-/// When an answer says, by its bit `TC`, that something was left out of it.
+/// When a response with omitted records gets the `TC` bit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Truncation {
     /// Never.
     Unsaid,
-    /// If there was no room for it, but not if only the number of answers is limited.
+    /// If records did not fit, but not if only their number is limited.
     #[default]
     BySize,
     /// Always.
@@ -66,22 +63,21 @@ pub enum Truncation {
 /// The times in the SOA record, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Soa {
-    /// Between two looks of a secondary server.
+    /// Refresh interval of a secondary server.
     pub refresh: u32,
-    /// Until it looks again after a failure.
+    /// Retry interval after a failed refresh.
     pub retry: u32,
-    /// Until it gives up.
+    /// Time until a secondary server discards the zone.
     pub expire: u32,
-    /// How long the absence of a name may be believed.
+    /// TTL of negative answers.
     pub min_ttl: u32,
 }
 
-/// Seconds that answers may be kept, by the service's name: that of its name, of the longest
-/// beginning of it that ends in `*`, or 0.
+/// TTLs in seconds by service name: an exact match, else the longest prefix ending in `*`, else 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceTtl {
     exact: BTreeMap<String, u32>,
-    /// The longest prefix stands first.
+    /// Longest prefix first.
     prefixes: Vec<(String, u32)>,
 }
 
@@ -104,7 +100,7 @@ impl ServiceTtl {
         Ok(ttls)
     }
 
-    /// That of a service, by its name in small letters.
+    /// The TTL of a service, whose name must be in lower case.
     #[must_use]
     pub fn of(&self, name: &str) -> u32 {
         let prefixed =
@@ -113,7 +109,6 @@ impl ServiceTtl {
     }
 }
 
-/// A time as a TTL has it.
 fn seconds(time: Duration) -> Result<u32, String> {
     i32::try_from(time.as_secs())
         .map(i32::cast_unsigned)
@@ -124,7 +119,7 @@ impl DnsConfig {
     /// Checks the settings; `None`: DNS is off.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// The first invalid setting.
     pub(super) fn new(settings: &Settings) -> Result<Option<DnsConfig>, ConfigError> {
         let dns = &settings.dns;
         let text = match (dns.addr.as_str(), settings.dev) {
@@ -184,12 +179,11 @@ impl DnsConfig {
     }
 }
 
-/// A domain without the dot at its end, in small letters; `None`: it is none.
+/// The domain in lower case without a trailing dot; `None` if it is invalid.
 pub(super) fn domain_name(text: &str) -> Option<String> {
     let domain = text.strip_suffix('.').unwrap_or(text).to_lowercase();
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let label = |label: &str| (1..=63).contains(&label.len()) && label.chars().all(fits);
-    // What stands before it in names needs some room.
     (domain.len() <= DOMAIN_MAX && domain.split('.').all(label)).then_some(domain)
 }
 
@@ -222,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn dns_is_off_unless_asked_for() {
+    fn dns_is_off_by_default() {
         assert_eq!(of(DnsSettings::default()), Ok(None));
         let dev = DnsConfig::new(&Settings { dev: true, ..Settings::default() }).unwrap().unwrap();
         assert_eq!(dev.addr.to_string(), "127.0.0.1:8600");
@@ -242,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_pattern_that_fits_says_how_long_answers_may_be_kept() {
+    fn the_longest_matching_pattern_sets_the_ttl() {
         let texts = [("*", "5s"), ("web", "20s"), ("db-*", "33s"), ("db-Primary*", "1m"), ("we*", "9s")];
         let texts = texts.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
         let ttl = ServiceTtl::new(&texts).unwrap();
@@ -252,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_settings_are_refused() {
         let here = || at("127.0.0.1:53");
         let soon = |text: &str| [("web".to_owned(), text.to_owned())].into();
         let cases = [

@@ -1,10 +1,10 @@
-//! Why a configuration cannot be used.
+//! Configuration errors.
 
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// Why a configuration cannot be used, with the place that is wrong.
+/// A configuration error, with its location.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -13,17 +13,17 @@ pub enum ConfigError {
     Read {
         /// The file or directory.
         path: PathBuf,
-        /// What the system says of it.
+        /// The operating system's error.
         reason: String,
     },
-    /// A file is no JSON, or has keys or values that it cannot have.
+    /// A file has invalid syntax, keys or values.
     #[error("Error decoding '{}': {reason}", path.display())]
     Decode {
         /// The file.
         path: PathBuf,
-        /// All that is wrong with it.
+        /// All problems found in the file.
         reason: String,
-        /// The keys there are, if it has others.
+        /// The allowed keys, if the file has unknown ones.
         hint: Option<String>,
     },
     /// A service or check of a file cannot be registered as it is written.
@@ -34,7 +34,7 @@ pub enum ConfigError {
         /// What is wrong with it, and what is allowed.
         reason: String,
     },
-    /// A setting has a value that it cannot have, or does not go together with another one.
+    /// A setting is invalid, or conflicts with another.
     #[error("{reason}")]
     Setting {
         /// Its key in configuration files.
@@ -45,12 +45,12 @@ pub enum ConfigError {
     /// The network interface cannot be used.
     #[error("{reason}")]
     Interface {
-        /// Why, in the words of the original.
+        /// Serf's error text.
         reason: String,
-        /// Its name, and what there is instead.
+        /// The interface's name, and the available alternatives.
         hint: String,
     },
-    /// The node's own check of its configuration.
+    /// The core's validation failed.
     #[error(transparent)]
     Core(#[from] tidings_core::ConfigError),
 }
@@ -65,7 +65,7 @@ impl ConfigError {
         ConfigError::Read { path: path.to_owned(), reason }
     }
 
-    /// What the words of the original leave out, for a line of its own: what mends it.
+    /// How to fix the error. It is printed on a separate line, so that Serf's error text stays unchanged.
     pub(crate) fn hint(&self) -> Option<String> {
         let hint = match self {
             ConfigError::Decode { hint: Some(hint), .. } | ConfigError::Interface { hint, .. } => {
@@ -95,7 +95,7 @@ impl ConfigError {
     }
 }
 
-/// What mends a value that is wrong in a way that its words tell.
+/// A hint for an invalid value, chosen by the error text.
 pub(crate) fn hint_of(problem: &str) -> Option<String> {
     problem.contains("time: ").then(|| "A duration is a number with a unit, such as 5s or 1m30s".to_owned())
 }

@@ -1,4 +1,4 @@
-//! Configuration files: JSON, with the original's checks and error texts, or HCL.
+//! Reads configuration files in JSON or HCL, with Serf's checks and error texts.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,13 +14,13 @@ use super::error::ConfigError;
 use super::hcl;
 use super::setting::{self, Slot};
 use super::settings::Settings;
-use super::timings::Unfit;
+use super::timings::TimingError;
 use crate::duration;
 use crate::errors::FileError;
 use crate::handlers::EventScript;
 use crate::text;
 
-/// Bytes of one configuration file at most; larger ones are surely something else.
+/// A larger file is surely not a configuration file.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Where settings come from besides flags.
@@ -31,10 +31,10 @@ pub(super) enum Source {
     Dir(PathBuf),
 }
 
-/// Reads all sources in the order given and lays each over the ones before. What cannot be read goes to `failed`.
+/// Reads and merges the sources in order. Passes each error to `failed`.
 ///
 /// # Errors
-/// The first that `failed` does not pass over.
+/// The first error that `failed` returns.
 pub(super) fn read_sources(
     sources: &[Source],
     failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
@@ -62,11 +62,10 @@ pub(super) fn read_sources(
     Ok(settings)
 }
 
-/// The files of a directory, by name.
 #[derive(Default)]
 struct ConfigFiles {
     configuration: Vec<PathBuf>,
-    /// Files that somebody may take for configuration.
+    /// Skipped files that a user may expect to be read.
     others: Vec<PathBuf>,
 }
 
@@ -76,11 +75,12 @@ fn list(dir: &Path) -> Result<ConfigFiles, String> {
     for entry in fs::read_dir(dir).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         let path = entry.path();
-        // What editors and containers put there for themselves is hidden.
+        // Editors and container runtimes create hidden files of their own.
         let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
         // Archives and shares written by macOS have a binary `._NAME` beside each file.
         let is_apple_double = entry.file_name().as_encoded_bytes().starts_with(b"._");
-        if (is_a(&path, "json") || is_a(&path, "hcl")) && path.is_file() && !is_apple_double {
+        if (has_extension(&path, "json") || has_extension(&path, "hcl")) && path.is_file() && !is_apple_double
+        {
             listed.configuration.push(path);
         } else if !path.is_dir() && !is_hidden {
             listed.others.push(path);
@@ -91,17 +91,16 @@ fn list(dir: &Path) -> Result<ConfigFiles, String> {
     Ok(listed)
 }
 
-/// Whether a file's name ends so.
-fn is_a(path: &Path, extension: &str) -> bool {
+fn has_extension(path: &Path, extension: &str) -> bool {
     path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
 }
 
-/// The value in the text of a file, whose name says what it is written in.
+/// Parses a text as HCL or JSON, by the file's extension.
 ///
 /// # Errors
-/// It cannot be read so.
+/// The syntax is invalid.
 pub(crate) fn parse_as(path: &Path, text: &str) -> Result<Value, String> {
-    if is_a(path, "hcl") { hcl::parse(text) } else { parse(text) }
+    if has_extension(path, "hcl") { hcl::parse(text) } else { parse(text) }
 }
 
 fn read_file(path: &Path) -> Result<Settings, ConfigError> {
@@ -117,12 +116,11 @@ fn read_file(path: &Path) -> Result<Settings, ConfigError> {
     Ok(settings)
 }
 
-/// A file's text; the error is in the words of the original: `open nope: no such file or directory`.
+/// Reads a file, with Serf's error text: `open nope: no such file or directory`.
 pub(super) fn read_text(path: &Path) -> Result<String, String> {
     text::decode(&read_bytes(path)?).map(Cow::into_owned).map_err(|error| error.to_string())
 }
 
-/// What a file holds, with the same errors.
 pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: io::Error| FileError::new("open", path, error).to_string();
     let size = fs::metadata(path).map_err(failed)?.len();
@@ -132,7 +130,6 @@ pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     fs::read(path).map_err(failed)
 }
 
-/// The settings in a text of JSON.
 pub(super) fn decode(text: &str) -> Result<Settings, String> {
     settings_of(&parse(text)?)
 }
@@ -154,7 +151,7 @@ fn settings_of(value: &Value) -> Result<Settings, String> {
         }
         match settings.slot(&key) {
             None => unknown.push(name.as_str()),
-            // Durations are parsed after the types are known to be right, as the original does.
+            // As in Serf, durations are parsed after all types are checked.
             Some(slot) => fill(&key, slot, value, &mut errors),
         }
     }
@@ -165,21 +162,21 @@ fn settings_of(value: &Value) -> Result<Settings, String> {
         return Err(problems(errors));
     }
     for (name, value) in &entries {
-        if let Some(Slot::Duration(place)) = settings.slot(&name.to_ascii_lowercase())
+        if let Some(Slot::Duration(field)) = settings.slot(&name.to_ascii_lowercase())
             && let Some(nanos) = duration::from_json(value)
         {
-            // Those that the original knows stand by themselves, and it does not name them.
+            // Serf has only top-level durations, and its error omits the key.
             let nanos = nanos.map_err(|error| match name.contains('.') || value.is_number() {
                 true => format!("'{name}': {error}"),
                 false => error.to_string(),
             })?;
-            *place = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
+            *field = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
         }
     }
     Ok(settings)
 }
 
-/// What an error about unknown keys leaves out, as the original does: the keys that the same objects may have.
+/// Lists the keys allowed in the objects that have unknown keys. Serf's error text omits them.
 fn keys_hint(error: &str) -> Option<String> {
     let (_, rest) = error.split_once("' has invalid keys: ")?;
     let object =
@@ -192,7 +189,7 @@ fn keys_hint(error: &str) -> Option<String> {
     Some(format!("Allowed keys are {}", known.join(", ")))
 }
 
-/// Lists the entries of an object, those of groups within it under names with dots.
+/// Flattens nested groups into entries with dotted keys.
 fn flatten<'a>(
     settings: &mut Settings,
     before: &str,
@@ -210,7 +207,7 @@ fn flatten<'a>(
     }
 }
 
-/// The JSON value of a text. The original ignores what stands behind it, and of two equal keys the first.
+/// Parses JSON. Rejects trailing text and duplicate keys, which Serf ignores.
 fn parse(text: &str) -> Result<Value, String> {
     if text.trim().is_empty() {
         return Err("EOF".to_owned());
@@ -237,7 +234,7 @@ fn problems(mut errors: Vec<String>) -> String {
     text
 }
 
-/// Puts a value of the right type in its place; `null` is as good as absent.
+/// Checks a value's type and stores it; `null` counts as absent.
 fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     let wrong = |expected: &str| {
         let shown = if is_secret(key) { "...".to_owned() } else { Plain(value).to_string() };
@@ -248,71 +245,71 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     };
     match (slot, value) {
         (_, Value::Null) | (Slot::Ignored, _) => {}
-        (Slot::Text(place), Value::String(given)) => *place = text::trimmed(given).to_owned(),
-        (Slot::Choice(place), Value::String(given)) => *place = text::trimmed(given).to_owned(),
-        (Slot::Choice(place), Value::Bool(on)) => *place = on.to_string(),
+        (Slot::Text(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
+        (Slot::Choice(field), Value::String(given)) => *field = text::trimmed(given).to_owned(),
+        (Slot::Choice(field), Value::Bool(on)) => *field = on.to_string(),
         (Slot::Text(_) | Slot::Choice(_), _) => errors.push(wrong("string")),
         (Slot::Duration(_), Value::String(_) | Value::Number(_)) => {}
         (Slot::Duration(_), _) => errors.push(wrong("string")),
-        (Slot::Bool(place), Value::Bool(on)) => *place = *on,
-        (Slot::Switch(place), Value::Bool(on)) => *place = Some(*on),
+        (Slot::Bool(field), Value::Bool(on)) => *field = *on,
+        (Slot::Switch(field), Value::Bool(on)) => *field = Some(*on),
         (Slot::Bool(_) | Slot::Switch(_), _) => errors.push(wrong("bool")),
-        (Slot::Int(place), Value::Number(number)) => match text::integer(number) {
-            Some(n) => *place = n,
+        (Slot::Int(field), Value::Number(number)) => match text::integer(number) {
+            Some(n) => *field = n,
             None => errors.push(wrong("int")),
         },
         (Slot::Int(_), _) => errors.push(wrong("int")),
-        (Slot::Texts(place), Value::Array(items)) => {
+        (Slot::Texts(field), Value::Array(items)) => {
             for (index, item) in items.iter().enumerate() {
                 text_item(&format!("{key}[{index}]"), item, errors, |given| {
-                    place.push(text::trimmed(&given).to_owned());
+                    field.push(text::trimmed(&given).to_owned());
                 });
             }
         }
-        (Slot::Handlers(place), Value::Array(items)) => {
+        (Slot::Handlers(field), Value::Array(items)) => {
             for (index, item) in items.iter().enumerate() {
-                fill_handler(&format!("{key}[{index}]"), place, item, errors);
+                fill_handler(&format!("{key}[{index}]"), field, item, errors);
             }
         }
         // One block of HCL.
-        (Slot::Handlers(place), Value::Object(_)) => fill_handler(key, place, value, errors),
+        (Slot::Handlers(field), Value::Object(_)) => fill_handler(key, field, value, errors),
         (Slot::Texts(_) | Slot::Handlers(_), _) => {
             let kind = kind(value).split([' ', '[']).next().unwrap_or("map").to_owned();
             errors.push(format!("'{key}': source data must be an array or slice, got {kind}"));
         }
-        (Slot::Map(place), Value::Object(items)) => fill_map(key, place, items, errors),
+        (Slot::Map(field), Value::Object(items)) => fill_map(key, field, items, errors),
         (Slot::Map(_) | Slot::Group, _) => {
             errors.push(format!("'{key}' expected a map, got '{}'", kind(value)))
         }
-        (Slot::Definitions(place), _) => fill_definitions(key, place, value, errors),
+        (Slot::Definitions(field), _) => fill_definitions(key, field, value, errors),
         (Slot::Timing(settings, timing), _) => match timing.read(value) {
             Ok(amount) => settings.put(timing, amount),
-            Err(Unfit::Type(expected)) => errors.push(wrong(expected)),
-            Err(Unfit::Value(problem)) => errors.push(problem),
+            Err(TimingError::Type(expected)) => errors.push(wrong(expected)),
+            Err(TimingError::Value(problem)) => errors.push(problem),
         },
     }
 }
 
 fn fill_map(
     key: &str,
-    place: &mut BTreeMap<String, String>,
+    field: &mut BTreeMap<String, String>,
     items: &serde_json::Map<String, Value>,
     errors: &mut Vec<String>,
 ) {
     for (name, item) in items {
         text_item(&format!("{key}[{name}]"), item, errors, |text| {
-            place.insert(name.clone(), text);
+            field.insert(name.clone(), text);
         });
     }
 }
 
 /// Services or checks: one as an object, several as a list of objects, under either key.
-fn fill_definitions(key: &str, place: &mut Vec<Definition>, value: &Value, errors: &mut Vec<String>) {
+fn fill_definitions(key: &str, field: &mut Vec<Definition>, value: &Value, errors: &mut Vec<String>) {
     let kind_of = if key.starts_with("service") { DefinitionKind::Service } else { DefinitionKind::Check };
     let mut put = |name: String, item: &Value| match item {
         Value::Object(_) => {
             let (file, value) = (PathBuf::new(), item.clone());
-            place.push(Definition { kind: kind_of, file, key: name, value });
+            field.push(Definition { kind: kind_of, file, key: name, value });
         }
         _ => errors.push(format!("'{name}' expected a map, got '{}'", kind(item))),
     };
@@ -324,14 +321,14 @@ fn fill_definitions(key: &str, place: &mut Vec<Definition>, value: &Value, error
     }
 }
 
-/// An event handler: a text, or an object that says more.
-fn fill_handler(path: &str, place: &mut Vec<String>, item: &Value, errors: &mut Vec<String>) {
+/// An event handler is a string, or an object with options.
+fn fill_handler(path: &str, field: &mut Vec<String>, item: &Value, errors: &mut Vec<String>) {
     if !item.is_object() {
-        return text_item(path, item, errors, |given| place.push(text::trimmed(&given).to_owned()));
+        return text_item(path, item, errors, |given| field.push(text::trimmed(&given).to_owned()));
     }
     let text = item.to_string();
     match EventScript::parse(&text) {
-        Ok(_) => place.push(text),
+        Ok(_) => field.push(text),
         Err(error) => errors.push(format!("'{path}': {error}")),
     }
 }
@@ -348,12 +345,12 @@ fn text_item(path: &str, item: &Value, errors: &mut Vec<String>, put: impl FnOnc
     }
 }
 
-/// Whether a setting holds what no message may show.
+/// Whether messages must hide the setting's value.
 fn is_secret(key: &str) -> bool {
     ["password", "token", "encrypt_key", "rpc_auth", "secret"].iter().any(|word| key.contains(word))
 }
 
-/// The original's names of JSON types, which its error texts show.
+/// Go's names of JSON types, as in Serf's error texts.
 fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "nil",
@@ -397,7 +394,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wrong_files_are_refused_in_the_words_of_the_original() {
+    fn invalid_files_get_the_error_texts_of_serf() {
         let cases = [
             (r#"{"nope": 1}"#, "1 error(s) decoding:\n\n* '' has invalid keys: nope"),
             (r#"{"node_name": "#, "unexpected EOF"),
@@ -473,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_in_an_object_of_its_own_is_found_there() {
+    fn nested_keys_are_read() {
         let dns = decode(
             r#"{"recursors": ["192.0.2.1"], "dns_config": {"Node_TTL": "10s", "service_ttl": {"*": "5s"},
                 "soa": {"min_ttl": 13}, "enable_truncate": false, "allow_stale": true, "max_stale": "5s"}}"#,

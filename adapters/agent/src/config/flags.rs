@@ -21,7 +21,6 @@ const FILE_FLAGS: [(&str, &str, &str); 3] = [
     ("config-file", "file", "JSON or HCL file to read; repeatable, later ones win"),
 ];
 
-/// A flag of `agent`.
 pub(crate) struct Flag {
     pub(crate) name: &'static str,
     /// Placeholder of the value in the help; empty for a switch.
@@ -52,18 +51,18 @@ pub struct Flags {
     is_check: bool,
 }
 
-/// Why flags were not taken.
+/// Why parsing the flags stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FlagError {
-    /// Help was asked for.
+    /// Help was requested.
     Help,
     /// The flags are wrong; the usage should follow.
     Usage(String),
-    /// A value is wrong, for the user as one line.
+    /// A value is invalid; one line for the user.
     Value(String),
 }
 
-/// The original takes such a word for the end of the flags, and does without those behind it.
+/// The error for a positional argument. Serf silently ignores all flags after one.
 fn surplus(word: &str, switch: Option<&str>) -> FlagError {
     let what = format!("Error: Unexpected argument {}", Quoted(word));
     let name = word.trim_start_matches(|c| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}'));
@@ -77,10 +76,10 @@ fn surplus(word: &str, switch: Option<&str>) -> FlagError {
 }
 
 impl Flags {
-    /// Parses the words behind `agent`.
+    /// Parses the arguments after `agent`.
     ///
     /// # Errors
-    /// The first word that is wrong.
+    /// The first invalid argument.
     pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
         let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
@@ -89,7 +88,7 @@ impl Flags {
         while let Some(word) = words.next() {
             let word = word.as_ref();
             if word.is_empty() {
-                // A variable of a script without a value, in quotes.
+                // A quoted shell variable that is unset.
                 continue;
             }
             if word == "--" {
@@ -144,27 +143,27 @@ impl Flags {
         }
         match self.settings.slot(flag.key) {
             None => {}
-            Some(Slot::Text(place) | Slot::Choice(place)) => *place = text::trimmed(&value).to_owned(),
-            Some(Slot::Texts(place) | Slot::Handlers(place)) => place.push(text::trimmed(&value).to_owned()),
-            Some(Slot::Bool(place)) => {
-                *place = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
+            Some(Slot::Text(field) | Slot::Choice(field)) => *field = text::trimmed(&value).to_owned(),
+            Some(Slot::Texts(field) | Slot::Handlers(field)) => field.push(text::trimmed(&value).to_owned()),
+            Some(Slot::Bool(field)) => {
+                *field = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
             }
-            Some(Slot::Switch(place)) => {
-                *place = Some(go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?)
+            Some(Slot::Switch(field)) => {
+                *field = Some(go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?)
             }
-            Some(Slot::Int(place)) => *place = go::parse_int(&value).map_err(|_| wrong("", &value))?,
-            Some(Slot::Duration(place)) => {
-                *place =
+            Some(Slot::Int(field)) => *field = go::parse_int(&value).map_err(|_| wrong("", &value))?,
+            Some(Slot::Duration(field)) => {
+                *field =
                     duration::parse(&value).map_err(|error| FlagError::Value(format!("Error: {error}")))?;
             }
-            Some(Slot::Map(place)) => {
+            Some(Slot::Map(field)) => {
                 let (key, value) = parse_tag(&value).map_err(|error| {
                     FlagError::Value(match name {
                         "tag" => format!("Error: {error}"),
                         _ => format!("Error: Invalid value for -{name}: '{value}': it must be KEY=VALUE"),
                     })
                 })?;
-                place.insert(key, value);
+                field.insert(key, value);
             }
             Some(Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
                 unreachable!("no flag stands for such a setting")
@@ -173,7 +172,7 @@ impl Flags {
         Ok(())
     }
 
-    /// Reads the files, and lays the flags over them. Can be repeated to see changed files.
+    /// Reads the files and applies the flags on top. Call it again to see changed files.
     ///
     /// # Errors
     /// A file cannot be read or understood.
@@ -183,7 +182,7 @@ impl Flags {
         Ok(settings)
     }
 
-    /// The same of all files that can be read, and what is wrong with the others.
+    /// Like `read`, but skips invalid files and returns their errors.
     pub(crate) fn read_all(&self) -> (Settings, Vec<ConfigError>) {
         let mut problems = Vec::new();
         let mut settings = file::read_sources(&self.sources, &mut |problem| {
@@ -195,7 +194,7 @@ impl Flags {
         (settings, problems)
     }
 
-    /// Whether the configuration is to be checked, and nothing to be started.
+    /// Whether `-check-config` was given.
     #[must_use]
     pub fn is_check(&self) -> bool {
         self.is_check
@@ -262,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_flags_are_refused_in_the_words_of_the_original() {
+    fn invalid_flags_get_the_error_texts_of_serf() {
         let usage = |text: &str| FlagError::Usage(text.into());
         let value = |text: &str| FlagError::Value(text.into());
         let cases = [

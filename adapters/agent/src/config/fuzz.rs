@@ -1,4 +1,4 @@
-//! What the fuzz target of configuration files does.
+//! The fuzz target for configuration files.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,7 @@ use crate::catalog::Allowed;
 use crate::duration;
 use crate::text;
 
-/// The text of a configuration file: decoded, its stanzas read, and those written and read again.
-/// Nothing is looked up or opened.
+/// Decodes a configuration file, and round-trips its stanzas. Resolves no names and opens no files.
 pub fn configuration(bytes: &[u8]) {
     let Ok(text) = text::decode(bytes) else { return };
     let text = &*text;

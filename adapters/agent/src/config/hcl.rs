@@ -1,19 +1,19 @@
-//! Configuration in HCL, in which much is written for Consul: as JSON with the same keys.
+//! Parses HCL, which is common for Consul, into JSON with the same keys.
 //!
-//! Consul reads version 1 of the language, in which `service { name = "web" port = 80 }` stands in one line and keys may
-//! be quoted. Whatever has only values means the same in version 2, so that one parser serves both. Nothing is computed.
+//! Consul reads HCL 1, which allows `service { name = "web" port = 80 }` on one line, and quoted keys. Plain values
+//! mean the same in HCL 2, so one parser serves both. Expressions are not evaluated.
 
 use serde_json::{Map, Number, Value, json};
 
 use crate::text;
 
-/// Objects and lists within each other, at most.
+/// Maximum nesting of objects and lists.
 const DEPTH_MAX: usize = 64;
 
 /// The JSON value of a text in HCL, or in JSON. Blocks are objects, and several of one name a list of them.
 ///
 /// # Errors
-/// It is none, with the place; or it has an expression.
+/// A syntax error with its position, or an expression.
 pub(super) fn parse(text: &str) -> Result<Value, String> {
     // Line ends close comments, and become part of heredocs, which may be scripts.
     let text = &*text.replace("\r\n", "\n").replace('\r', "\n");
@@ -27,7 +27,7 @@ pub(super) fn parse(text: &str) -> Result<Value, String> {
 
 struct Parser<'a> {
     text: &'a str,
-    /// Bytes that were read.
+    /// Byte offset into the text.
     at: usize,
     depth: usize,
 }
@@ -41,14 +41,13 @@ impl<'a> Parser<'a> {
         self.rest().chars().next()
     }
 
-    /// Takes a text if it comes next.
+    /// Consumes `expected` if it comes next.
     fn take(&mut self, expected: &str) -> bool {
         let is_there = self.rest().starts_with(expected);
         self.at += if is_there { expected.len() } else { 0 };
         is_there
     }
 
-    /// Takes characters for as long as they are of a kind.
     fn take_while(&mut self, is_one: impl Fn(char) -> bool) -> &'a str {
         let rest = self.rest();
         let taken = &rest[..rest.find(|c| !is_one(c)).unwrap_or(rest.len())];
@@ -64,7 +63,7 @@ impl<'a> Parser<'a> {
         Err(format!("{} at line {line} column {column}{hint}", problem.as_ref()))
     }
 
-    /// Passes over white space and comments.
+    /// Skips white space and comments.
     fn skip(&mut self) -> Result<(), String> {
         loop {
             self.take_while(char::is_whitespace);
@@ -81,7 +80,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Entries up to `end`, which is taken, or to the end of the text.
+    /// Parses entries up to and including `end`, or to the end of the text.
     fn entries(&mut self, end: Option<&str>) -> Result<Map<String, Value>, String> {
         let mut map = Map::new();
         loop {
@@ -197,7 +196,7 @@ impl<'a> Parser<'a> {
         let word = self.take_while(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+' | '_'));
         let hex = word.strip_prefix("0x").and_then(|digits| i64::from_str_radix(digits, 16).ok());
         let number = match hex.or_else(|| word.parse().ok()) {
-            Some(whole) => Some(Number::from(whole)),
+            Some(integer) => Some(Number::from(integer)),
             None => word.parse().ok().and_then(Number::from_f64),
         };
         number.map(Value::from).ok_or(()).or_else(|()| {
@@ -206,7 +205,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// A text in quotes. `key`: where it stands.
+    /// Parses a quoted string; `key` is for error messages.
     fn string(&mut self, key: &str) -> Result<String, String> {
         let start = self.at;
         self.take("\"");
@@ -229,7 +228,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A `$` or `%`. `$${` is `${`, which alone would have to be computed; and so with `%`.
+    /// Parses `$` or `%`. `$${` is an escaped `${`, which would start an expression; likewise for `%`.
     fn template(&mut self, key: &str) -> Result<&'static str, String> {
         for (escaped, plain) in [("$${", "${"), ("%%{", "%{")] {
             if self.take(escaped) {
@@ -269,7 +268,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Lines up to one that has only the word behind `<<`; with `<<-`, without the white space that all begin with.
+    /// Parses lines up to the delimiter after `<<`. `<<-` strips their common indentation.
     fn heredoc(&mut self, key: &str) -> Result<String, String> {
         self.take("<<");
         let is_indented = self.take("-");
@@ -336,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hcl_is_read_as_the_json_that_says_the_same() {
+    fn hcl_is_read_as_the_equivalent_json() {
         let text = r#"
             # As in the documentation of Consul.
             node_name  = "web-1"

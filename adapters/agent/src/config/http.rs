@@ -1,4 +1,4 @@
-//! What files may set of HTTP besides where it is served (`adapters/agent/docs/http.md#settings`).
+//! Rules and limits of the HTTP server (`adapters/agent/docs/http.md#settings`).
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use super::error::ConfigError;
 use super::setting;
 use crate::web::{Limits, Rules};
 
-/// What was given about HTTP in `http_config` and `limits`.
+/// The settings in `http_config` and `limits`, as given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpSettings {
-    /// Header lines of every answer.
+    /// Headers added to every response.
     pub response_headers: BTreeMap<String, String>,
-    /// Beginnings of paths that are closed.
+    /// Path prefixes to block.
     pub block_endpoints: Vec<String>,
-    /// Networks from which anything may be changed.
+    /// Networks from which writes are accepted.
     pub allow_write_from: Vec<String>,
-    /// The status that answers reports about unknown checks: 404 as in newer versions of the original, or 500.
+    /// Status for an update of an unknown check: 404 as in newer Consul versions, or 500.
     pub unknown_check_status: i64,
     /// Connections that one address may have.
     pub connections_per_client: i64,
@@ -25,7 +25,7 @@ impl HttpSettings {
     /// The checked rules.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// The first invalid setting.
     pub(super) fn rules(&self) -> Result<Rules, ConfigError> {
         let rules = Rules::new(&self.response_headers, &self.block_endpoints, &self.allow_write_from);
         let rules = rules.map_err(ConfigError::setting("http_config"))?;
@@ -39,10 +39,10 @@ impl HttpSettings {
         }
     }
 
-    /// What clients may use.
+    /// The validated client limits.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// The first invalid setting.
     pub(super) fn limits(&self) -> Result<Limits, ConfigError> {
         let connections_per_client =
             setting::number("limits.http_max_conns_per_client", self.connections_per_client)?;
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_connections_are_allowed_as_a_file_says() {
+    fn the_connection_limit_is_configurable() {
         let limits = |connections_per_client| {
             HttpSettings { connections_per_client, ..HttpSettings::default() }.limits()
         };

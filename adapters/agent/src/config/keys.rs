@@ -7,11 +7,11 @@ use base64::alphabet::STANDARD as STANDARD_ALPHABET;
 use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig, STANDARD};
 use bytes::Bytes;
 
-use super::salvage::{self, Loaded};
+use super::salvage::{self, FileContent};
 use crate::files;
 use crate::text;
 
-/// As the original reads it: unused bits at the end do not matter.
+/// Ignores unused trailing bits, as Serf does.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
     &STANDARD_ALPHABET,
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
@@ -20,9 +20,9 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 /// Decodes a key.
 ///
 /// # Errors
-/// Where it stops being base64, in the words of the original.
+/// Serf's error text, with the offset of the invalid byte.
 pub fn decode_key(text: &str) -> Result<Bytes, String> {
-    // Ends of lines do not count, as in the original; they come from files that hold a key alone.
+    // Serf ignores line ends too; they come from files that contain just a key.
     let text = text::trimmed(text).replace(['\r', '\n'], "");
     LENIENT
         .decode(&text)
@@ -30,8 +30,7 @@ pub fn decode_key(text: &str) -> Result<Bytes, String> {
         .map_err(|_| format!("illegal base64 data at input byte {}", illegal_byte(text.as_bytes())))
 }
 
-/// The byte the original complains about: a wrong one, wrong padding, or the first of an incomplete
-/// group of four.
+/// The offset that Serf reports: an invalid byte, wrong padding, or the start of an incomplete group.
 fn illegal_byte(text: &[u8]) -> usize {
     let good = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'/');
     let Some(at) = text.iter().position(|b| !good(b)) else { return text.len() & !3 };
@@ -46,20 +45,20 @@ fn illegal_byte(text: &[u8]) -> usize {
     }
 }
 
-/// Reads the keys of a keyring file, the primary first, after a write of it that was cut short has been brought back.
+/// Recovers from an interrupted write, then reads the keyring file.
 ///
 /// # Errors
 /// As for [`read_keyring`].
-pub(super) fn load_keyring(path: &Path) -> Result<Loaded<Vec<Bytes>>, String> {
-    files::restore(path, is_whole);
+pub(super) fn load_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, String> {
+    files::restore(path, is_intact);
     read_keyring(path)
 }
 
-/// Reads the keys of a keyring file, the primary first. Of a damaged one those that can be used: all members have them.
+/// Reads a keyring file, primary key first. A damaged file yields its intact keys, which all members have.
 ///
 /// # Errors
-/// The file is missing, is no JSON list of texts, or holds no key that can be used: nothing is sent in the clear for that.
-pub(super) fn read_keyring(path: &Path) -> Result<Loaded<Vec<Bytes>>, String> {
+/// The file is missing, is not a JSON list of strings, or has no usable key. There is no fallback to plain text.
+pub(super) fn read_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, String> {
     let (text, no_text) = salvage::text_of(path).map_err(|error| error.replacen("open ", "stat ", 1))?;
     let wrong = |what: &str| format!("Failed to decode keyring file {}: {what}", path.display());
     let (keys, fault) = match serde_json::from_str::<Vec<String>>(&text) {
@@ -73,12 +72,12 @@ pub(super) fn read_keyring(path: &Path) -> Result<Loaded<Vec<Bytes>>, String> {
         return Err("Keyring file contains no keys".to_owned());
     }
     let Some(fault) = fault else {
-        // The core refuses those of a wrong size.
-        let decode = |(place, key): (usize, &String)| {
+        // The core checks the key sizes.
+        let decode = |(index, key): (usize, &String)| {
             decode_key(key)
-                .map_err(|error| format!("Failed to decode key from keyring: {error} (key {})", place + 1))
+                .map_err(|error| format!("Failed to decode key from keyring: {error} (key {})", index + 1))
         };
-        return keys.iter().enumerate().map(decode).collect::<Result<_, _>>().map(Loaded::whole);
+        return keys.iter().enumerate().map(decode).collect::<Result<_, _>>().map(FileContent::intact);
     };
     let usable = keys.iter().filter_map(|key| decode_key(key).ok());
     let usable: Vec<Bytes> = usable.filter(|key| matches!(key.len(), 16 | 24 | 32)).collect();
@@ -86,10 +85,10 @@ pub(super) fn read_keyring(path: &Path) -> Result<Loaded<Vec<Bytes>>, String> {
         return Err(wrong(&fault));
     }
     let damage = Some(format!("it is damaged: {fault}; {} of its keys can be used", usable.len()));
-    Ok(Loaded { value: usable, damage })
+    Ok(FileContent { value: usable, damage })
 }
 
-fn is_whole(text: &str) -> bool {
+fn is_intact(text: &str) -> bool {
     serde_json::from_str::<Vec<String>>(text).is_ok()
 }
 
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_keyring_is_written_as_the_original_writes_it() {
+    fn a_keyring_is_written_as_serf_writes_it() {
         let keys = [Bytes::from(vec![0x42; 32]), Bytes::from(vec![0x43; 16])];
         let expected =
             "[\n  \"QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI=\",\n  \"Q0NDQ0NDQ0NDQ0NDQ0NDQw==\"\n]";
@@ -132,19 +131,19 @@ mod tests {
         std::fs::write(&path, "[]").unwrap();
         assert_eq!(load_keyring(&path).unwrap_err(), "Keyring file contains no keys");
         std::fs::write(&path, "[\"Q0NDQ0NDQ0NDQ0NDQ0NDQw==\"]").unwrap();
-        assert_eq!(load_keyring(&path), Ok(Loaded::whole(vec![Bytes::from(vec![0x43; 16])])));
+        assert_eq!(load_keyring(&path), Ok(FileContent::intact(vec![Bytes::from(vec![0x43; 16])])));
     }
 
     #[test]
-    fn what_was_mistyped_is_refused_with_its_place() {
+    fn a_typing_error_is_refused_with_its_position() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.json");
-        let whole = render_keyring(&[0x42, 0x43].map(|byte| Bytes::from(vec![byte; 16])));
+        let intact = render_keyring(&[0x42, 0x43].map(|byte| Bytes::from(vec![byte; 16])));
         for (text, expected) in [
-            (whole.replace("\",\n", "\"\n"), "at line 3 column"),
-            (whole.replacen("Qk", "!!", 1), "illegal base64 data at input byte 0 (key 1)"),
-            (format!("// ours\n{whole}"), "at line 1 column 1"),
-            (whole.replacen('"', "\u{201c}", 1), "typographic quote"),
+            (intact.replace("\",\n", "\"\n"), "at line 3 column"),
+            (intact.replacen("Qk", "!!", 1), "illegal base64 data at input byte 0 (key 1)"),
+            (format!("// ours\n{intact}"), "at line 1 column 1"),
+            (intact.replacen('"', "\u{201c}", 1), "typographic quote"),
         ] {
             std::fs::write(&path, &text).unwrap();
             let error = read_keyring(&path).unwrap_err();
@@ -156,10 +155,10 @@ mod tests {
     fn of_a_damaged_keyring_the_keys_that_are_left_are_used() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.json");
-        let whole = render_keyring(&[0x42, 0x43].map(|byte| Bytes::from(vec![byte; 16])));
+        let intact = render_keyring(&[0x42, 0x43].map(|byte| Bytes::from(vec![byte; 16])));
         for (text, used) in [
-            (whole[..whole.len() - 9].to_owned(), 1),
-            (whole[..9].to_owned(), 0),
+            (intact[..intact.len() - 9].to_owned(), 1),
+            (intact[..9].to_owned(), 0),
             ("\0".repeat(60), 0),
             (String::new(), 0),
             // The core refuses a key of this size.

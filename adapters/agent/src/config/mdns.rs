@@ -1,32 +1,32 @@
-//! What may be set of finding members by multicast DNS.
+//! Settings for auto-discovery by multicast DNS (mDNS).
 
 use super::error::ConfigError;
 use super::settings::Settings;
 
-/// What was given; zero, empty and `false` mean "not given".
+/// mDNS settings as given; empty and `false` mean unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MdnsSettings {
-    /// Name under which the members of the cluster look for each other; empty: they do not.
+    /// Cluster name for discovery; empty: off.
     pub discover: String,
-    /// Network interface to look on.
+    /// Network interface for mDNS.
     pub interface: String,
-    /// Does not look by IPv4.
+    /// Does not use IPv4.
     pub disable_ipv4: bool,
-    /// Does not look by IPv6.
+    /// Does not use IPv6.
     pub disable_ipv6: bool,
 }
 
-/// How members look for each other on the local network.
+/// Configuration of auto-discovery on the local network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MdnsConfig {
-    /// The name that they share.
+    /// The cluster name that all members share.
     pub cluster: String,
-    /// The network interface to look on; `None`: that of the advertised address.
+    /// The network interface; `None`: that of the advertised address.
     pub interface: Option<String>,
-    /// Looks by IPv4.
+    /// Uses IPv4.
     pub ipv4: bool,
-    /// Looks by IPv6.
+    /// Uses IPv6.
     pub ipv6: bool,
 }
 
@@ -36,10 +36,10 @@ fn is_valid_name(cluster: &str) -> bool {
     service.len() <= 253 && service.split('.').all(|label| (1..=63).contains(&label.len()))
 }
 
-/// The checked settings; `None`: members do not look for each other.
+/// Validates the settings; `None`: discovery is off.
 ///
 /// # Errors
-/// The first thing that is wrong.
+/// The first invalid setting.
 pub(super) fn config(settings: &Settings) -> Result<Option<MdnsConfig>, ConfigError> {
     let wrong = |key, reason: String| Err(ConfigError::Setting { key, reason });
     let MdnsSettings { discover, interface, disable_ipv4, disable_ipv6 } = &settings.mdns;
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_without_effect_are_refused_in_the_words_of_the_original() {
+    fn settings_without_effect_get_the_error_texts_of_serf() {
         assert_eq!(checked("", "", [false; 2]), Ok(None));
         let both = "Invalid mDNS configuration: both IPv4 and IPv6 are disabled";
         let alone = "mDNS interface specified without enabling mDNS discovery";

@@ -1,4 +1,4 @@
-//! Which address to bind and which to tell others.
+//! Resolves bind and advertise addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
@@ -11,15 +11,15 @@ pub(super) const GOSSIP_PORT: u16 = 7946;
 /// A gossip address given as `host`, `host:port`, `[v6]`, `[v6]:port` or a bare IPv6 literal.
 ///
 /// # Errors
-/// Why it is no address, in the words of the original.
+/// The address is invalid; the text is Serf's.
 pub(super) fn resolve_address(text: &str) -> Result<SocketAddr, String> {
     resolve_with_port(text, GOSSIP_PORT)
 }
 
-/// An address in one of these forms; `default` is its port if none is given.
+/// Like [`resolve_address`], with another default port.
 ///
 /// # Errors
-/// Why it is no address, in the words of the original.
+/// The address is invalid; the text is Serf's.
 pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, String> {
     if text.starts_with("unix:/") {
         return Err(format!("address {text}: only -http-addr and -rpc-addr take a socket file"));
@@ -64,7 +64,7 @@ fn split_host_port(text: &str, default: u16) -> Result<(&str, u16), String> {
 /// has it.
 ///
 /// # Errors
-/// What is wrong with the interface, in the words of the original.
+/// The interface is unusable; the text is Serf's.
 pub(super) fn interface_address(interface: &str, bind: Option<IpAddr>) -> Result<IpAddr, String> {
     let all = if_addrs::get_if_addrs()
         .map_err(|error| format!("Failed to get network interfaces: {}", crate::errors::reason(&error)))?;
@@ -73,7 +73,7 @@ pub(super) fn interface_address(interface: &str, bind: Option<IpAddr>) -> Result
     choose_address(interface, &addresses, bind)
 }
 
-/// What an error about an interface leaves out: its name, and what there is.
+/// The hint for an interface error: its name, and the available interfaces or addresses.
 pub(super) fn interface_hint(interface: &str) -> String {
     let all = if_addrs::get_if_addrs().unwrap_or_default();
     let addresses: Vec<String> =
@@ -146,7 +146,7 @@ mod tests {
             ("a:b:c", "address a:b:c: too many colons in address"),
             ("127.0.0.1:99999", "address 99999: invalid port"),
             ("300.1.1.1", "lookup 300.1.1.1: no such host"),
-            // Systems would read the last number as nine.
+            // The system resolver would read the last number as octal.
             ("127.67.0.011", "lookup 127.67.0.011: no such host"),
             ("2130706433", "lookup 2130706433: no such host"),
         ];

@@ -1,4 +1,4 @@
-//! What the agent serves besides gossip: the registry over HTTP, and what it keeps on disk.
+//! Configuration of the registry, its servers and its storage.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -20,14 +20,12 @@ use crate::store::EtcdConfig;
 use crate::store::announce::SERVICE;
 use crate::web::{Limits, Rules};
 
-/// Where HTTP is served if only the host is given.
 const HTTP_PORT: u16 = 8500;
-/// The same for the apps' REST.
 const REST_PORT: u16 = 8341;
-/// Letters of a data centre's name: it is a label in the DNS.
+/// The name is used as a DNS label.
 const DATACENTER_MAX: usize = 63;
 
-/// How HTTP is served.
+/// Configuration of the HTTP server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpConfig {
     /// Where it listens; port 0 of the loopback if that is a socket file.
@@ -36,16 +34,16 @@ pub struct HttpConfig {
     pub token: Option<String>,
     /// PEM files with a certificate and its key, to serve over TLS.
     pub tls: Option<(PathBuf, PathBuf)>,
-    /// JSON is always indented, as in the original's development mode.
+    /// Always indents JSON, as in Consul's development mode.
     pub pretty: bool,
     /// Serves the web page at `/ui/`.
     pub ui: bool,
-    /// Header lines of every answer, and what is refused to whom.
+    /// Response headers and access rules.
     pub rules: Rules,
 }
 
 impl HttpConfig {
-    /// That of an agent that serves no HTTP.
+    /// A placeholder for an agent without an HTTP server.
     pub(crate) fn unserved() -> HttpConfig {
         HttpConfig {
             addr: SocketAddr::from(([0; 4], 0)),
@@ -58,18 +56,18 @@ impl HttpConfig {
     }
 }
 
-/// How apps register by REST.
+/// Configuration of Blued's REST API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestConfig {
     /// Where it listens.
     pub addr: SocketAddr,
     /// The token that every request needs; `None`: none.
     pub token: Option<String>,
-    /// Time after which an app that does not report is removed.
+    /// Time without a heartbeat after which an app is removed.
     pub ttl: Duration,
 }
 
-/// Where keys, sessions and locks are kept.
+/// Where keys, sessions and locks are stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StoreConfig {
@@ -77,36 +75,36 @@ pub enum StoreConfig {
     Memory,
     /// In the data directory, for the whole cluster.
     Disk,
-    /// In etcd, for all agents that speak to it.
+    /// In etcd, shared by all agents that use it.
     Etcd(EtcdConfig),
 }
 
-/// Everything about the registry.
+/// Configuration of the registry and its servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegistryConfig {
     /// Consul's API; `None`: it is off.
     pub http: Option<HttpConfig>,
     /// Blued's interface for apps; `None`: it is off.
     pub rest: Option<RestConfig>,
-    /// Names; `None`: they are not served.
+    /// The DNS server; `None`: it is off.
     pub dns: Option<DnsConfig>,
-    /// The directory that registrations are kept in; `None`: they end with the process.
+    /// Directory for persistent data; `None`: registrations are lost at exit.
     pub data_dir: Option<PathBuf>,
-    /// Where keys, sessions and locks are kept; `None`: not by this agent.
+    /// The key-value store; `None`: this agent has none.
     pub store: Option<StoreConfig>,
-    /// The name of the data centre, in small letters.
+    /// The name of the data centre, in lower case.
     pub datacenter: String,
-    /// The domain of names in DNS, in small letters and without a dot at its end.
+    /// The DNS domain, in lower case and without a trailing dot.
     pub domain: String,
     /// What clients may register.
     pub allowed: Allowed,
-    /// What clients of HTTP and REST may use.
+    /// Limits for HTTP and REST clients.
     pub limits: Limits,
-    /// The output of checks is not kept.
+    /// Does not store the output of checks.
     pub discard_output: bool,
     /// Configuration files hold services or checks.
     pub defines: bool,
-    /// The meta data of this node in the catalog.
+    /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
 }
 
@@ -114,7 +112,7 @@ impl RegistryConfig {
     /// Checks the settings.
     ///
     /// # Errors
-    /// The first thing that is wrong, as one line for the user.
+    /// The first invalid setting.
     pub(crate) fn new(settings: &Settings) -> Result<Self, ConfigError> {
         if settings.dev && !settings.data_dir.is_empty() {
             let reason = "-dev keeps nothing on disk; leave out one of -dev and -data-dir".to_owned();
@@ -151,8 +149,8 @@ impl RegistryConfig {
         })
     }
 
-    /// Tells of what was set and has no effect, because it is for something that is off.
-    pub(super) fn warn_of_idle(&self, settings: &Settings, notice: &mut dyn FnMut(&str)) {
+    /// Warns of settings that have no effect because their server is off.
+    pub(super) fn warn_of_unused(&self, settings: &Settings, notice: &mut dyn FnMut(&str)) {
         let (http, rest) = (self.http.is_some(), self.rest.is_some());
         let token = !settings.http_token.is_empty();
         for (flag, given, on, needed) in [
@@ -176,7 +174,7 @@ impl RegistryConfig {
         served || self.data_dir.is_some() || self.defines
     }
 
-    /// Tells the core. Its generation and its ID are found at the start.
+    /// Applies this to the core's configuration. Generation and node ID are set at start.
     pub(super) fn fill_core(&self, core: &mut Config) {
         if !self.is_on() {
             return;
@@ -185,7 +183,7 @@ impl RegistryConfig {
         core.registry.durable = self.data_dir.is_some();
         core.registry.discard_output = self.discard_output;
         core.registry.reserved = vec![SERVICE.into()];
-        // Who has no store passes requests on to who has.
+        // An agent without a store forwards requests to one that has it.
         core.requests.enabled = true;
         let meta: Vec<(String, String)> = self.node_meta.clone().into_iter().collect();
         core.registry.node = Some(Box::new(NodeInfo {
@@ -200,7 +198,7 @@ impl RegistryConfig {
     }
 }
 
-/// Whether what is bound to one address answers at another.
+/// Whether a socket bound to `bound` is reachable at `addr`.
 fn is_reached_at(bound: IpAddr, addr: IpAddr) -> bool {
     bound == addr || bound.is_unspecified() && (bound.is_ipv6() || addr.is_ipv4())
 }
@@ -223,7 +221,7 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
             wrong("-store keeps keys, sessions and locks on disk: say where with -data-dir".to_owned())
         }
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
-        // What looks like an address may hold a password.
+        // A URL may contain a password.
         (None, other) => wrong(format!(
             "Invalid store: '{}': it must be true, false or etcd://HOST:2379",
             other.split_once("://").map_or(other, |(scheme, _)| scheme)
@@ -293,7 +291,7 @@ fn rest(settings: &Settings) -> Result<Option<RestConfig>, ConfigError> {
     Ok(Some(RestConfig { addr, token, ttl: Duration::from_secs(ttl as u64) }))
 }
 
-/// Where something is served, and what its clients have to show.
+/// A server's address, and the token that its clients must send.
 fn served(
     settings: &Settings,
     what: &str,
@@ -319,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn http_is_off_unless_asked_for_and_closed_to_other_hosts_unless_told_otherwise() {
+    fn http_is_off_and_closed_to_other_hosts_by_default() {
         let of = |addr: &str, dev, token: &str, open| {
             let settings = Settings {
                 http_addr: addr.into(),
@@ -359,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn rest_is_off_unless_asked_for_and_closed_to_other_hosts_unless_told_otherwise() {
+    fn rest_is_off_and_closed_to_other_hosts_by_default() {
         let of = |addr: &str, ttl, token: &str, open| {
             let settings = Settings {
                 rest_addr: addr.into(),
@@ -387,17 +385,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_for_something_that_is_off_is_told() {
-        let told = |settings: &Settings| {
-            let mut told = Vec::new();
+    fn settings_of_a_disabled_server_cause_warnings() {
+        let warnings = |settings: &Settings| {
+            let mut warnings = Vec::new();
             RegistryConfig::new(settings)
                 .unwrap()
-                .warn_of_idle(settings, &mut |line| told.push(line.to_owned()));
-            told
+                .warn_of_unused(settings, &mut |line| warnings.push(line.to_owned()));
+            warnings
         };
         let idle = Settings { ui: true, http_token: "t".into(), service_ttl: 5, ..Settings::default() };
         assert_eq!(
-            told(&idle),
+            warnings(&idle),
             [
                 "Warning: '-ui' has no effect without -http-addr",
                 "Warning: '-http-token' has no effect without -http-addr or -rest-addr",
@@ -405,12 +403,12 @@ mod tests {
             ]
         );
         let (http_addr, rest_addr) = ("127.0.0.1".to_owned(), "127.0.0.1".to_owned());
-        assert!(told(&Settings { http_addr, rest_addr, ..idle }).is_empty());
-        assert!(told(&Settings::default()).is_empty());
+        assert!(warnings(&Settings { http_addr, rest_addr, ..idle }).is_empty());
+        assert!(warnings(&Settings::default()).is_empty());
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_settings_are_refused() {
         let meta = |key: &str| [(key.to_owned(), String::new())].into();
         let cases = [
             (

@@ -35,7 +35,7 @@ pub struct AgentConfig {
     pub core: Config,
     /// Where the gossip sockets are bound.
     pub bind: SocketAddr,
-    /// The address told to others, if one was asked for.
+    /// The advertised address, if one is configured.
     pub advertise: Option<SocketAddr>,
     /// Where the RPC server listens, as given: `host:port`, a socket file, or `off`.
     pub rpc_addr: String,
@@ -45,29 +45,29 @@ pub struct AgentConfig {
     pub rpc_auth: String,
     /// The timing profile's name.
     pub profile: String,
-    /// The file that the gossip keys are kept in.
+    /// File that persists the gossip keys.
     pub keyring_file: Option<PathBuf>,
-    /// The file that the tags are kept in.
+    /// File that persists the tags.
     pub tags_file: Option<PathBuf>,
-    /// The file that known members and clocks are kept in.
+    /// Snapshot file, with known members and clocks.
     pub snapshot: Option<PathBuf>,
-    /// What the system's log is told to be written by; `None`: it is told nothing.
+    /// The syslog facility; `None`: syslog is off.
     pub syslog: Option<Facility>,
-    /// `host:port` of a statsd that is told what is counted.
+    /// `host:port` of a statsd server for metrics.
     pub statsd: Option<String>,
-    /// `host:port` of a statsite that is told the same.
+    /// `host:port` of a statsite server for metrics.
     pub statsite: Option<String>,
-    /// Members to join at the start. If none of them can be joined, the agent ends.
+    /// Members to join at start. The agent exits if all joins fail.
     pub start_join: Vec<String>,
-    /// Members to join in the background, again and again until one can be joined.
+    /// Members to join in the background, retried until one join succeeds.
     pub retry_join: Vec<String>,
     /// Time between two such attempts, at least 1 s.
     pub retry_interval: Duration,
-    /// Retries after which the agent ends; 0: no limit.
+    /// Retries after which the agent exits; 0: no limit.
     pub retry_max_attempts: u64,
     /// User events from before the join are delivered as well.
     pub replay_on_join: bool,
-    /// How members look for each other on the local network; `None`: they do not.
+    /// Auto-discovery on the local network; `None`: it is off.
     pub mdns: Option<MdnsConfig>,
     /// The registry, and where it is served.
     pub registry: RegistryConfig,
@@ -75,18 +75,18 @@ pub struct AgentConfig {
     pub live: ReloadableConfig,
 }
 
-/// The part of the configuration that a reload takes over.
+/// The part of the configuration that a reload applies.
 #[derive(Clone, Debug)]
 pub struct ReloadableConfig {
-    /// Lowest level of the log lines that are shown, or why the text given is none.
+    /// The log level, or why the given one is invalid.
     pub log_level: Result<Level, String>,
     /// Scripts that run on events.
     pub handlers: Arc<[EventScript]>,
     /// The tags of this member.
     pub tags: BTreeMap<String, String>,
-    /// How gossip is encrypted. A node that has keys keeps them.
+    /// Gossip encryption. A reload does not replace existing keys.
     pub encryption: EncryptionConfig,
-    /// How names are served; `None`: they are not.
+    /// The DNS server; `None`: it is off.
     pub dns: Option<DnsConfig>,
     /// SIGTERM leaves the cluster before the agent ends.
     pub leave_on_terminate: bool,
@@ -100,11 +100,10 @@ pub struct ReloadableConfig {
 #[deprecated(note = "renamed to `ReloadableConfig`")]
 pub type Live = ReloadableConfig;
 
-/// Checks settings and turns them into a configuration. Warnings and news go to `notice`, one line
-/// each, in the order they come up.
+/// Validates settings and builds the configuration. Calls `notice` with each warning or notice, in order.
 ///
 /// # Errors
-/// The first thing that is wrong.
+/// The first invalid setting.
 pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<AgentConfig, ConfigError> {
     settings.warn_of_unread(notice);
     let live = ReloadableConfig::new(settings)?;
@@ -146,8 +145,8 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
     settings.timings.fill_core(&mut core)?;
     let mdns = mdns::config(settings)?;
     let registry = RegistryConfig::new(settings)?;
-    registry.warn_of_idle(settings, notice);
-    control::warn_of_silence(settings, registry.http.is_some(), notice);
+    registry.warn_of_unused(settings, notice);
+    control::warn_if_uncontrollable(settings, registry.http.is_some(), notice);
     registry.fill_core(&mut core);
 
     let path = |text: &str| if text.is_empty() { None } else { Some(PathBuf::from(text)) };
@@ -188,7 +187,7 @@ fn syslog(settings: &Settings) -> Result<Option<Facility>, ConfigError> {
     Facility::parse(name).map(Some).ok_or_else(unknown)
 }
 
-/// The address of somebody who is told what is counted.
+/// Validates the address of a metrics sink.
 fn sink(key: &'static str, addr: &str) -> Result<Option<String>, ConfigError> {
     let has_port =
         addr.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
@@ -203,7 +202,7 @@ impl ReloadableConfig {
     /// Takes the reloadable part out of settings.
     ///
     /// # Errors
-    /// An event handler's filter is none, or a service or check cannot be registered as it is written.
+    /// An event handler, a service or a check is invalid.
     pub fn new(settings: &Settings) -> Result<ReloadableConfig, ConfigError> {
         let mut handlers = Vec::new();
         for spec in &settings.event_handlers {
@@ -325,7 +324,7 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
     core.members.reconnect_interval = or(settings.reconnect_interval, core.members.reconnect_interval);
     core.members.reconnect_timeout = or(settings.reconnect_timeout, core.members.reconnect_timeout);
     core.members.tombstone_timeout = or(settings.tombstone_timeout, core.members.tombstone_timeout);
-    // The agent folds member events itself: its log tells each at once.
+    // The agent coalesces member events itself, so that it can log each at once.
     core.members.coalesce = None;
     core.events.coalesce = Some(Coalesce::default());
     core.events.order_within = EVENT_ORDER;
@@ -340,7 +339,7 @@ impl AgentConfig {
     /// Reads the keyring and tags files into the configuration. Log lines about it go to `log`.
     ///
     /// # Errors
-    /// A file cannot be used, or stands beside a setting it replaces.
+    /// A file is unusable, or is combined with a setting that it replaces.
     pub fn load_files(&mut self, log: &mut dyn FnMut(String)) -> Result<(), ConfigError> {
         self.load_files_at(&mut |_, line| log(line))
     }
@@ -355,8 +354,8 @@ impl AgentConfig {
             let existed = path.exists();
             let loaded = tags::load_tags(path).map_err(ConfigError::setting("tags_file"))?;
             let tags = loaded.value.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-            if let Some(news) = loaded.set_aside(path, &tags::render_tags(tags)) {
-                log(Level::Warn, news);
+            if let Some(warning) = loaded.set_aside(path, &tags::render_tags(tags)) {
+                log(Level::Warn, warning);
             }
             self.live.tags = loaded.value;
             self.core.tags = tags::to_core(&self.live.tags);
@@ -368,8 +367,8 @@ impl AgentConfig {
         self.check_keyring_alone()?;
         if let Some(path) = &self.keyring_file {
             let loaded = keys::load_keyring(path).map_err(ConfigError::setting("keyring_file"))?;
-            if let Some(news) = loaded.set_aside(path, &keys::render_keyring(&loaded.value)) {
-                log(Level::Warn, news);
+            if let Some(warning) = loaded.set_aside(path, &keys::render_keyring(&loaded.value)) {
+                log(Level::Warn, warning);
             }
             self.core.security.keys = loaded.value;
             let count = self.core.security.keys.len();
@@ -378,7 +377,7 @@ impl AgentConfig {
         Ok(())
     }
 
-    /// All that is wrong with the files that [`load_files`](Self::load_files) reads; none is changed.
+    /// Validates the files that [`load_files`](Self::load_files) reads, without changing them.
     pub(crate) fn check_files(&mut self) -> Vec<ConfigError> {
         let mut problems = Vec::new();
         let damaged = |key, path: &Path, damage: Option<String>| {
@@ -423,10 +422,10 @@ impl AgentConfig {
         Err(ConfigError::Setting { key: "encrypt_key", reason })
     }
 
-    /// Has the core check the configuration.
+    /// Runs the core's validation.
     ///
     /// # Errors
-    /// What is wrong, in the words the original uses where it has any.
+    /// The first problem, with Serf's error text where there is one.
     pub fn check_core(&self) -> Result<(), ConfigError> {
         self.core.validate().map_err(|error| match error {
             CoreError::KeySize => {
@@ -443,7 +442,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_advertises_another_address_is_reached_at_the_port_it_listens_on() {
+    fn the_advertised_port_defaults_to_the_bound_port() {
         for (bind, advertise, expected) in [
             ("127.0.0.1:30002", "127.0.0.2", "127.0.0.2:30002"),
             ("127.0.0.1:30002", "127.0.0.2:7000", "127.0.0.2:7000"),

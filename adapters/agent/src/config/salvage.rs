@@ -1,5 +1,5 @@
-//! Files that the agent writes itself, and that a crash, a full disk or an editor has damaged: what can be read of them is
-//! used, and the whole is kept beside under a name that ends in `.damaged`.
+//! Recovers files that the agent writes itself after damage by a crash, a full disk or an editor. The readable part is
+//! used, and the damaged file is saved with the suffix `.damaged`.
 
 use std::fmt;
 use std::path::Path;
@@ -11,34 +11,34 @@ use super::file;
 use crate::files;
 use crate::text;
 
-/// What a file holds, and what is to be told of it.
+/// A file's content, with a report of any damage.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Loaded<T> {
+pub(super) struct FileContent<T> {
     pub(super) value: T,
-    /// What is wrong with the file, and what is used of it; `None`: it is as it was written.
+    /// The damage, and how much was recovered; `None`: the file is intact.
     pub(super) damage: Option<String>,
 }
 
-impl<T> Loaded<T> {
-    pub(super) const fn whole(value: T) -> Loaded<T> {
-        Loaded { value, damage: None }
+impl<T> FileContent<T> {
+    pub(super) const fn intact(value: T) -> FileContent<T> {
+        FileContent { value, damage: None }
     }
 
-    /// Keeps a damaged file beside itself and puts what is used of it in its place. Returns what is to be told.
+    /// Backs up a damaged file and replaces it with the recovered content. Returns the line to log.
     pub(super) fn set_aside(&self, path: &Path, used: &str) -> Option<String> {
         let damage = self.damage.as_ref()?;
-        let kept = files::set_aside(path).and_then(|kept| {
+        let backup = files::set_aside(path).and_then(|backup| {
             files::replace_now(path, used.as_bytes())?;
-            Ok(kept)
+            Ok(backup)
         });
-        Some(match kept {
-            Ok(kept) => format!("{}: {damage}; the file is kept as {}", path.display(), kept.display()),
+        Some(match backup {
+            Ok(backup) => format!("{}: {damage}; the file is kept as {}", path.display(), backup.display()),
             Err(error) => format!("{}: {damage}; the file stays as it is: {error}", path.display()),
         })
     }
 }
 
-/// The text of a file, and why it is not all text, if it is not.
+/// A file's text, decoded lossily if necessary, and the encoding error in that case.
 ///
 /// # Errors
 /// It cannot be read.
@@ -49,16 +49,16 @@ pub(super) fn text_of(path: &Path) -> Result<(String, Option<String>), String> {
     })
 }
 
-/// Whether a crash or a full disk may have left a text like this: it ends too early, or has zeros. Any other fault was typed,
-/// and whoever typed it can mend it.
+/// Whether a crash or a full disk may be the cause: the text is truncated or contains zeros. Other faults are typing
+/// errors, which the user can fix.
 pub(super) fn is_damage(text: &str, error: &serde_json::Error) -> bool {
     error.is_eof() || text.contains('\0')
 }
 
-/// The texts of a list in JSON, or of an object with their names, that stand before the place where it is damaged.
+/// The strings of a JSON list or object, with their keys, up to the damage.
 pub(super) fn texts(text: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    // What is wrong with it is known.
+    // The caller already has the error.
     let _ = serde_json::Deserializer::from_str(text).deserialize_any(Texts(&mut found));
     found
 }

@@ -1,5 +1,5 @@
-//! What files and flags may set, and how a later source is laid over an earlier one
-//! (`adapters/agent/docs/process.md#configuration`).
+//! Settings from files and flags, and how they are merged (`adapters/agent/docs/process.md#configuration`). Their keys,
+//! flags and defaults are in `table.rs`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,13 +26,13 @@ pub struct Settings {
     pub bind: String,
     /// Network interface whose address gossip is bound to.
     pub interface: String,
-    /// Address that other members are told, if it is not the bound one.
+    /// Address advertised to other members, if not the bind address.
     pub advertise: String,
     /// Base64 of the 16, 24 or 32 bytes that encrypt gossip.
     pub encrypt_key: String,
-    /// File that the gossip keys are kept in.
+    /// File that persists the gossip keys.
     pub keyring_file: String,
-    /// What runs on events: `[FILTER=]SCRIPT`, or an object in JSON.
+    /// Event handlers: `[FILTER=]SCRIPT`, or a JSON object.
     pub event_handlers: Vec<String>,
     /// Members to join at the start.
     pub start_join: Vec<String>,
@@ -46,21 +46,21 @@ pub struct Settings {
     pub protocol: i64,
     /// Joins the members of the snapshot even after a leave.
     pub rejoin_after_leave: bool,
-    /// File that known members and clocks are kept in.
+    /// Snapshot file, with known members and clocks.
     pub snapshot_path: String,
-    /// Writes the log to the system's, too.
+    /// Also logs to syslog.
     pub enable_syslog: bool,
-    /// What it is told to be written by; `LOCAL0` by default.
+    /// Syslog facility; `LOCAL0` by default.
     pub syslog_facility: String,
-    /// `host:port` of a statsd.
+    /// `host:port` of a statsd server for metrics.
     pub statsd_addr: String,
-    /// `host:port` of a statsite.
+    /// `host:port` of a statsite server for metrics.
     pub statsite_addr: String,
     /// Members to join in the background.
     pub retry_join: Vec<String>,
     /// Time between two such attempts; 30 s by default.
     pub retry_interval: Duration,
-    /// Retries after which the agent ends; 0: no limit.
+    /// Retries after which the agent exits; 0: no limit.
     pub retry_max_attempts: i64,
     /// Does not compress gossip.
     pub disable_compression: bool,
@@ -74,7 +74,7 @@ pub struct Settings {
     pub rpc_auth: String,
     /// Tags of this member.
     pub tags: BTreeMap<String, String>,
-    /// File that the tags are kept in; not together with `tags`.
+    /// File that persists the tags; excludes `tags`.
     pub tags_file: String,
     /// Time after which a broadcast that a command waits for has failed; 5 s by default.
     pub broadcast_timeout: Duration,
@@ -84,23 +84,23 @@ pub struct Settings {
     pub skip_leave_on_interrupt: bool,
     /// Time between attempts to reach a failed member.
     pub reconnect_interval: Duration,
-    /// Time after which a failed member is forgotten.
+    /// Time until a failed member is reaped.
     pub reconnect_timeout: Duration,
-    /// Time after which a member that left is forgotten.
+    /// Time until a member that left is reaped.
     pub tombstone_timeout: Duration,
     /// Holds no vote when two members have one name.
     pub disable_name_resolution: bool,
     /// Measures no network coordinates.
     pub disable_coordinates: bool,
-    /// Refuses member names of more than 128 bytes, or with others than letters, digits, `-` and `.`.
+    /// Allows only member names of up to 128 letters, digits, `-` and `.`.
     pub validate_node_names: bool,
-    /// Bytes of an encoded response to a query at most.
+    /// Maximum bytes of an encoded query response.
     pub query_response_size_limit: i64,
-    /// Bytes of an encoded query at most.
+    /// Maximum bytes of an encoded query.
     pub query_size_limit: i64,
-    /// Bytes of a user event at most.
+    /// Maximum bytes of a user event.
     pub user_event_size_limit: i64,
-    /// To try things: on the loopback, HTTP and DNS on, nothing on disk.
+    /// Development mode: loopback only, HTTP and DNS on, nothing on disk.
     pub dev: bool,
     /// Address of Consul's API; the port is 8500 if none is given. Empty: off.
     pub http_addr: String,
@@ -110,28 +110,27 @@ pub struct Settings {
     pub http_cert_file: String,
     /// PEM file with the key of that certificate.
     pub http_key_file: String,
-    /// PEM file of the authorities whose certificates clients may show in place of the token.
+    /// PEM file of CAs whose client certificates replace the token.
     pub http_client_ca_file: String,
     /// Serves the web page at `/ui/`.
     pub ui: bool,
-    /// Lets other hosts register and change things over HTTP without a token or a certificate.
+    /// Accepts writes over HTTP from other hosts without a token or a certificate.
     pub http_open: bool,
     /// Rules and limits of HTTP.
     pub http: HttpSettings,
-    /// Does not keep the output of checks.
+    /// Does not store the output of checks.
     pub discard_check_output: bool,
-    /// Bytes of a check's output that are kept; 4096 by default.
+    /// Maximum stored bytes of a check's output; 4096 by default.
     pub check_output_max_size: i64,
     /// Address of Blued's interface for apps; the port is 8341 if none is given. Empty: off.
     pub rest_addr: String,
-    /// Seconds after which an app that does not report is removed; 60 by default.
+    /// Seconds without a heartbeat after which an app is removed; 60 by default.
     pub service_ttl: i64,
-    /// Directory that registrations are kept in; empty: they end with the process.
+    /// Directory for persistent data; empty: registrations are lost at exit.
     pub data_dir: String,
-    /// Where keys, sessions and locks are kept: `true` for this machine, or the address of an etcd. Empty: on no account
-    /// but with `dev`.
+    /// The key-value store: `true` for a local one, or an etcd URL. Empty: none, except with `dev`.
     pub store: String,
-    /// The etcd that they are kept in, as far as `store` does not say it.
+    /// Settings for etcd that the URL in `store` does not contain.
     pub etcd: EtcdSettings,
     /// Name of the data centre; `dc1` by default.
     pub datacenter: String,
@@ -139,21 +138,21 @@ pub struct Settings {
     pub domain: String,
     /// Settings of DNS.
     pub dns: DnsSettings,
-    /// Who may ask the agent for what, and how.
+    /// Access control.
     pub control: ControlSettings,
-    /// Members found by multicast DNS.
+    /// Auto-discovery by multicast DNS.
     pub mdns: MdnsSettings,
-    /// Times and bounds of gossip.
+    /// Intervals, time-outs and limits of gossip.
     pub timings: TimingSettings,
     /// Checks may run programs, also those that clients register.
     pub enable_script_checks: bool,
     /// Checks of configuration files may run programs.
     pub enable_local_script_checks: bool,
-    /// Meta data of this node in the catalog.
+    /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
     /// Services and checks, in the order in which they were read.
     pub definitions: Vec<Definition>,
-    /// Files of the directories that were read which are none of configuration, by their names.
+    /// Files in configuration directories that were skipped because of their names.
     pub unread: Vec<PathBuf>,
 }
 
@@ -169,12 +168,12 @@ impl Settings {
         }
     }
 
-    /// Takes away what an error is about, so that what else is wrong can be found. Returns whether there was something.
+    /// Clears the setting that caused an error, so that further errors can be found. Returns whether it was set.
     pub(crate) fn take_away(&mut self, error: &ConfigError) -> bool {
         match error {
             ConfigError::Setting { key, .. } => {
-                // Of two that do not go together either may be wrong.
-                let had_larger = timings::is_to_exceed(key).is_some_and(|larger| self.clear(larger));
+                // Either of two conflicting settings may be wrong.
+                let had_larger = timings::upper_bound_key(key).is_some_and(|larger| self.clear(larger));
                 self.clear(key) || had_larger || self.clear(needed_by(key))
             }
             ConfigError::Interface { .. } => self.clear("interface"),
@@ -195,17 +194,17 @@ impl Settings {
         let mut had_any = false;
         for key in setting::keys().filter(is_meant) {
             had_any |= match self.slot(key) {
-                Some(Slot::Text(place) | Slot::Choice(place)) => !std::mem::take(place).is_empty(),
-                Some(Slot::Bool(place)) => std::mem::take(place),
-                Some(Slot::Switch(place)) => place.take().is_some(),
-                Some(Slot::Int(place)) => std::mem::take(place) != 0,
-                Some(Slot::Duration(place)) => !std::mem::take(place).is_zero(),
-                Some(Slot::Texts(place) | Slot::Handlers(place)) if !place.is_empty() => {
-                    place.remove(0);
+                Some(Slot::Text(field) | Slot::Choice(field)) => !std::mem::take(field).is_empty(),
+                Some(Slot::Bool(field)) => std::mem::take(field),
+                Some(Slot::Switch(field)) => field.take().is_some(),
+                Some(Slot::Int(field)) => std::mem::take(field) != 0,
+                Some(Slot::Duration(field)) => !std::mem::take(field).is_zero(),
+                Some(Slot::Texts(field) | Slot::Handlers(field)) if !field.is_empty() => {
+                    field.remove(0);
                     true
                 }
-                Some(Slot::Map(place)) => place.pop_first().is_some(),
-                Some(Slot::Timing(place, timing)) => place.clear(timing),
+                Some(Slot::Map(field)) => field.pop_first().is_some(),
+                Some(Slot::Timing(field, timing)) => field.clear(timing),
                 _ => false,
             };
         }
@@ -222,7 +221,7 @@ impl Settings {
             .collect()
     }
 
-    /// Tells of each file in the directories of configuration that is not read.
+    /// Warns of each skipped file in the configuration directories.
     pub(crate) fn warn_of_unread(&self, notice: &mut dyn FnMut(&str)) {
         for path in &self.unread {
             notice(&format!(
@@ -232,8 +231,8 @@ impl Settings {
         }
     }
 
-    /// Lays `later` over this: a zero, empty or `false` value never overrides, lists are appended,
-    /// maps are merged key by key.
+    /// Merges `later` into this: a zero, empty or `false` value never overrides, lists are appended, maps are merged
+    /// key by key.
     pub fn merge(&mut self, mut later: Settings) {
         self.timings.merge(&mut later.timings);
         for Setting { slot, .. } in setting::all() {
@@ -257,7 +256,7 @@ impl Settings {
     }
 }
 
-/// What is to blame where a setting is missing.
+/// The setting that requires the missing `key`.
 fn needed_by(key: &str) -> &str {
     match key {
         "http_key_file" => "http_cert_file",
@@ -266,7 +265,7 @@ fn needed_by(key: &str) -> &str {
     }
 }
 
-/// The key of a configuration file that sets what the core refuses.
+/// The key that a validation error of the core refers to.
 fn key_of(error: &CoreError) -> String {
     let key = match error {
         CoreError::ProtocolTooLow(_) | CoreError::ProtocolTooHigh(_) => "protocol",

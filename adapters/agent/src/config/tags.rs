@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tidings_core::Tags;
 
-use super::salvage::{self, Loaded};
+use super::salvage::{self, FileContent};
 use crate::files;
 use crate::text;
 
@@ -17,11 +17,11 @@ pub(super) fn parse_tag(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Reads a tags file, after a write of it that was cut short has been brought back.
+/// Recovers from an interrupted write, then reads the tags file.
 ///
 /// # Errors
 /// As for [`read_tags`].
-pub(super) fn load_tags(path: &Path) -> Result<Loaded<BTreeMap<String, String>>, String> {
+pub(super) fn load_tags(path: &Path) -> Result<FileContent<BTreeMap<String, String>>, String> {
     files::restore(path, |text| decode(text).is_ok());
     read_tags(path)
 }
@@ -29,15 +29,15 @@ pub(super) fn load_tags(path: &Path) -> Result<Loaded<BTreeMap<String, String>>,
 /// Reads a tags file; a missing one holds no tags, and a damaged one those that can be read.
 ///
 /// # Errors
-/// It cannot be read, or is JSON that says something else.
-pub(super) fn read_tags(path: &Path) -> Result<Loaded<BTreeMap<String, String>>, String> {
+/// The file is unreadable, or is not a JSON object of strings.
+pub(super) fn read_tags(path: &Path) -> Result<FileContent<BTreeMap<String, String>>, String> {
     if !path.exists() {
-        return Ok(Loaded::whole(BTreeMap::new()));
+        return Ok(FileContent::intact(BTreeMap::new()));
     }
     let (text, no_text) =
         salvage::text_of(path).map_err(|error| format!("Failed to read tags file: {error}"))?;
     let fault = match (decode(&text), no_text) {
-        (Ok(tags), None) => return Ok(Loaded::whole(tags)),
+        (Ok(tags), None) => return Ok(FileContent::intact(tags)),
         (Err(error), _) if error.is_data() => {
             return Err(format!("Failed to decode tags file {}: {error}", path.display()));
         }
@@ -56,11 +56,11 @@ pub(super) fn read_tags(path: &Path) -> Result<Loaded<BTreeMap<String, String>>,
     let value: BTreeMap<String, String> =
         salvage::texts(&text).into_iter().filter(|(key, _)| !key.is_empty()).collect();
     let damage = Some(format!("it is damaged: {fault}; {} of its tags can be used", value.len()));
-    Ok(Loaded { value, damage })
+    Ok(FileContent { value, damage })
 }
 
 fn decode(text: &str) -> serde_json::Result<BTreeMap<String, String>> {
-    // The first pass finds keys that stand twice; the second one knows the line of a value that is no string.
+    // The first pass finds duplicate keys; the second reports the line of a value that is not a string.
     text::json(text)?;
     serde_json::from_str(text)
 }
@@ -93,10 +93,10 @@ mod tests {
     }
 
     #[test]
-    fn a_tags_file_is_written_as_the_original_writes_it_and_read_back() {
+    fn a_tags_file_is_written_as_serf_writes_it_and_read_back() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("tags.json");
-        assert_eq!(load_tags(&path), Ok(Loaded::whole(BTreeMap::new())), "it may be missing");
+        assert_eq!(load_tags(&path), Ok(FileContent::intact(BTreeMap::new())), "it may be missing");
         let text = render_tags([("b", "2"), ("a", "1")]);
         assert_eq!(text, "{\n  \"a\": \"1\",\n  \"b\": \"2\"\n}");
         std::fs::write(&path, text).unwrap();

@@ -1,5 +1,5 @@
-//! What may be set of the times and bounds of gossip: the fields of the core's configuration, over those of the profile
-//! (`adapters/agent/docs/timings.md`).
+//! The keys below `timings`: intervals, time-outs and limits that override the profile's values in the core's
+//! configuration (`adapters/agent/docs/timings.md`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use tidings_core::Config;
 use super::error::ConfigError;
 use crate::duration;
 
-/// What was given, by the keys of configuration files.
+/// The timings that were given, by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TimingSettings {
     given: BTreeMap<&'static str, Amount>,
@@ -20,14 +20,14 @@ pub struct TimingSettings {
 /// A setting of the core.
 pub(super) struct Timing {
     key: &'static str,
-    least: Amount,
-    most: Amount,
-    /// Zero is allowed, too, and leaves it to the core.
+    min: Amount,
+    max: Amount,
+    /// Zero is allowed too, and selects the core's own behaviour.
     has_zero: bool,
-    place: PlaceOf,
+    field: FieldOf,
 }
 
-/// How long, how many, how many times as much, or whether at all.
+/// The value of a timing.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub(super) enum Amount {
     Time(Duration),
@@ -36,7 +36,7 @@ pub(super) enum Amount {
     Switch(bool),
 }
 
-/// No file has a number that differs from itself.
+/// JSON has no NaN.
 impl Eq for Amount {}
 
 impl fmt::Display for Amount {
@@ -50,15 +50,15 @@ impl fmt::Display for Amount {
     }
 }
 
-/// Where the core keeps an amount.
-trait Place {
+/// A field of the core's configuration.
+trait Field {
     fn get(&self) -> Amount;
     fn set(&mut self, amount: Amount);
 }
 
-macro_rules! place {
+macro_rules! field {
     ($type:ty, $kind:ident, $value:ident => $set:expr) => {
-        impl Place for $type {
+        impl Field for $type {
             fn get(&self) -> Amount {
                 Amount::$kind(*self as _)
             }
@@ -72,15 +72,15 @@ macro_rules! place {
     };
 }
 
-place!(Duration, Time, time => time);
-place!(usize, Count, count => count.try_into().unwrap_or(usize::MAX));
-place!(u32, Count, count => count.try_into().unwrap_or(u32::MAX));
-place!(u16, Count, count => count.try_into().unwrap_or(u16::MAX));
-place!(f64, Factor, factor => factor);
-place!(bool, Switch, on => on);
+field!(Duration, Time, time => time);
+field!(usize, Count, count => count.try_into().unwrap_or(usize::MAX));
+field!(u32, Count, count => count.try_into().unwrap_or(u32::MAX));
+field!(u16, Count, count => count.try_into().unwrap_or(u16::MAX));
+field!(f64, Factor, factor => factor);
+field!(bool, Switch, on => on);
 
-/// Zero stands for what the core does by itself.
-impl<T: Place + Default + PartialEq> Place for Option<T> {
+/// Zero maps to `None`.
+impl<T: Field + Default + PartialEq> Field for Option<T> {
     fn get(&self) -> Amount {
         self.as_ref().map_or_else(|| T::default().get(), T::get)
     }
@@ -92,43 +92,40 @@ impl<T: Place + Default + PartialEq> Place for Option<T> {
     }
 }
 
-type PlaceOf = fn(&mut Config) -> &mut dyn Place;
+type FieldOf = fn(&mut Config) -> &mut dyn Field;
 
-const fn time(key: &'static str, [least, most]: [Duration; 2], place: PlaceOf) -> Timing {
-    Timing { key, least: Amount::Time(least), most: Amount::Time(most), has_zero: false, place }
+const fn time(key: &'static str, [min, max]: [Duration; 2], field: FieldOf) -> Timing {
+    Timing { key, min: Amount::Time(min), max: Amount::Time(max), has_zero: false, field }
 }
 
-const fn count(key: &'static str, least: u64, most: u64, place: PlaceOf) -> Timing {
-    Timing { key, least: Amount::Count(least), most: Amount::Count(most), has_zero: false, place }
+const fn count(key: &'static str, min: u64, max: u64, field: FieldOf) -> Timing {
+    Timing { key, min: Amount::Count(min), max: Amount::Count(max), has_zero: false, field }
 }
 
-const fn factor(key: &'static str, least: f64, place: PlaceOf) -> Timing {
-    Timing { key, least: Amount::Factor(least), most: Amount::Factor(1000.0), has_zero: false, place }
+const fn factor(key: &'static str, min: f64, field: FieldOf) -> Timing {
+    Timing { key, min: Amount::Factor(min), max: Amount::Factor(1000.0), has_zero: false, field }
 }
 
-const fn switch(key: &'static str, place: PlaceOf) -> Timing {
-    Timing { key, least: Amount::Switch(false), most: Amount::Switch(true), has_zero: false, place }
+const fn switch(key: &'static str, field: FieldOf) -> Timing {
+    Timing { key, min: Amount::Switch(false), max: Amount::Switch(true), has_zero: false, field }
 }
 
 const fn or_zero(timing: Timing) -> Timing {
     Timing { has_zero: true, ..timing }
 }
 
-/// Between things that happen again and again.
 const INTERVAL: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(24 * 3600)];
-/// How long something may take.
-const PATIENCE: [Duration; 2] = [Duration::from_millis(1), Duration::from_secs(3600)];
-/// How long something is kept or put off; not at all is possible, too.
-const KEPT: [Duration; 2] = [Duration::ZERO, Duration::from_secs(365 * 24 * 3600)];
+const TIMEOUT: [Duration; 2] = [Duration::from_millis(1), Duration::from_secs(3600)];
+/// Retention times and delays, which may be zero.
+const RETENTION: [Duration; 2] = [Duration::ZERO, Duration::from_secs(365 * 24 * 3600)];
 /// Entries of a table, or streams.
 const MANY: u64 = 1 << 20;
-/// Bytes.
 const GIB: u64 = 1 << 30;
 
-/// All of them, in the order of the core's fields. Those that Serf's files know stand at the top of a file instead.
+/// In the order of the core's fields. Timings that Serf also has are top-level keys, in `table.rs`.
 const TIMINGS: &[Timing] = &[
     time("timings.probe.interval", INTERVAL, |core| &mut core.probe.interval),
-    time("timings.probe.timeout", PATIENCE, |core| &mut core.probe.timeout),
+    time("timings.probe.timeout", TIMEOUT, |core| &mut core.probe.timeout),
     count("timings.probe.indirect_checks", 0, 64, |core| &mut core.probe.indirect_checks),
     switch("timings.probe.stream_fallback", |core| &mut core.probe.stream_fallback),
     switch("timings.probe.nacks", |core| &mut core.probe.nacks),
@@ -138,10 +135,10 @@ const TIMINGS: &[Timing] = &[
     or_zero(count("timings.suspicion.confirmations", 1, 64, |core| &mut core.suspicion.confirmations)),
     or_zero(time("timings.suspicion.fixed", INTERVAL, |core| &mut core.suspicion.fixed)),
     switch("timings.suspicion.buddy", |core| &mut core.suspicion.buddy),
-    or_zero(time("timings.suspicion.hearing", PATIENCE, |core| &mut core.suspicion.hearing)),
+    or_zero(time("timings.suspicion.hearing", TIMEOUT, |core| &mut core.suspicion.hearing)),
     switch("timings.suspicion.fast", |core| &mut core.suspicion.fast),
     or_zero(time("timings.suspicion.closed_port", INTERVAL, |core| &mut core.suspicion.closed_port)),
-    time("timings.suspicion.restart", KEPT, |core| &mut core.suspicion.restart),
+    time("timings.suspicion.restart", RETENTION, |core| &mut core.suspicion.restart),
     count("timings.awareness.max", 1, 1024, |core| &mut core.awareness.max),
     switch("timings.awareness.scale_timeout", |core| &mut core.awareness.scale_timeout),
     time("timings.gossip.interval", INTERVAL, |core| &mut core.gossip.interval),
@@ -149,14 +146,14 @@ const TIMINGS: &[Timing] = &[
     count("timings.gossip.retransmit_mult", 1, 1000, |core| &mut core.gossip.retransmit_mult),
     or_zero(count("timings.gossip.fixed_limit", 1, MANY, |core| &mut core.gossip.fixed_limit)),
     or_zero(count("timings.gossip.updates_per_packet", 1, MANY, |core| &mut core.gossip.updates_per_packet)),
-    time("timings.gossip.to_the_dead", KEPT, |core| &mut core.gossip.to_the_dead),
+    time("timings.gossip.to_the_dead", RETENTION, |core| &mut core.gossip.to_the_dead),
     switch("timings.gossip.eager", |core| &mut core.gossip.eager),
-    time("timings.gossip.eager_gap", PATIENCE, |core| &mut core.gossip.eager_gap),
+    time("timings.gossip.eager_gap", TIMEOUT, |core| &mut core.gossip.eager_gap),
     switch("timings.gossip.piggyback", |core| &mut core.gossip.piggyback),
     switch("timings.gossip.rings", |core| &mut core.gossip.rings),
     or_zero(time("timings.push_pull.interval", INTERVAL, |core| &mut core.push_pull.interval)),
     count("timings.push_pull.concurrent_max", 1, MANY, |core| &mut core.push_pull.concurrent_max),
-    time("timings.stream.timeout", PATIENCE, |core| &mut core.stream.timeout),
+    time("timings.stream.timeout", TIMEOUT, |core| &mut core.stream.timeout),
     count("timings.stream.open_max", 1, MANY, |core| &mut core.stream.open_max),
     count("timings.stream.message_max", 1 << 10, GIB, |core| &mut core.stream.message_max),
     count("timings.stream.buffered_max", 1 << 10, 16 * GIB, |core| &mut core.stream.buffered_max),
@@ -168,24 +165,24 @@ const TIMINGS: &[Timing] = &[
     count("timings.packet.messages_max", 1, 1 << 16, |core| &mut core.packet.messages_max),
     count("timings.members.max", 1, u32::MAX as u64, |core| &mut core.members.max),
     time("timings.members.reap_interval", INTERVAL, |core| &mut core.members.reap_interval),
-    time("timings.members.recent_intent_timeout", KEPT, |core| &mut core.members.recent_intent_timeout),
+    time("timings.members.recent_intent_timeout", RETENTION, |core| &mut core.members.recent_intent_timeout),
     count("timings.members.recent_intents_max", 1, MANY, |core| &mut core.members.recent_intents_max),
-    time("timings.members.dead_reclaim", KEPT, |core| &mut core.members.dead_reclaim),
+    time("timings.members.dead_reclaim", RETENTION, |core| &mut core.members.dead_reclaim),
     count("timings.events.buffer", 1, MANY, |core| &mut core.events.buffer),
     count("timings.events.buffer_bytes_max", 1 << 10, 16 * GIB, |core| &mut core.events.buffer_bytes_max),
-    time("timings.events.coalesce_period", PATIENCE, |core| {
+    time("timings.events.coalesce_period", TIMEOUT, |core| {
         &mut core.events.coalesce.get_or_insert_default().period
     }),
-    time("timings.events.coalesce_quiescent", PATIENCE, |core| {
+    time("timings.events.coalesce_quiescent", TIMEOUT, |core| {
         &mut core.events.coalesce.get_or_insert_default().quiescent
     }),
-    time("timings.events.order_within", KEPT, |core| &mut core.events.order_within),
+    time("timings.events.order_within", RETENTION, |core| &mut core.events.order_within),
     count("timings.queries.buffer", 1, MANY, |core| &mut core.queries.buffer),
     count("timings.queries.per_time_max", 1, MANY, |core| &mut core.queries.per_time_max),
     count("timings.queries.timeout_mult", 1, 10_000, |core| &mut core.queries.timeout_mult),
     count("timings.queries.open_max", 1, MANY, |core| &mut core.queries.open_max),
     count("timings.queries.pending_max", 1, MANY, |core| &mut core.queries.pending_max),
-    time("timings.leave.propagate_delay", KEPT, |core| &mut core.leave.propagate_delay),
+    time("timings.leave.propagate_delay", RETENTION, |core| &mut core.leave.propagate_delay),
     time("timings.queues.check_interval", INTERVAL, |core| &mut core.queues.check_interval),
     count("timings.queues.depth_warning", 1, MANY, |core| &mut core.queues.depth_warning),
     count("timings.queues.depth_max", 1, MANY, |core| &mut core.queues.depth_max),
@@ -197,8 +194,8 @@ const TIMINGS: &[Timing] = &[
     }),
     count("timings.registry.own_records_max", 1, 1 << 30, |core| &mut core.registry.own_records_max),
     count("timings.registry.tombstones_max", 1, 1 << 30, |core| &mut core.registry.tombstones_max),
-    time("timings.registry.tombstone_for", KEPT, |core| &mut core.registry.tombstone_for),
-    time("timings.registry.output_interval", KEPT, |core| &mut core.registry.output_interval),
+    time("timings.registry.tombstone_for", RETENTION, |core| &mut core.registry.tombstone_for),
+    time("timings.registry.output_interval", RETENTION, |core| &mut core.registry.output_interval),
     count("timings.requests.open_max", 1, u16::MAX as u64, |core| &mut core.requests.open_max),
     count("timings.requests.per_member_max", 1, u16::MAX as u64, |core| &mut core.requests.per_member_max),
 ];
@@ -228,29 +225,28 @@ impl TimingSettings {
         self.given.insert(timing.key, amount);
     }
 
-    /// What stands there is as if it had not been given.
     pub(super) fn clear(&mut self, timing: &Timing) -> bool {
         self.given.remove(timing.key).is_some()
     }
 
-    /// What `later` has goes over what is here.
+    /// Values of `later` win.
     pub(super) fn merge(&mut self, later: &mut TimingSettings) {
         self.given.append(&mut later.given);
     }
 
-    /// Tells the core.
+    /// Applies the timings to the core's configuration.
     ///
     /// # Errors
-    /// Two of them do not go together.
+    /// Two timings conflict.
     pub(super) fn fill_core(&self, core: &mut Config) -> Result<(), ConfigError> {
         for (key, amount) in &self.given {
             if let Some(timing) = find(key) {
-                (timing.place)(core).set(*amount);
+                (timing.field)(core).set(*amount);
             }
         }
         let relations = BELOW.map(|pair| (pair, "less than"));
         for ([small, large], word) in relations.into_iter().chain(AT_MOST.map(|pair| (pair, "at most"))) {
-            // Whoever gives neither has what goes together.
+            // The profile's own values are consistent.
             let Some(key) = [small, large].into_iter().find(|key| self.given.contains_key(key)) else {
                 continue;
             };
@@ -267,8 +263,8 @@ impl TimingSettings {
     }
 }
 
-/// The setting that has to be larger than this one, or as large.
-pub(super) fn is_to_exceed(key: &str) -> Option<&'static str> {
+/// The key whose value is the upper bound of this one.
+pub(super) fn upper_bound_key(key: &str) -> Option<&'static str> {
     BELOW.iter().chain(&AT_MOST).find(|[small, _]| *small == key).map(|[_, large]| *large)
 }
 
@@ -276,58 +272,57 @@ pub(super) fn find(key: &str) -> Option<&'static Timing> {
     TIMINGS.iter().find(|timing| timing.key == key)
 }
 
-/// Why a value is none for a setting.
-pub(super) enum Unfit {
-    /// It is not of this type, named as the original names it.
+pub(super) enum TimingError {
+    /// The expected type, by its name in Go.
     Type(&'static str),
-    /// All that is to be said.
+    /// The complete error message.
     Value(String),
 }
 
 impl Timing {
     pub(super) fn get(&self, core: &mut Config) -> Amount {
-        (self.place)(core).get()
+        (self.field)(core).get()
     }
 
     /// The allowed values, in words.
     pub(super) fn range(&self) -> String {
         let zero = if self.has_zero { "zero, or " } else { "" };
-        match self.least {
+        match self.min {
             Amount::Switch(_) => "boolean".to_owned(),
-            _ => format!("{zero}from {} to {}", self.least, self.most),
+            _ => format!("{zero}from {} to {}", self.min, self.max),
         }
     }
 
     fn allows(&self, amount: Amount) -> bool {
         let is_zero = matches!(amount, Amount::Time(Duration::ZERO) | Amount::Count(0));
-        self.has_zero && is_zero || self.least <= amount && amount <= self.most
+        self.has_zero && is_zero || self.min <= amount && amount <= self.max
     }
 
     /// Reads a value of a file.
     ///
     /// # Errors
     /// It is of another type, or out of range.
-    pub(super) fn read(&self, value: &Value) -> Result<Amount, Unfit> {
+    pub(super) fn read(&self, value: &Value) -> Result<Amount, TimingError> {
         let key = self.key;
-        let amount = match self.least {
+        let amount = match self.min {
             Amount::Time(_) => {
-                let nanos = duration::from_json(value).ok_or(Unfit::Type("string"))?;
-                let nanos = nanos.map_err(|error| Unfit::Value(format!("'{key}': {error}")))?;
+                let nanos = duration::from_json(value).ok_or(TimingError::Type("string"))?;
+                let nanos = nanos.map_err(|error| TimingError::Value(format!("'{key}': {error}")))?;
                 u64::try_from(nanos).ok().map(|nanos| Amount::Time(Duration::from_nanos(nanos)))
             }
             Amount::Count(_) => {
                 let number =
-                    value.as_f64().filter(|number| number.fract() == 0.0).ok_or(Unfit::Type("int"))?;
+                    value.as_f64().filter(|number| number.fract() == 0.0).ok_or(TimingError::Type("int"))?;
                 value.as_u64().or((0.0..9e15).contains(&number).then_some(number as u64)).map(Amount::Count)
             }
-            Amount::Factor(_) => Some(Amount::Factor(value.as_f64().ok_or(Unfit::Type("float64"))?)),
-            Amount::Switch(_) => Some(Amount::Switch(value.as_bool().ok_or(Unfit::Type("bool"))?)),
+            Amount::Factor(_) => Some(Amount::Factor(value.as_f64().ok_or(TimingError::Type("float64"))?)),
+            Amount::Switch(_) => Some(Amount::Switch(value.as_bool().ok_or(TimingError::Type("bool"))?)),
         };
         match amount {
             Some(amount) if self.allows(amount) => Ok(amount),
             _ => {
                 let given = amount.map_or_else(|| value.to_string(), |amount| amount.to_string());
-                Err(Unfit::Value(format!("'{key}' is {given}, but must be {}", self.range())))
+                Err(TimingError::Value(format!("'{key}' is {given}, but must be {}", self.range())))
             }
         }
     }
@@ -376,7 +371,7 @@ mod tests {
         for mut core in presets() {
             let mut all = TimingSettings::default();
             for timing in TIMINGS {
-                let amount = (timing.place)(&mut core).get();
+                let amount = (timing.field)(&mut core).get();
                 assert!(timing.allows(amount), "{}: {amount}", timing.key);
                 all.put(timing, amount);
             }
@@ -390,10 +385,10 @@ mod tests {
     #[test]
     fn what_the_table_allows_the_core_takes() {
         for timing in TIMINGS {
-            for amount in [timing.least, timing.most] {
+            for amount in [timing.min, timing.max] {
                 let [mut core, ..] = presets();
-                (timing.place)(&mut core).set(amount);
-                assert_eq!((timing.place)(&mut core).get(), amount, "{}", timing.key);
+                (timing.field)(&mut core).set(amount);
+                assert_eq!((timing.field)(&mut core).get(), amount, "{}", timing.key);
                 core.probe.timeout = core.probe.timeout.min(core.probe.interval);
                 core.validate().unwrap_or_else(|error| panic!("{} = {amount}: {error}", timing.key));
             }

@@ -11,12 +11,12 @@ use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Deletes a key; one that is not there counts as deleted. The exit status is 2 if it has changed since\n  \
-             -modify-index; then it stays.",
+    about = "Deletes a key; a missing key counts as deleted. If the key has changed since -modify-index, it\n  \
+             stays, and the exit status is 2.",
     override_usage = "tidings kv delete [options] KEY or PREFIX"
 )]
 pub(crate) struct Flags {
-    /// Delete all keys that begin with the prefix; `/` stands for all there are
+    /// Delete all keys with the prefix; `/` deletes every key
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     recurse: bool,
@@ -47,7 +47,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let [word] = flags.words.as_slice() else {
         return wrong("One key must be given; put one with spaces in quotes.");
     };
-    // A variable that is not set in a script would empty the store.
+    // An unset variable in a script would empty the store.
     if word.is_empty() || !flags.recurse && key(word).is_empty() {
         return wrong("The key is empty. To delete all keys, say -recurse /");
     }

@@ -57,7 +57,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     Ok(0)
 }
 
-/// Consul's command ignores the index, from which the store goes on that imports this.
+/// An importing store continues from the index; Consul's command ignores it.
 fn write_entry(out: &mut Vec<u8>, entry: Entry, index: u64) -> std::io::Result<()> {
     let (key, value) = (Value::from(entry.key), Value::from(entry.value.unwrap_or_default()));
     write!(out, "\n\t{{\n\t\t\"flags\": {},\n\t\t\"index\": {index},\n\t\t\"key\": {key},", entry.flags)?;

@@ -14,8 +14,8 @@ use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows the value of a key, as it is, and a line's end behind it. In JSON, entries are as the HTTP API\n  \
-             shows them, with values in base64. A key that begins with a slash is written with two.",
+    about = "Prints the value of a key, followed by a newline. JSON output has the entries of the HTTP API,\n  \
+             with values in base64. A key that begins with a slash is written with two.",
     override_usage = "tidings kv get [options] [KEY or PREFIX]"
 )]
 pub(crate) struct Flags {
@@ -23,14 +23,14 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     recurse: bool,
-    /// The keys that begin with the prefix, without values, each cut behind the next separator
+    /// Only the keys with the prefix, each truncated after the next separator
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     keys: bool,
-    /// Where -keys cuts; empty: nowhere
+    /// Separator for -keys; empty: no truncation
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
-    /// All that is known of an entry: indexes, flags, the session that holds it
+    /// Also show indexes, flags and the session that holds the key
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     detailed: bool,
@@ -38,7 +38,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     base64: bool,
-    /// The value alone, without a line's end behind it
+    /// Only the value, without a trailing newline
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     raw: bool,
@@ -94,7 +94,7 @@ impl Flags {
                 text.push_str(&self.details(entry)?);
                 text.push_str("\n\n");
             } else {
-                // A line for each, whatever is in it.
+                // Escaping ensures one line per entry.
                 text.push_str(&format!("{}:{}\n", EscapedText(&entry.key), EscapedText(&self.value(entry)?)));
             }
         }

@@ -14,22 +14,22 @@ use super::{key, put};
 use crate::quote::EscapedText;
 use crate::text;
 
-/// Operations of a transaction, at most.
+/// Maximum operations per transaction.
 const OPERATIONS_MAX: usize = 64;
-/// Bytes of a transaction that an agent takes, less what stands around its operations.
+/// An agent's limit on a transaction's bytes, less the envelope.
 const BODY_MAX: usize = (512 << 10) - 1024;
-/// Bytes of an operation beside its key, whose characters JSON may write as six each, and its value.
+/// Bytes of an operation without its value and its key (up to six per character in JSON).
 const OPERATION: usize = 160;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Writes the keys of an export, by `tidings kv export`, `consul kv export` or the HTTP API: those of a\n  \
-             file, of the standard input (-), or of the word itself. Other keys stay. Nothing is written\n  \
-             if the file is damaged; after a failure on the way, import it again.",
+    about = "Imports the output of `tidings kv export`, `consul kv export` or the HTTP API, from a file, the\n  \
+             standard input (-) or the argument itself. Other keys stay. Nothing is written if the file is\n  \
+             damaged; after a partial import, run it again.",
     override_usage = "tidings kv import [options] FILE"
 )]
 pub(crate) struct Flags {
-    /// What to put before each key
+    /// Prefix to add to each key
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
@@ -38,17 +38,15 @@ pub(crate) struct Flags {
     words: Vec<String>,
 }
 
-/// What an export holds.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Export {
-    entries: BTreeMap<Vec<u8>, Given>,
+    entries: BTreeMap<Vec<u8>, ImportEntry>,
     /// The largest index that an entry names; 0: none does.
     index: u64,
 }
 
-/// What is to stand at a key.
 #[derive(Debug, PartialEq, Eq)]
-struct Given {
+struct ImportEntry {
     flags: u64,
     /// In base64.
     value: String,
@@ -77,8 +75,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         ));
     }
     let written = Cell::new(0);
-    store.wait(terminal, write(&store, given, &written)).await.map_err(|trouble| {
-        let (RequestError::Unavailable(why) | RequestError::Refused(why)) = trouble;
+    store.wait(terminal, write(&store, given, &written)).await.map_err(|error| {
+        let (RequestError::Unavailable(why) | RequestError::Refused(why)) = error;
         let written = written.get();
         Failure::Line(format!("Error importing: {why}; {written} of {all} keys are known to be written"))
     })?;
@@ -92,8 +90,8 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
         return Err("expected a list of entries".to_owned());
     };
     let mut export = Export::default();
-    for (place, entry) in list.into_iter().enumerate() {
-        let failed = |why: &str| format!("entry {} {why}", place + 1);
+    for (position, entry) in list.into_iter().enumerate() {
+        let failed = |why: &str| format!("entry {} {why}", position + 1);
         let Value::Object(fields) = entry else { return Err(failed("is no object")) };
         let (mut key, mut flags, mut value) = (None, 0, String::new());
         let mut exact = None;
@@ -104,10 +102,10 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
                     exact =
                         Some(BASE64_STANDARD.decode(text).map_err(|_| failed("has an invalid key_base64"))?);
                 }
-                ("flags", given) if whole(&given).is_some() => flags = whole(&given).unwrap_or(0),
+                ("flags", given) if integer(&given).is_some() => flags = integer(&given).unwrap_or(0),
                 ("value", Value::String(text)) => value = text,
-                ("index" | "modifyindex", given) if whole(&given).is_some() => {
-                    export.index = export.index.max(whole(&given).unwrap_or(0));
+                ("index" | "modifyindex", given) if integer(&given).is_some() => {
+                    export.index = export.index.max(integer(&given).unwrap_or(0));
                 }
                 ("flags" | "value" | "index", Value::Null) => {}
                 (name @ ("key" | "flags" | "value" | "index"), other) => {
@@ -119,8 +117,8 @@ fn read(bytes: &[u8], prefix: &str) -> Result<Export, String> {
         let key = exact.or(key).map(|key| [prefix.as_bytes(), &key].concat()).filter(|key| !key.is_empty());
         let key = key.ok_or_else(|| failed("has no key"))?;
         check(&key, &value).map_err(|why| failed(&format!("('{}') {why}", abridged(&key))))?;
-        // Of a key that is there twice, the last one counts, as if they were written one after the other.
-        export.entries.insert(key, Given { flags, value });
+        // For a duplicate key the last entry wins, as with sequential writes.
+        export.entries.insert(key, ImportEntry { flags, value });
     }
     Ok(export)
 }
@@ -149,8 +147,8 @@ fn abridged(key: &[u8]) -> String {
     EscapedText(&String::from_utf8_lossy(&key[..key.len().min(200)])).to_string()
 }
 
-/// A whole number, also as programs write it for which numbers have 53 bits.
-fn whole(value: &Value) -> Option<u64> {
+/// An integer, also as a float or a string, as programs with 53-bit numbers write it.
+fn integer(value: &Value) -> Option<u64> {
     let float =
         || value.as_f64().filter(|it| it.fract() == 0.0 && (0.0..9e15).contains(it)).map(|it| it as u64);
     value.as_u64().or_else(|| value.as_str()?.parse().ok()).or_else(float)
@@ -159,11 +157,11 @@ fn whole(value: &Value) -> Option<u64> {
 /// Entries that fit into one transaction; one that is too large for any, or whose key is not UTF-8, comes alone.
 struct Batches<I: Iterator>(std::iter::Peekable<I>);
 
-impl<I: Iterator<Item = (Vec<u8>, Given)>> Iterator for Batches<I> {
-    type Item = Vec<(Vec<u8>, Given)>;
+impl<I: Iterator<Item = (Vec<u8>, ImportEntry)>> Iterator for Batches<I> {
+    type Item = Vec<(Vec<u8>, ImportEntry)>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let size = |(key, given): &(Vec<u8>, Given)| match str::from_utf8(key) {
+        let size = |(key, given): &(Vec<u8>, ImportEntry)| match str::from_utf8(key) {
             Ok(key) => 6 * key.len() + given.value.len() + OPERATION,
             Err(_) => BODY_MAX,
         };
@@ -180,10 +178,10 @@ impl<I: Iterator<Item = (Vec<u8>, Given)>> Iterator for Batches<I> {
     }
 }
 
-/// Writes all, several requests at once, and counts what is written.
+/// Writes all entries with concurrent requests, and counts them.
 async fn write(
     store: &Store,
-    given: BTreeMap<Vec<u8>, Given>,
+    given: BTreeMap<Vec<u8>, ImportEntry>,
     written: &Cell<usize>,
 ) -> Result<(), RequestError> {
     let batches = RefCell::new(Batches(given.into_iter().peekable()));
@@ -199,13 +197,13 @@ async fn write(
     tokio::try_join!(work(), work(), work(), work(), work(), work(), work(), work()).map(|_| ())
 }
 
-async fn write_batch(store: &Store, batch: Vec<(Vec<u8>, Given)>) -> Result<(), RequestError> {
+async fn write_batch(store: &Store, batch: Vec<(Vec<u8>, ImportEntry)>) -> Result<(), RequestError> {
     if let [(key, given)] = batch.as_slice() {
         let value = BASE64_STANDARD.decode(&given.value).unwrap_or_default();
         let put = store.put(key, value, given.flags, Condition::Always).await;
-        return put.map(|_| ()).map_err(|trouble| match trouble {
+        return put.map(|_| ()).map_err(|error| match error {
             RequestError::Refused(why) => RequestError::Refused(format!("key '{}': {why}", abridged(key))),
-            away => away,
+            unavailable => unavailable,
         });
     }
     let operations: Vec<Value> = batch
@@ -265,7 +263,7 @@ mod tests {
 
     #[test]
     fn a_transaction_is_never_larger_than_agents_take() {
-        let given = |size: usize| Given { flags: u64::MAX, value: "x".repeat(size) };
+        let given = |size: usize| ImportEntry { flags: u64::MAX, value: "x".repeat(size) };
         let sizes = (0..300).map(|at| if at % 50 == 7 { 600_000 } else { at * 300 });
         let all = sizes.enumerate().map(|(at, size)| (format!("\u{1}\"{at}").into_bytes(), given(size)));
         let mut count = 0;

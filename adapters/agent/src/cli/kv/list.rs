@@ -15,11 +15,11 @@ use super::key;
     override_usage = "tidings kv list [options] [PREFIX]"
 )]
 pub(crate) struct Flags {
-    /// Those in folders below it, too
+    /// Include keys in subfolders
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     recurse: bool,
-    /// What ends the name of a folder
+    /// Folder separator
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
     #[command(flatten)]

@@ -7,8 +7,7 @@ pub(super) mod import;
 pub(super) mod list;
 pub(super) mod put;
 
-/// The key that a word names. Who thinks of paths writes a slash before it, which is no part of the key, as with
-/// Consul's command; a key that begins with one is written with two.
+/// Strips one leading slash, as Consul's command does. A key that begins with a slash is written with two.
 fn key(word: &str) -> &str {
     word.strip_prefix('/').unwrap_or(word)
 }

@@ -16,25 +16,25 @@ use super::key;
 use crate::errors::reason;
 use crate::quote::EscapedText;
 
-/// Bytes that are read of a value. Below this the agent decides: Consul can be set to take more than is usual.
+/// Maximum input read for a value. Below it the agent decides, since Consul's limit can be raised.
 const INPUT_MAX: u64 = 32 << 20;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Writes a value: the word behind the key, what a file holds (@FILE), or the standard input (-). Flags\n  \
-             stand before the key. The exit status is 2 if the condition does not hold; then nothing is\n  \
-             written. A key that begins with a slash is written with two.",
+    about = "Writes a value from the argument, a file (@FILE) or the standard input (-). Flags precede the\n  \
+             key. If the condition fails, nothing is written, and the exit status is 2. A key that begins\n  \
+             with a slash is written with two.",
     override_usage = "tidings kv put [options] KEY [VALUE]"
 )]
 pub(crate) struct Flags {
-    /// Write only if the key has not changed since -modify-index, or if it is not there
+    /// Write only if the key has not changed since -modify-index, or does not exist
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     cas: bool,
     /// Index of the last change that -cas expects; 0: there is no such key
     #[arg(long, value_name = "INDEX")]
     modify_index: Option<u64>,
-    /// A number to keep with the value, of which the store makes nothing
+    /// An opaque number to store with the value
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     flags: u64,
     /// The value is given in base64
@@ -48,7 +48,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     acquire: bool,
-    /// Free the key, which the session must hold
+    /// Unlock the key, which the session must hold
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
         require_equals = true, value_parser = boolean, default_value = "false")]
     release: bool,
@@ -117,7 +117,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     format.print(terminal, &true, || format!("Success! {done}: {key}"))
 }
 
-/// What a word stands for: itself, a file, or the standard input. Reading stops after `max` bytes.
+/// The value of an argument: itself, a file, or the standard input. Reads at most `max` bytes.
 pub(super) fn given(word: &[u8], max: u64) -> Result<Vec<u8>, Failure> {
     match word {
         b"-" => read_at_most(io::stdin().lock(), max)

@@ -68,12 +68,11 @@ pub(super) fn program(commands: &[Command]) -> String {
     page
 }
 
-/// What the page of a command is called.
 pub(super) fn page_name(command: &Command) -> String {
     format!("tidings-{}", command.name.replace(' ', "-"))
 }
 
-/// The page of a command: what its help says, laid out.
+/// A command's page, built from its help.
 pub(super) fn command(command: &Command) -> String {
     let name = page_name(command);
     let usage = (command.usage)();
@@ -118,7 +117,7 @@ fn section(page: &mut String, title: &str, entries: &[(&str, &str)]) {
     }
 }
 
-/// A line of text, which must not look like a request.
+/// Escapes a line, so that it is not read as a roff request.
 fn line(text: &str) -> String {
     let text = escaped(text);
     if text.starts_with(['.', '\'']) { format!("\\&{text}") } else { text }

@@ -1,9 +1,7 @@
-//! What a package of the program brings along: manual pages and shell completions, made from the
-//! commands and flags themselves.
+//! Generates manual pages and shell completions from the commands and their flags.
 //!
-//! Made by hand, since flags here have one dash and end at the first other word, which no generator
-//! for clap's own grammar writes. The results are committed; a test compares them, and writes them
-//! anew when `TIDINGS_PACKAGING=write` asks for it.
+//! clap's generators do not support single-dash flags that end at the first positional argument. The results are
+//! committed; a test compares them, and rewrites them with `TIDINGS_PACKAGING=write`.
 
 mod bash;
 mod fish;
@@ -25,7 +23,7 @@ enum Values {
     Words(&'static [&'static str]),
     File,
     Directory,
-    /// What only the user knows.
+    /// Free text.
     Any,
 }
 
@@ -60,7 +58,7 @@ fn takes_files(command: &super::Command) -> bool {
         .is_some_and(|usage| usage.ends_with(" FILE") || usage.ends_with("[FILE]"))
 }
 
-/// The first words of names that have two, each with the second ones.
+/// Two-word commands, grouped by their first word.
 fn groups(commands: &[super::Command]) -> BTreeMap<&'static str, Vec<&super::Command>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for command in commands {
@@ -80,7 +78,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging")
 }
 
-/// All files, by their places below the folder.
+/// All generated files, by relative path.
 fn files() -> BTreeMap<String, String> {
     let mut files = BTreeMap::from([
         ("completions/tidings.bash".to_owned(), bash::script(COMMANDS)),
@@ -97,7 +95,7 @@ fn files() -> BTreeMap<String, String> {
 #[test]
 fn manual_pages_and_completions_are_those_of_the_commands() {
     let files = files();
-    if std::env::var("TIDINGS_PACKAGING").is_ok_and(|wish| wish == "write") {
+    if std::env::var("TIDINGS_PACKAGING").is_ok_and(|mode| mode == "write") {
         for (name, text) in &files {
             let path = folder().join(name);
             fs::create_dir_all(path.parent().expect("a folder")).unwrap();

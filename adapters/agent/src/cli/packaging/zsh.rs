@@ -87,7 +87,7 @@ pub(super) fn script(commands: &[Command]) -> String {
 /// A flag as `_arguments` takes it: its value follows an equals sign or in the next word.
 fn argument(flag: &FlagHelp) -> String {
     // A flag that lists values may come several times; with others the last one counts.
-    let star = if flag.help.contains("repeatable") || flag.help.contains("several times") { "*" } else { "" };
+    let star = if flag.help.contains("repeatable") { "*" } else { "" };
     let help = quoted(&flag.help).replace('[', "\\[").replace(']', "\\]");
     let value = flag.value.as_deref().unwrap_or_default().to_ascii_lowercase();
     let value = value.replace(':', "\\:");

@@ -1,4 +1,4 @@
-//! What the page shows: the agent's last answers, and what has changed between them.
+//! The state behind the page: the latest samples from the agent, and their differences.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -11,9 +11,9 @@ use crate::operations::traffic::Traffic;
 /// Events that are remembered.
 const EVENTS: usize = 200;
 
-/// The agent's answers to one look. Serf's agents tell nothing of their traffic.
+/// The result of one poll. Serf agents report no traffic.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Look {
+pub(super) struct Sample {
     pub(super) stats: StatsResponse,
     pub(super) members: Vec<Member>,
     pub(super) traffic: Option<Traffic>,
@@ -23,17 +23,17 @@ pub(super) struct Look {
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) member: Member,
-    /// When its status was seen to change; `None`: it was so from the start.
+    /// When its status last changed; `None`: not since the start.
     pub(super) since: Option<Duration>,
 }
 
-/// By what the members are sorted.
+/// Sort order of the members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Order {
-    /// Those in trouble first.
+    /// Failed members first.
     #[default]
     Status,
-    /// Those that changed last first.
+    /// Most recently changed first.
     Change,
     Name,
 }
@@ -62,29 +62,28 @@ pub(super) struct Board {
     pub(super) stats: StatsResponse,
     pub(super) rows: Vec<Row>,
     pub(super) order: Order,
-    /// There is somebody who can press keys.
+    /// The terminal is interactive.
     pub(super) takes_keys: bool,
     /// First row that is shown.
     pub(super) scrolled: usize,
-    /// Why the agent does not answer, if it does not.
-    pub(super) away: Option<String>,
+    /// The error, while the agent is unavailable.
+    pub(super) outage: Option<String>,
     /// The newest last.
     pub(super) events: VecDeque<(Duration, String)>,
     /// Estimated round trips to members, by name.
     pub(super) round_trips: BTreeMap<String, Duration>,
     pub(super) traffic: Option<Traffic>,
-    /// The counters of the look before, and the time between the two.
+    /// The previous sample's counters, and the time between the samples.
     before: Option<(Traffic, Duration)>,
-    looked: Duration,
+    sampled_at: Duration,
 }
 
 impl Board {
-    /// Takes in what a look has brought.
-    pub(super) fn take(&mut self, now: Duration, look: Look) {
+    pub(super) fn update(&mut self, now: Duration, sample: Sample) {
         let first = self.stats.is_empty();
         let known: BTreeMap<String, Row> =
             self.rows.drain(..).map(|row| (row.member.name.clone(), row)).collect();
-        self.rows = look
+        self.rows = sample
             .members
             .into_iter()
             .map(|member| {
@@ -96,9 +95,9 @@ impl Board {
                 Row { member, since }
             })
             .collect();
-        let between = now.saturating_sub(self.looked);
+        let between = now.saturating_sub(self.sampled_at);
         self.before = self.traffic.take().map(|traffic| (traffic, between));
-        (self.traffic, self.looked, self.stats, self.away) = (look.traffic, now, look.stats, None);
+        (self.traffic, self.sampled_at, self.stats, self.outage) = (sample.traffic, now, sample.stats, None);
         self.sort();
     }
 
@@ -120,8 +119,7 @@ impl Board {
         });
     }
 
-    /// Takes in an event of the cluster.
-    pub(super) fn hear(&mut self, now: Duration, record: &StreamRecord) {
+    pub(super) fn on_event(&mut self, now: Duration, record: &StreamRecord) {
         let text = match record {
             StreamRecord::Members { event, members } => {
                 let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
@@ -142,7 +140,7 @@ impl Board {
         self.stats.get(group).and_then(|values| values.get(key)).map_or("", String::as_str)
     }
 
-    /// How much a counter, or a sum of bytes, grew in a second between the last two looks.
+    /// A counter's rate per second between the last two samples.
     pub(super) fn rate(&self, of: fn(&Traffic) -> &BTreeMap<String, u64>, name: &str) -> Option<f64> {
         let (before, between) = self.before.as_ref()?;
         let value = |traffic| of(traffic).get(name).copied();
@@ -151,7 +149,7 @@ impl Board {
         (!between.is_zero()).then(|| grown as f64 / between.as_secs_f64())
     }
 
-    /// Moves the rows by so many, as far as there are some.
+    /// Scrolls by this many rows, within bounds.
     pub(super) fn scroll(&mut self, rows: isize) {
         let most = self.rows.len().saturating_sub(1);
         self.scrolled = self.scrolled.saturating_add_signed(rows).min(most);
@@ -173,10 +171,10 @@ pub(super) mod tests {
         }
     }
 
-    pub(in super::super) fn look(members: &[(&str, &str)], sent: u64) -> Look {
+    pub(in super::super) fn sample(members: &[(&str, &str)], sent: u64) -> Sample {
         let counters = [("memberlist.udp.sent".to_owned(), sent)].into();
         let group = [("name".to_owned(), "a".to_owned())].into();
-        Look {
+        Sample {
             stats: [("agent".to_owned(), group)].into(),
             members: members.iter().map(|(name, status)| member(name, status)).collect(),
             traffic: Some(Traffic { counters, ..Traffic::default() }),
@@ -188,17 +186,17 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn who_is_in_trouble_or_changed_last_stands_first() {
+    fn members_sort_by_status_or_latest_change() {
         let at = Duration::from_secs;
         let mut board = Board::default();
-        board.take(at(0), look(&[("a", "alive"), ("b", "alive"), ("c", "left")], 10));
+        board.update(at(0), sample(&[("a", "alive"), ("b", "alive"), ("c", "left")], 10));
         assert!(board.rows.iter().all(|row| row.since.is_none()));
         assert_eq!(board.rate(|it| &it.counters, "memberlist.udp.sent"), None);
-        board.take(at(2), look(&[("a", "alive"), ("b", "failed"), ("c", "left"), ("d", "alive")], 30));
+        board.update(at(2), sample(&[("a", "alive"), ("b", "failed"), ("c", "left"), ("d", "alive")], 30));
         assert_eq!(names(&board), ["b", "a", "d", "c"]);
         assert_eq!(board.rows[0].since, Some(at(2)));
         assert_eq!(board.rate(|it| &it.counters, "memberlist.udp.sent"), Some(10.0));
-        board.take(at(4), look(&[("a", "leaving"), ("b", "failed"), ("c", "left"), ("d", "alive")], 5));
+        board.update(at(4), sample(&[("a", "leaving"), ("b", "failed"), ("c", "left"), ("d", "alive")], 5));
         board.order = board.order.next();
         board.sort();
         assert_eq!(names(&board), ["a", "b", "d", "c"]);
@@ -215,7 +213,7 @@ pub(super) mod tests {
         for n in 0..EVENTS + 5 {
             let payload = n.to_string().into();
             let record = StreamRecord::User { coalesce: false, ltime: 1, name: "deploy".into(), payload };
-            board.hear(Duration::ZERO, &record);
+            board.on_event(Duration::ZERO, &record);
         }
         assert_eq!(board.events.len(), EVENTS);
         assert_eq!(board.events[0].1, "user deploy 5");

@@ -1,4 +1,4 @@
-//! `top`: the cluster as it lives, on the whole terminal.
+//! `top`: shows members, health and traffic live.
 
 mod board;
 mod page;
@@ -13,7 +13,7 @@ use tidings_client::{Client, Error, Subscription};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use self::board::{Board, Look};
+use self::board::{Board, Sample};
 use self::screen::{Key, Screen};
 use crate::cli::rpc::{RpcFlags, operate};
 use crate::cli::signals::{self, Signals};
@@ -23,12 +23,12 @@ use crate::operations::traffic;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "Shows members, health, queues, traffic and recent events as they change, until q is pressed.\n  \
-             Where the output is no terminal, it is written once.",
+    about = "Shows members, health, queues, traffic and recent events live, until q is pressed. If the output\n  \
+             is not a terminal, prints them once.",
     override_usage = "tidings top [options]"
 )]
 pub(crate) struct Flags {
-    /// Time between two looks, at least 100ms
+    /// Refresh interval, at least 100ms
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = duration::parse)]
     interval: Duration,
     #[command(flatten)]
@@ -37,16 +37,15 @@ pub(crate) struct Flags {
     words: Vec<String>,
 }
 
-/// The shortest time between two looks.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Members at the top whose distance is asked for.
+/// Number of top rows for which the round-trip time is requested.
 const DISTANCES: usize = 64;
 
-/// An agent that answers.
+/// A connected agent.
 struct Agent {
     client: Client,
     events: Subscription<StreamRecord>,
-    /// Serf's agents do not know the operation, and close the connection that asks for it.
+    /// Serf agents lack the operation, and close the connection on it.
     has_traffic: bool,
 }
 
@@ -56,10 +55,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let mut agent = Some(connect(&flags.rpc, terminal).await?);
     if !io::stdout().is_terminal() {
         let mut board = Board::default();
-        look(agent.as_mut(), &mut board, start).await.context("Error querying agent")?;
-        // What happens in a second shows between two looks.
+        sample(agent.as_mut(), &mut board, start).await.context("Error querying agent")?;
+        // Rates need two samples.
         tokio::time::sleep(flags.interval.max(INTERVAL_MIN)).await;
-        look(agent.as_mut(), &mut board, start).await.context("Error querying agent")?;
+        sample(agent.as_mut(), &mut board, start).await.context("Error querying agent")?;
         let height = page::height(&board);
         for line in page::render(&board, start.elapsed(), usize::MAX, height) {
             let text: String = line.into_iter().map(|(_, text)| text).collect();
@@ -97,8 +96,8 @@ async fn show(
                 if agent.is_none() {
                     agent = connect(&flags.rpc, terminal).await.ok();
                 }
-                if agent.is_some() && let Err(error) = look(agent.as_mut(), &mut board, start).await {
-                    board.away = Some(error.to_string());
+                if agent.is_some() && let Err(error) = sample(agent.as_mut(), &mut board, start).await {
+                    board.outage = Some(error.to_string());
                     agent = None;
                 }
             }
@@ -111,11 +110,11 @@ async fn show(
                 Some(Key::Scroll(rows)) => board.scroll(rows),
                 Some(Key::Redraw) => {}
             },
-            event = heard(agent.as_mut()) => match event {
-                Ok(Some(event)) => board.hear(start.elapsed(), &event),
+            event = next_event(agent.as_mut()) => match event {
+                Ok(Some(event)) => board.on_event(start.elapsed(), &event),
                 Ok(None) | Err(Error::Answer(_)) => {}
                 Err(error) => {
-                    board.away = Some(error.to_string());
+                    board.outage = Some(error.to_string());
                     agent = None;
                 }
             },
@@ -127,30 +126,29 @@ async fn show(
 
 async fn connect(rpc: &RpcFlags, terminal: &Terminal<'_>) -> Result<Agent, Failure> {
     let client = rpc.connect(terminal).await?;
-    // Asked on a connection of its own, which a Serf agent closes.
-    let asked = rpc.connect(terminal).await?;
-    let traffic: Result<traffic::Traffic, _> = operate(&asked, "traffic", &traffic::Request {}).await;
+    // A separate connection, since a Serf agent closes it.
+    let probe = rpc.connect(terminal).await?;
+    let traffic: Result<traffic::Traffic, _> = operate(&probe, "traffic", &traffic::Request {}).await;
     let events = client.stream("*").await.context("Error starting stream")?;
     Ok(Agent { client, events, has_traffic: traffic.is_ok() })
 }
 
-/// The next event of an agent that is there.
-async fn heard(agent: Option<&mut Agent>) -> Result<Option<StreamRecord>, Error> {
+/// Never completes without an agent.
+async fn next_event(agent: Option<&mut Agent>) -> Result<Option<StreamRecord>, Error> {
     match agent {
         Some(agent) => agent.events.next().await,
         None => std::future::pending().await,
     }
 }
 
-/// Asks the agent how all stands.
-async fn look(agent: Option<&mut Agent>, board: &mut Board, start: Instant) -> Result<(), Error> {
+async fn sample(agent: Option<&mut Agent>, board: &mut Board, start: Instant) -> Result<(), Error> {
     let Some(Agent { client, has_traffic, .. }) = agent else { return Ok(()) };
     let (stats, members) = (client.stats().await?, client.members().await?);
     let traffic = match has_traffic {
         true => operate(client, "traffic", &traffic::Request {}).await.ok(),
         false => None,
     };
-    board.take(start.elapsed(), Look { stats, members, traffic });
+    board.update(start.elapsed(), Sample { stats, members, traffic });
     if let Some(own) = client.coordinate(board.stat("agent", "name")).await? {
         board.round_trips.clear();
         let near = board.rows.iter().skip(board.scrolled).take(DISTANCES);

@@ -10,7 +10,7 @@ use crate::quote::EscapedText;
 
 /// How a piece of text looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Look {
+pub(super) enum Style {
     Plain,
     /// Headings.
     Strong,
@@ -21,29 +21,29 @@ pub(super) enum Look {
 }
 
 /// A line: pieces side by side.
-pub(super) type Line = Vec<(Look, String)>;
+pub(super) type Line = Vec<(Style, String)>;
 
 /// Lines that the newest events take at the bottom, their heading included.
 const EVENT_LINES: usize = 6;
 /// Width of the columns before the tags.
 const COLUMNS: [(&str, usize); 5] = [("NAME", 24), ("ADDRESS", 22), ("STATUS", 8), ("SINCE", 6), ("RTT", 8)];
 
-/// The whole page, at most `height` lines of `width` characters.
+/// Renders at most `height` lines of `width` characters.
 pub(super) fn render(board: &Board, now: Duration, width: usize, height: usize) -> Vec<Line> {
     let mut lines = head(board);
     let events = if board.events.is_empty() { 0 } else { EVENT_LINES.min(board.events.len() + 1) };
     let room = height.saturating_sub(lines.len() + 1 + events);
     let heading: String = COLUMNS.iter().map(|(name, width)| format!("{name:<width$}  ")).collect();
-    lines.push(vec![(Look::Strong, heading + "TAGS")]);
+    lines.push(vec![(Style::Strong, heading + "TAGS")]);
     let shown = board.rows.iter().skip(board.scrolled).take(room);
     lines.extend(shown.map(|row| member(board, row, now)));
     lines.resize(lines.len().max(height.saturating_sub(events)), Line::new());
     if events > 0 {
-        lines.push(vec![(Look::Strong, "EVENTS".to_owned())]);
+        lines.push(vec![(Style::Strong, "EVENTS".to_owned())]);
         let newest = board.events.iter().rev().take(events - 1);
         lines.extend(newest.map(|(at, text)| {
             let ago = format!("{:>6} ago  ", span(now.saturating_sub(*at)));
-            vec![(Look::Faint, ago), (Look::Plain, EscapedText(text).to_string())]
+            vec![(Style::Faint, ago), (Style::Plain, EscapedText(text).to_string())]
         }));
     }
     lines.truncate(height);
@@ -56,7 +56,7 @@ pub(super) fn height(board: &Board) -> usize {
     head(board).len() + 1 + board.rows.len()
 }
 
-/// How the cluster and the agent stand.
+/// The summary of the cluster and the agent.
 fn head(board: &Board) -> Vec<Line> {
     let count = |status: &str| board.rows.iter().filter(|row| row.member.status == status).count();
     let failed = count("failed");
@@ -65,36 +65,36 @@ fn head(board: &Board) -> Vec<Line> {
         false => String::new(),
     };
     let mut lines = vec![vec![
-        (Look::Strong, format!("{}  ", EscapedText(board.stat("agent", "name")))),
-        (Look::Plain, format!("{} members: {} alive, ", board.rows.len(), count("alive"))),
-        (if failed > 0 { Look::Bad } else { Look::Plain }, format!("{failed} failed")),
-        (Look::Plain, format!(", {} leaving, {} left", count("leaving"), count("left"))),
-        (Look::Faint, keys),
+        (Style::Strong, format!("{}  ", EscapedText(board.stat("agent", "name")))),
+        (Style::Plain, format!("{} members: {} alive, ", board.rows.len(), count("alive"))),
+        (if failed > 0 { Style::Bad } else { Style::Plain }, format!("{failed} failed")),
+        (Style::Plain, format!(", {} leaving, {} left", count("leaving"), count("left"))),
+        (Style::Faint, keys),
     ]];
-    if let Some(why) = &board.away {
-        lines.push(vec![(Look::Bad, format!("{}; asking again until it answers", EscapedText(why)))]);
+    if let Some(why) = &board.outage {
+        lines.push(vec![(Style::Bad, format!("{}; asking again until it answers", EscapedText(why)))]);
     }
     let serf = |key: &str| board.stat("serf", key).to_owned();
     let Some(traffic) = &board.traffic else {
         let queues =
             ["intent", "event", "query"].map(|name| format!("{name} {}", serf(&format!("{name}_queue"))));
         let text = format!("health {}   queues: {}", serf("health_score"), queues.join(", "));
-        lines.push(vec![(Look::Plain, text)]);
+        lines.push(vec![(Style::Plain, text)]);
         return lines;
     };
     let Traffic { health, health_max, queues, queue_max, .. } = traffic;
-    let look = if *health > 0 { Look::Bad } else { Look::Good };
+    let style = if *health > 0 { Style::Bad } else { Style::Good };
     let waiting: Vec<String> = queues.iter().map(|(name, waiting)| format!("{name} {waiting}")).collect();
     lines.push(vec![
-        (Look::Plain, "health ".to_owned()),
-        (look, format!("{health} of {health_max}")),
-        (Look::Plain, format!("   queues (at most {queue_max}): {}", waiting.join(", "))),
-        (Look::Plain, format!("   encrypted: {}", serf("encrypted"))),
+        (Style::Plain, "health ".to_owned()),
+        (style, format!("{health} of {health_max}")),
+        (Style::Plain, format!("   queues (at most {queue_max}): {}", waiting.join(", "))),
+        (Style::Plain, format!("   encrypted: {}", serf("encrypted"))),
     ]);
     let counted = |name| rate(board, |it| &it.counters, name);
     let bytes = |name| rate(board, |it| &it.bytes, name);
     lines.push(vec![(
-        Look::Plain,
+        Style::Plain,
         format!(
             "each second: UDP in {} ({} bytes), out {} ({} bytes); streams {}; probes {}, failed {}; refused {}",
             counted("memberlist.udp.received"),
@@ -115,21 +115,21 @@ fn rate(board: &Board, of: fn(&Traffic) -> &BTreeMap<String, u64>, name: &str) -
 }
 
 fn member(board: &Board, Row { member, since }: &Row, now: Duration) -> Line {
-    let look = match member.status.as_str() {
-        "alive" => Look::Good,
-        "failed" => Look::Bad,
-        _ => Look::Faint,
+    let style = match member.status.as_str() {
+        "alive" => Style::Good,
+        "failed" => Style::Bad,
+        _ => Style::Faint,
     };
     let since = since.map_or_else(|| "-".to_owned(), |since| span(now.saturating_sub(since)));
     let trip = board.round_trips.get(&member.name);
     let trip = trip.map_or_else(|| "-".to_owned(), |trip| format!("{:.1} ms", trip.as_secs_f64() * 1e3));
     let cells = [member.name.clone(), member.gossip_addr().to_string(), member.status.clone(), since, trip];
-    let looks = [Look::Plain, Look::Plain, look, Look::Plain, Look::Plain];
-    let columns = COLUMNS.iter().zip(cells).zip(looks);
+    let styles = [Style::Plain, Style::Plain, style, Style::Plain, Style::Plain];
+    let columns = COLUMNS.iter().zip(cells).zip(styles);
     let mut line: Line = columns
-        .map(|(((_, width), cell), look)| (look, fit(&EscapedText(&cell).to_string(), *width)))
+        .map(|(((_, width), cell), style)| (style, fit(&EscapedText(&cell).to_string(), *width)))
         .collect();
-    line.push((Look::Faint, EscapedText(&tag::joined(&member.tags)).to_string()));
+    line.push((Style::Faint, EscapedText(&tag::joined(&member.tags)).to_string()));
     line
 }
 
@@ -138,8 +138,8 @@ fn fit(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return format!("{text:<width$}  ");
     }
-    let kept: String = text.chars().take(width - 1).collect();
-    format!("{kept}…  ")
+    let prefix: String = text.chars().take(width - 1).collect();
+    format!("{prefix}…  ")
 }
 
 /// Cuts a line off at a width.
@@ -175,7 +175,7 @@ fn short(number: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::board::tests::look;
+    use super::super::board::tests::sample;
     use super::*;
 
     fn text(lines: &[Line]) -> Vec<String> {
@@ -188,9 +188,9 @@ mod tests {
         let mut board = Board::default();
         let many: Vec<String> = (0..40).map(|n| format!("web-{n:02}")).collect();
         let mut members: Vec<(&str, &str)> = many.iter().map(|name| (name.as_str(), "alive")).collect();
-        board.take(Duration::ZERO, look(&members, 0));
+        board.update(Duration::ZERO, sample(&members, 0));
         members[7].1 = "failed";
-        board.take(Duration::from_secs(2), look(&members, 50));
+        board.update(Duration::from_secs(2), sample(&members, 50));
         for (width, height) in [(80, 24), (200, 60), (10, 3), (1, 1), (0, 0)] {
             let page = text(&render(&board, Duration::from_secs(90), width, height));
             assert_eq!(page.len(), height);
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn what_others_named_cannot_steer_the_terminal() {
         let mut board = Board::default();
-        board.take(Duration::ZERO, look(&[("a\u{1b}[2J\n", "alive")], 0));
+        board.update(Duration::ZERO, sample(&[("a\u{1b}[2J\n", "alive")], 0));
         let page = text(&render(&board, Duration::ZERO, 120, 24));
         assert!(page.iter().all(|line| !line.contains(char::is_control)), "{page:#?}");
     }

@@ -1,4 +1,4 @@
-//! The whole terminal, for as long as the page is shown.
+//! Full-screen terminal output and keyboard input.
 
 use std::io::{self, Write};
 use std::thread;
@@ -9,20 +9,19 @@ use crossterm::terminal::{self, Clear, ClearType, EnterAlternateScreen, LeaveAlt
 use crossterm::{cursor, execute, queue};
 use tokio::sync::{mpsc, oneshot};
 
-use super::page::{Line, Look};
+use super::page::{Line, Style};
 
-/// What the user wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Key {
     Quit,
     Sort,
     /// So many rows down.
     Scroll(isize),
-    /// The terminal has another size.
+    /// The terminal was resized.
     Redraw,
 }
 
-/// The terminal without echo and on a page of its own; as it was before when this is dropped.
+/// Raw mode on the alternate screen. Dropping it restores the terminal.
 pub(super) struct Screen(());
 
 impl Screen {
@@ -34,24 +33,24 @@ impl Screen {
     }
 
     pub(super) fn size() -> (usize, usize) {
-        // Serial consoles and some containers do not know, and say zero.
+        // Serial consoles and some containers report zero.
         let size = terminal::size().ok().filter(|(width, height)| *width > 0 && *height > 0);
         let (width, height) = size.unwrap_or((80, 24));
         (width.into(), height.into())
     }
 
-    /// Shows a page in place of the one before.
+    /// Draws a page over the previous one.
     pub(super) fn draw(&self, lines: &[Line]) -> io::Result<()> {
         let mut out = io::BufWriter::new(io::stdout().lock());
         for (row, line) in (0..).zip(lines) {
             queue!(out, cursor::MoveTo(0, row))?;
-            for (look, text) in line {
-                match look {
-                    Look::Plain => {}
-                    Look::Strong => queue!(out, SetAttribute(Attribute::Bold))?,
-                    Look::Good => queue!(out, SetForegroundColor(Color::Green))?,
-                    Look::Bad => queue!(out, SetForegroundColor(Color::Red))?,
-                    Look::Faint => queue!(out, SetAttribute(Attribute::Dim))?,
+            for (style, text) in line {
+                match style {
+                    Style::Plain => {}
+                    Style::Strong => queue!(out, SetAttribute(Attribute::Bold))?,
+                    Style::Good => queue!(out, SetForegroundColor(Color::Green))?,
+                    Style::Bad => queue!(out, SetForegroundColor(Color::Red))?,
+                    Style::Faint => queue!(out, SetAttribute(Attribute::Dim))?,
                 }
                 queue!(out, Print(text), SetAttribute(Attribute::Reset), ResetColor)?;
             }
