@@ -18,7 +18,7 @@ fn a_start_that_cannot_work_says_why_in_one_line() {
         (
             vec!["-rest-addr=0.0.0.0:0".into()],
             "REST on 0.0.0.0:0 can be reached from other hosts, who could register and deregister services: \
-             set -http-token, or -http-open if that is wanted"
+             set -http-token, or -http-open to allow that"
                 .to_owned(),
         ),
         (

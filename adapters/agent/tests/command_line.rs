@@ -139,7 +139,7 @@ fn words_without_effect_are_refused_or_named() {
     told(&["services", "web"], "Error: Unexpected argument \"web\"");
     told(&["register", "web.json", "-port=80"], "leave out the flags");
     told(&["register", "-keep", "-name=web"], "With -keep, -name and a command must be given.");
-    told(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "an instance that is kept has none");
+    told(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "an instance with -keep has none");
     told(&["register", "-store=etcd://127.0.0.1:1", "-name=web"], "-store needs -keep and a command");
     told(&["elect", "job"], "A name and a command must be given.");
     told(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "put all into its URL");
@@ -157,7 +157,7 @@ fn words_without_effect_are_refused_or_named() {
     }
     let (exit, stdout, stderr) = run(&["event", &agent(), "deploy", "-coalesce=false"], &[]);
     assert_eq!((exit, stdout.as_str()), (0, "Event 'deploy' dispatched! Coalescing enabled: true\n"));
-    assert!(stderr.starts_with("Warning: -coalesce=false is taken for a word"), "{stderr}");
+    assert!(stderr.starts_with("Warning: -coalesce=false is treated as an argument"), "{stderr}");
     let (exit, _, stderr) = run(&["members", &agent(), "web"], &[]);
     assert_eq!(
         (exit, stderr.as_str()),

@@ -146,7 +146,7 @@ fn a_start_that_cannot_work_says_why_in_one_line() {
         (
             vec!["-http-addr=0.0.0.0:0".into()],
             "HTTP on 0.0.0.0:0 can be reached from other hosts, who could register and deregister services: \
-             set -http-token, -http-cert-file and -http-key-file, or -http-open if that is wanted"
+             set -http-token, -http-cert-file and -http-key-file, or -http-open to allow that"
                 .to_owned(),
         ),
         (vec!["-data-dir=file".into()], "Failed to start the Serf agent: mkdir file: file exists".to_owned()),
@@ -158,7 +158,7 @@ fn a_start_that_cannot_work_says_why_in_one_line() {
         ),
         (
             vec!["-dev".into(), "-data-dir=d".into()],
-            "-dev keeps nothing on disk; leave out one of -dev and -data-dir".to_owned(),
+            "-dev stores nothing on disk; leave out one of -dev and -data-dir".to_owned(),
         ),
     ] {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
@@ -304,7 +304,7 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
     assert_eq!(run(&flags), (Some(0), "Registered service: web\n".into()));
     assert_eq!(run(&["services"]), (Some(0), "a/b c  \ndb     main\nweb    v1\n".into()));
     assert_eq!(run(&["service", "web"]), (Some(0), "alpha  w1  10.0.0.1:80  critical  v1\n".into()));
-    let none = "No instance of 'web' is as asked for\n";
+    let none = "No instance of 'web' matches the filters\n";
     assert_eq!(run(&["service", "web", "-passing"]), (Some(2), none.into()));
     let unknown = "Error: no service 'wbe'; `tidings services` lists all\n";
     for command in ["service", "health"] {

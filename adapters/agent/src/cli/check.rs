@@ -119,7 +119,7 @@ mod tests {
         });
         assert_eq!(of(&known, "web").unwrap(), ["service:web"]);
         assert_eq!(of(&known, "disk").unwrap(), ["disk"]);
-        assert_eq!(of(&known, "db-port").unwrap(), ["db-port"], "the agent tells why that cannot be");
+        assert_eq!(of(&known, "db-port").unwrap(), ["db-port"], "the agent reports the error");
         assert!(matches!(of(&known, "db"), Err(Failure::Line(why)) if why.contains("-ttl")));
         assert!(matches!(of(&known, "nosuch"), Err(Failure::Nothing(_))));
     }

@@ -66,10 +66,10 @@ fn text(answer: &Answer) -> String {
         1 => "1 thing is wrong".to_owned(),
         n => format!("{n} things are wrong"),
     };
-    let _ = write!(text, "{verdict}: {witnesses} of {members} members told how they reach the others.");
+    let _ = write!(text, "{verdict}: {witnesses} of {members} members reported how they reach the others.");
     for (who, why) in [
         (&answer.silent, "did not answer in time, though others reach them"),
-        (&answer.mute, "say nothing of themselves, as Serf's agents do; others reach them"),
+        (&answer.mute, "send no reports, like Serf's agents; others reach them"),
         (&answer.untried, "were not tried this time"),
     ] {
         if !who.is_empty() {
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn a_healthy_cluster_takes_one_line() {
         let answer = Answer { members: 3, witnesses: 3, ..Answer::default() };
-        assert_eq!(text(&answer), "Nothing is wrong: 3 of 3 members told how they reach the others.");
+        assert_eq!(text(&answer), "Nothing is wrong: 3 of 3 members reported how they reach the others.");
     }
 
     #[test]
@@ -133,8 +133,8 @@ b\\x1b[2J (udp, lately): No datagram to it is answered.
   seen by a and c
   Let UDP in.
 
-1 thing is wrong: 2 of 4 members told how they reach the others.
-Not all is known of serf: they say nothing of themselves, as Serf's agents do; others reach them.";
+1 thing is wrong: 2 of 4 members reported how they reach the others.
+Not all is known of serf: they send no reports, like Serf's agents; others reach them.";
         assert_eq!(text(&answer), expected);
     }
 

@@ -253,18 +253,18 @@ mod tests {
     #[tokio::test]
     async fn one_leads_after_the_other_with_a_greater_token() {
         let (store, dir) = (Memory::new(), tempfile::tempdir().unwrap());
-        let file = dir.path().join("said");
+        let file = dir.path().join("output");
         let script = format!(
             "echo $TIDINGS_ELECTION $TIDINGS_ELECTION_TOKEN >> {0}; sleep 0.2; echo end >> {0}; exit 7",
             file.display()
         );
         let both = tokio::join!(elect(&store, &[], &script), elect(&store, &[], &script));
         assert!(matches!(both, ((Ok(7), _), (Ok(7), _))), "{both:?}");
-        let said = read(&file);
-        let said: Vec<&str> = said.lines().collect();
-        let [first, "end", second, "end"] = said[..] else { panic!("{said:?}") };
+        let output = read(&file);
+        let output: Vec<&str> = output.lines().collect();
+        let [first, "end", second, "end"] = output[..] else { panic!("{output:?}") };
         let token = |line: &str| line.strip_prefix("job ").unwrap().parse::<u64>().unwrap();
-        assert!(token(first) < token(second), "{said:?}");
+        assert!(token(first) < token(second), "{output:?}");
     }
 
     #[tokio::test]
@@ -286,9 +286,9 @@ mod tests {
             assert_eq!(read(&dir.path().join("beats")), beats, "it runs while another one may lead");
             store.heal();
         };
-        let ((status, said), ()) = tokio::join!(elect(&store, &["-ttl=4s"], &script), trouble);
-        assert!(matches!(status, Ok(3)), "{status:?} {said}");
-        assert!(said.starts_with("Error: the lead of 'job' is lost, stopping the command\n"), "{said}");
+        let ((status, output), ()) = tokio::join!(elect(&store, &["-ttl=4s"], &script), trouble);
+        assert!(matches!(status, Ok(3)), "{status:?} {output}");
+        assert!(output.starts_with("Error: the lead of 'job' is lost, stopping the command\n"), "{output}");
 
         let leave = async {
             lines(&dir, "ready", 1).await;
@@ -307,8 +307,8 @@ mod tests {
             sleep(Duration::from_millis(300)).await;
             store.heal();
         };
-        let ((status, said), ()) = tokio::join!(elect(&store, &[], "exit 5"), heal);
-        assert!(matches!(status, Ok(5)) && said.ends_with("; waiting for it\n"), "{status:?} {said}");
+        let ((status, output), ()) = tokio::join!(elect(&store, &[], "exit 5"), heal);
+        assert!(matches!(status, Ok(5)) && output.ends_with("; waiting for it\n"), "{status:?} {output}");
         store.refuse("no such user");
         let (status, _) = elect(&store, &[], "true").await;
         assert!(matches!(&status, Err(Failure::Line(why)) if why.contains("no such user")), "{status:?}");

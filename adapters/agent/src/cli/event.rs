@@ -98,8 +98,8 @@ fn summary(answer: &Answer) -> String {
     }
     match cannot_say.len() {
         0 => text,
-        1 => text + "; 1 more runs Serf, which cannot say",
-        more => format!("{text}; {more} more run Serf, which cannot say"),
+        1 => text + "; 1 more runs Serf, which sends no receipts",
+        more => format!("{text}; {more} more run Serf, which sends no receipts"),
     }
 }
 
@@ -130,13 +130,13 @@ mod tests {
         let names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         for (have, lack, silent, cannot_say, expected) in [
             (5, &[][..], &[][..], &[][..], "5 of 5 members have it"),
-            (1, &[], &[], &["s"], "1 of 1 members have it; 1 more runs Serf, which cannot say"),
+            (1, &[], &[], &["s"], "1 of 1 members have it; 1 more runs Serf, which sends no receipts"),
             (
                 2,
                 &["c", "d"],
                 &["e"],
                 &["s", "t"],
-                "2 of 5 members have it; not yet: c, d; no answer: e; 2 more run Serf, which cannot say",
+                "2 of 5 members have it; not yet: c, d; no answer: e; 2 more run Serf, which sends no receipts",
             ),
         ] {
             let members = have + lack.len() + silent.len();

@@ -62,7 +62,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             Ok(answer.status())
         }
         (None, Format::Json) => {
-            let why = "this agent does not say what becomes of it, as -format=json wants; nothing was done";
+            let why = "this agent does not report the outcome, which -format=json needs; nothing was done";
             Err(Failure::because(FAILED, why))
         }
         (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,
@@ -102,7 +102,7 @@ fn summary(answer: &Answer, prune: bool) -> String {
         _ if *objected => "is alive and has objected: it stays a member",
         "none" if prune => "is forgotten",
         "none" | "left" => "has left",
-        "leaving" => "is leaving: it has not said good-bye, and was not found dead",
+        "leaving" => "is leaving: it has neither completed its leave nor been declared failed",
         "failed" => "has failed",
         _ => "is still held alive",
     };

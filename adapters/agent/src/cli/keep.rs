@@ -173,8 +173,11 @@ mod tests {
         let store = Memory::new();
         let mut seen = Discovery::with_store(store.clone()).watch("web");
         let look = async { seen.wait_for_instances(1, Duration::from_secs(60)).await.map(|_| ()) };
-        let ((status, said), found) = tokio::join!(keep(&store, 80, "sleep 0.5; exit 7"), look);
-        assert!(matches!(status, Ok(7)) && said.is_empty() && found.is_ok(), "{status:?} {said} {found:?}");
+        let ((status, output), found) = tokio::join!(keep(&store, 80, "sleep 0.5; exit 7"), look);
+        assert!(
+            matches!(status, Ok(7)) && output.is_empty() && found.is_ok(),
+            "{status:?} {output} {found:?}"
+        );
         assert!(Discovery::with_store(store).list("web").await.unwrap().available().is_empty());
     }
 
@@ -203,15 +206,15 @@ mod tests {
             std::fs::remove_file(&up).unwrap();
         };
         let script = format!("touch {0}; while [ -e {0} ]; do sleep 0.02; done", up.display());
-        let ((status, said), ()) = tokio::join!(keep(&store, 80, &script), trouble);
+        let ((status, output), ()) = tokio::join!(keep(&store, 80, &script), trouble);
         assert!(matches!(status, Ok(0)), "{status:?}");
         let starts = ["", "'web' is registered now", "others do not know 'web': ", "'web' is registered now"];
-        let lines: Vec<&str> = said.lines().map(|line| line.strip_prefix("Warning: ").unwrap()).collect();
+        let lines: Vec<&str> = output.lines().map(|line| line.strip_prefix("Warning: ").unwrap()).collect();
         assert!(
             lines.len() == 4 && lines.iter().zip(starts).all(|(line, start)| line.starts_with(start)),
-            "{said}"
+            "{output}"
         );
-        assert!(lines[0].ends_with("; 'web' is registered once it answers"), "{said}");
+        assert!(lines[0].ends_with("; 'web' is registered once it answers"), "{output}");
     }
 
     #[tokio::test]
@@ -250,8 +253,8 @@ mod tests {
             tokio::join!(keep(&store, 81, &new_script), new).0
         };
         let (old, new) = tokio::join!(keep(&store, 80, &old_script), trouble);
-        let said = "Warning: another program has registered as 'web' with the same ID; this one follows when it ends\n";
-        assert!(matches!(old.0, Ok(0)) && old.1 == said, "{old:?}");
+        let output = "Warning: another program has registered as 'web' with the same ID; this one follows when it ends\n";
+        assert!(matches!(old.0, Ok(0)) && old.1 == output, "{old:?}");
         assert!(matches!(new.0, Ok(0)) && new.1.is_empty(), "{new:?}");
     }
 
@@ -263,7 +266,7 @@ mod tests {
         assert!(matches!(&status, Err(Failure::Line(why)) if why.contains("no such user")), "{status:?}");
         assert!(!dir.path().join("up").exists());
         store.heal();
-        let (status, said) = keep(&store, 80, "exec /no/such/program").await;
-        assert!(matches!(status, Ok(127)), "{status:?} {said}");
+        let (status, output) = keep(&store, 80, "exec /no/such/program").await;
+        assert!(matches!(status, Ok(127)), "{status:?} {output}");
     }
 }

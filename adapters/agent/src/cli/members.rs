@@ -120,7 +120,7 @@ async fn watch(
             Err(failure) if known.is_none() => return Err(failure),
             Err(Failure::Line(why)) => {
                 if client.take().is_some() {
-                    writeln!(terminal.stderr, "{why}; asking again until it answers")?;
+                    writeln!(terminal.stderr, "{why}; retrying until it answers")?;
                 }
             }
             Err(failure) => return Err(failure),

@@ -128,23 +128,17 @@ const COMMANDS: &[Command] = &[
     },
     client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered at the agent"),
     client!(Own, deregister, "deregister", "Removes service instances from the agent"),
-    client!(Own, doctor, "doctor", "Finds out what is wrong with a cluster, and with whom"),
-    client!(Verbatim, elect, "elect", "Runs a command while it leads"),
+    client!(Own, doctor, "doctor", "Diagnoses cluster problems, and names the members at fault"),
+    client!(Verbatim, elect, "elect", "Runs a command on one host at a time, by leader election"),
     client!(Serf, event, "event", "Send a custom event through the cluster"),
-    client!(Own, check::FailFlags, check::fail, "fail", "Reports that checks fail"),
+    client!(Own, check::FailFlags, check::fail, "fail", "Marks TTL checks as critical"),
     client!(Serf, force_leave, "force-leave", "Forces a member of the cluster to enter the \"left\" state"),
-    client!(Own, handlers::ListFlags, handlers::list, "handlers", "Lists what the agent runs on events"),
-    client!(
-        Verbatim,
-        handlers::AddFlags,
-        handlers::add,
-        "handlers add",
-        "Has the agent run something on events"
-    ),
-    client!(Verbatim, handlers::RemoveFlags, handlers::remove, "handlers remove", "Ends what runs on events"),
-    client!(Own, health, "health", "Lists checks and how they fare"),
+    client!(Own, handlers::ListFlags, handlers::list, "handlers", "Lists event handlers"),
+    client!(Verbatim, handlers::AddFlags, handlers::add, "handlers add", "Adds an event handler"),
+    client!(Verbatim, handlers::RemoveFlags, handlers::remove, "handlers remove", "Removes event handlers"),
+    client!(Own, health, "health", "Lists health checks and their status"),
     client!(Serf, info, "info", "Provides debugging information for operators"),
-    client!(Serf, join, "join", "Tell the agent to join a cluster"),
+    client!(Serf, join, "join", "Joins the agent to a cluster"),
     Command {
         name: "keygen",
         synopsis: "Generates a new encryption key",
@@ -156,17 +150,17 @@ const COMMANDS: &[Command] = &[
     },
     client!(Serf, keys, "keys", "Manipulate the encryption keys of the cluster"),
     client!(Own, kv::delete::Flags, kv::delete::run, "kv delete", "Deletes keys of the store"),
-    client!(Own, kv::export::Flags, kv::export::run, "kv export", "Writes keys and values as a file"),
+    client!(Own, kv::export::Flags, kv::export::run, "kv export", "Exports keys and values as JSON"),
     client!(Own, kv::get::Flags, kv::get::run, "kv get", "Shows values of the store"),
-    client!(Own, kv::import::Flags, kv::import::run, "kv import", "Takes keys and values from a file"),
+    client!(Own, kv::import::Flags, kv::import::run, "kv import", "Imports keys and values from a file"),
     client!(Own, kv::list::Flags, kv::list::run, "kv list", "Lists keys of the store"),
     client!(Verbatim, kv::put::Flags, kv::put::run, "kv put", "Writes a value to the store"),
     client!(Serf, leave, "leave", "Gracefully leaves the cluster and shuts the agent down"),
-    client!(Verbatim, lock, "lock", "Runs a command while it holds a lock"),
+    client!(Verbatim, lock, "lock", "Runs a command under a distributed lock"),
     client!(Serf, members, "members", "Lists the members of a cluster"),
     client!(Serf, monitor, "monitor", "Stream logs and events from an agent"),
     client!(Own, nodes, "nodes", "Lists the nodes of the catalog"),
-    client!(Own, check::PassFlags, check::pass, "pass", "Reports that checks pass"),
+    client!(Own, check::PassFlags, check::pass, "pass", "Marks TTL checks as passing"),
     client!(Serf, query, "query", "Send a query to the cluster"),
     client!(Serf, reachability, "reachability", "Test network reachability"),
     client!(
@@ -176,8 +170,8 @@ const COMMANDS: &[Command] = &[
         "register",
         "Registers service instances at the agent"
     ),
-    client!(Own, reload, "reload", "Has the agent read its configuration again"),
-    client!(Own, blued::RoutersFlags, blued::routers, "routers", "Lists where services are"),
+    client!(Own, reload, "reload", "Reloads the agent's configuration"),
+    client!(Own, blued::RoutersFlags, blued::routers, "routers", "Lists the addresses of services"),
     client!(Serf, rtt, "rtt", "Estimates network round trip time between nodes"),
     client!(Own, service, "service", "Shows the instances of a service"),
     client!(Own, services, "services", "Lists the services of the cluster"),
@@ -186,15 +180,15 @@ const COMMANDS: &[Command] = &[
         session::CreateFlags,
         session::create,
         "session create",
-        "Makes a session, which can hold locks"
+        "Creates a session, which can hold locks"
     ),
-    client!(Own, session::DestroyFlags, session::destroy, "session destroy", "Ends sessions"),
+    client!(Own, session::DestroyFlags, session::destroy, "session destroy", "Destroys sessions"),
     client!(Own, session::InfoFlags, session::info, "session info", "Shows a session"),
     client!(Own, session::ListFlags, session::list, "session list", "Lists the sessions of the store"),
     client!(Own, session::RenewFlags, session::renew, "session renew", "Renews sessions"),
-    client!(Own, sync, "sync", "Takes over the routers of another agent"),
+    client!(Own, sync, "sync", "Copies the service addresses that another agent knows"),
     client!(Serf, tags, "tags", "Modify tags of a running agent"),
-    client!(Own, top, "top", "Shows the cluster as it lives, on the whole terminal"),
+    client!(Own, top, "top", "Shows members, health and traffic live"),
     Command {
         name: "version",
         synopsis: "Prints the version of Tidings",
@@ -204,7 +198,7 @@ const COMMANDS: &[Command] = &[
         flags: Vec::new,
         run: version::run,
     },
-    client!(Own, check::WarnFlags, check::warn, "warn", "Reports that checks warn"),
+    client!(Own, check::WarnFlags, check::warn, "warn", "Marks TTL checks as warning"),
     client!(
         watch::flag_style,
         watch::Flags,
@@ -379,7 +373,7 @@ fn run_client<F: Parser>(
 
 fn warn_of_late_flags(command: clap::Command, words: &[OsString], terminal: &mut Terminal<'_>) {
     for flag in flags::late(command, words) {
-        terminal.warn(format_args!("{flag} is taken for a word, not a flag: flags stand before all words"));
+        terminal.warn(format_args!("{flag} is treated as an argument, not a flag: flags must come first"));
     }
 }
 
@@ -416,7 +410,7 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
 fn advice(failure: &str) -> Option<&'static str> {
     if failure.starts_with("Error connecting to Serf agent: dial unix ") {
         let advice = [
-            ("connection refused", "the agent that made this socket is gone: start it again"),
+            ("connection refused", "the agent that made this socket has exited: start it again"),
             (
                 "no such file or directory",
                 "no agent has its RPC there: `tidings agent -rpc-addr=unix:///PATH` does",

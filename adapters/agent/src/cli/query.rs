@@ -210,7 +210,7 @@ impl ResponsePrinter {
             terminal.warn(format_args!(
                 "acknowledged, but not answered, by {}: no handler for it there, or it failed or printed nothing. \
                  Serf's agents also drop an answer of more than 1024 bytes (query_response_size_limit), as their log \
-                 tells",
+                 shows",
                 listed(self.silent.iter().map(String::as_str))
             ));
         }

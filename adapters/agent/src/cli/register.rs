@@ -98,14 +98,16 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     if flags.store.is_given() {
         return Err(Failure::Usage(Some(
-            "-store needs -keep and a command: such a store forgets who is not kept.",
+            "-store needs -keep and a command: such a store removes instances without a heartbeat.",
         )));
     }
     let client = flags.web.client(terminal)?;
     let services = match (flags.words.as_slice(), flags.name.is_empty()) {
         ([file], true) if flags.describe_nothing() => read(&file.to_string_lossy(), &client).await?,
         ([_], true) => {
-            return Err(Failure::Usage(Some("A file says all of an instance: leave out the flags.")));
+            return Err(Failure::Usage(Some(
+                "A file describes an instance completely: leave out the flags.",
+            )));
         }
         ([], false) => vec![(String::new(), described(&flags)?)],
         _ => return Err(Failure::Usage(Some("Either a file or -name must be given."))),
@@ -245,7 +247,7 @@ fn registration(flags: &Flags) -> Result<Registration, Failure> {
     }
     if ![http, tcp, status].into_iter().all(String::is_empty) {
         return Err(Failure::Usage(Some(
-            "-http, -tcp and -status are about checks of an agent: an instance that is kept has none.",
+            "-http, -tcp and -status are about checks of an agent: an instance with -keep has none.",
         )));
     }
     let mut service = Registration::new(name, *port).id(id).host(address);

@@ -359,7 +359,7 @@ async fn rotate(
         report.steps.push(name);
         let unverified = usage.members.saturating_sub(usage.used.values().sum());
         let note = match (&step, unverified) {
-            (Step::Use, 1..) => format!(" ({unverified} cannot show it, but said so)"),
+            (Step::Use, 1..) => format!(" ({unverified} confirmed, but not verifiable)"),
             _ => String::new(),
         };
         print(format!("    {line}: {0}/{0}{note}", usage.members))?;
@@ -411,7 +411,7 @@ mod tests {
                 }
             }
             let readable = |ring: &Vec<String>| self.0.iter().all(|other| other.contains(&ring[0]));
-            assert!(self.0.iter().all(readable), "somebody is not understood: {self:?}");
+            assert!(self.0.iter().all(readable), "a member cannot be decrypted: {self:?}");
         }
     }
 

@@ -41,7 +41,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 async fn own_name(client: &Client) -> Result<String, Failure> {
     let stats = client.stats().await.context("Error querying agent")?;
     let name = stats.get("agent").and_then(|agent| agent.get("name"));
-    name.cloned().ok_or_else(|| Failure::Line("Error querying agent: it does not tell its name".to_owned()))
+    name.cloned().ok_or_else(|| Failure::Line("Error querying agent: it does not report its name".to_owned()))
 }
 
 async fn coordinate(client: &Client, node: &str) -> Result<Coordinate, Failure> {

@@ -22,7 +22,7 @@ const FIRST_ANSWER: Duration = Duration::from_secs(2);
 #[derive(Debug, Parser)]
 #[command(
     about = "Shows the instances of a service: node, ID, address, health and tags.\n  \
-             It asks an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
+             It queries an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
     override_usage = "tidings service [options] NAME"
 )]
 pub(crate) struct Flags {
@@ -67,7 +67,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     // For JSON, the empty list is answer enough.
     if rows.is_empty() && format == Format::Text {
         check_service(&client, name).await?;
-        return Err(Failure::Nothing(format!("No instance of '{}' is as asked for", EscapedText(name))));
+        return Err(Failure::Nothing(format!("No instance of '{}' matches the filters", EscapedText(name))));
     }
     format.print(terminal, &found, || table::render(&rows))
 }

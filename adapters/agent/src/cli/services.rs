@@ -8,7 +8,7 @@ use super::web::{HttpFlags, list};
 #[derive(Debug, Parser)]
 #[command(
     about = "Lists the services that are registered anywhere in the cluster, with their tags.\n  \
-             It asks an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
+             It queries an agent, whatever store $TIDINGS_DISCOVERY or $DISCOVERD name; `tidings watch` follows those.",
     override_usage = "tidings services [options]"
 )]
 pub(crate) struct Flags {

@@ -227,7 +227,7 @@ impl Source {
                 Err(RequestError::Unavailable(why) | RequestError::Refused(why)) => {
                     if !std::mem::replace(&mut is_unreachable, true) {
                         let (what, why) = (self.failed(), EscapedText(&why));
-                        writeln!(terminal.stderr, "{what}: {why}; asking again until it answers")?;
+                        writeln!(terminal.stderr, "{what}: {why}; retrying until it answers")?;
                     }
                     tokio::time::sleep(RETRY).await;
                 }

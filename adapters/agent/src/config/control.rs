@@ -83,7 +83,7 @@ impl EncryptionConfig {
 /// Warns if both RPC and the HTTP control API are off.
 pub(super) fn warn_if_uncontrollable(settings: &Settings, has_http: bool, notice: &mut dyn FnMut(&str)) {
     if is_off(&settings.rpc_addr) && !(has_http && settings.control.http_control != Some(false)) {
-        notice("Warning: RPC is off, and so is control over HTTP: this agent hears signals alone");
+        notice("Warning: RPC is off, and so is control over HTTP: only signals can control this agent");
     }
 }
 

@@ -112,7 +112,7 @@ impl ServiceTtl {
 fn seconds(time: Duration) -> Result<u32, String> {
     i32::try_from(time.as_secs())
         .map(i32::cast_unsigned)
-        .map_err(|_| format!("{} s are more than the {} that can be told", time.as_secs(), i32::MAX))
+        .map_err(|_| format!("{} s are more than the {} that a TTL allows", time.as_secs(), i32::MAX))
 }
 
 impl DnsConfig {
@@ -285,7 +285,7 @@ mod tests {
             ),
             (
                 DnsSettings { node_ttl: Duration::from_secs(1 << 31), ..here() },
-                "Invalid 'dns_config.node_ttl': 2147483648 s are more than the 2147483647 that can be told",
+                "Invalid 'dns_config.node_ttl': 2147483648 s are more than the 2147483647 that a TTL allows",
             ),
         ];
         for (settings, expected) in cases {

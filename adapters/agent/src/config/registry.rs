@@ -115,7 +115,7 @@ impl RegistryConfig {
     /// The first invalid setting.
     pub(crate) fn new(settings: &Settings) -> Result<Self, ConfigError> {
         if settings.dev && !settings.data_dir.is_empty() {
-            let reason = "-dev keeps nothing on disk; leave out one of -dev and -data-dir".to_owned();
+            let reason = "-dev stores nothing on disk; leave out one of -dev and -data-dir".to_owned();
             return Err(ConfigError::Setting { key: "data_dir", reason });
         }
         let datacenter = setting::text("datacenter", &settings.datacenter).to_lowercase();
@@ -218,7 +218,7 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
         (None, "") | (Some(false), _) => Ok(None),
         (Some(true), _) if settings.dev => Ok(Some(StoreConfig::Memory)),
         (Some(true), _) if settings.data_dir.is_empty() => {
-            wrong("-store keeps keys, sessions and locks on disk: say where with -data-dir".to_owned())
+            wrong("-store writes keys, sessions and locks to disk: set -data-dir".to_owned())
         }
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
         // A URL may contain a password.
@@ -306,7 +306,7 @@ fn served(
         let or_tls = if what == "HTTP" { ", -http-cert-file and -http-key-file" } else { "" };
         return Err(format!(
             "{what} on {addr} can be reached from other hosts, who could register and deregister services: \
-             set -http-token{or_tls}, or -http-open if that is wanted"
+             set -http-token{or_tls}, or -http-open to allow that"
         ));
     }
     Ok((addr, token))
@@ -342,7 +342,7 @@ mod tests {
         assert_eq!(secured("c", "k").unwrap().unwrap().tls, Some(("c".into(), "k".into())));
         assert!(
             !secured("c", "k").unwrap().unwrap().rules.is_open(),
-            "changes still want a token or a certificate"
+            "writes still need a token or a certificate"
         );
         let http_client_ca_file = "ca".to_owned();
         let error = http(&Settings { http_addr: "[::1]".into(), http_client_ca_file, ..Settings::default() });
@@ -413,7 +413,7 @@ mod tests {
         let cases = [
             (
                 Settings { dev: true, data_dir: "d".into(), ..Settings::default() },
-                "-dev keeps nothing on disk",
+                "-dev stores nothing on disk",
             ),
             (Settings { datacenter: "dc 1".into(), ..Settings::default() }, "Invalid datacenter: 'dc 1'"),
             (Settings { domain: "a..b".into(), ..Settings::default() }, "Invalid domain: 'a..b'"),

@@ -243,7 +243,7 @@ async fn a_store_needs_a_place_and_dev_has_one_in_memory() {
     let output =
         Command::new(env!("CARGO_BIN_EXE_tidings")).args(words).current_dir(dir.path()).output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("say where with -data-dir"), "{said}");
+    assert!(!output.status.success() && said.contains("set -data-dir"), "{said}");
     let words = ["agent", "-dev", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0"];
     let words = words.into_iter().chain(["-dns-addr=127.0.0.1:0"]).map(str::to_owned).collect::<Vec<_>>();
     let agent = Process::start(dir.path(), &words);

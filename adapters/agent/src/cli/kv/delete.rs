@@ -49,7 +49,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     };
     // An unset variable in a script would empty the store.
     if word.is_empty() || !flags.recurse && key(word).is_empty() {
-        return wrong("The key is empty. To delete all keys, say -recurse /");
+        return wrong("The key is empty. To delete all keys, use -recurse /");
     }
     let (store, key) = (Store::new(flags.web.client(terminal)?), key(word));
     let is_deleted = if flags.recurse {

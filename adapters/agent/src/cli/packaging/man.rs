@@ -7,8 +7,8 @@ use super::super::flags::FlagHelp;
 use super::super::version::VERSION;
 
 /// How flags are written, on every page that has some.
-const GRAMMAR: &str = "Flags have one dash or two, and their value behind an equals sign or in the next word; \
-    a switch takes one only behind an equals sign (\\fB\\-x=false\\fR). They end at the first other word or at \
+const GRAMMAR: &str = "Flags have one dash or two, and their value after an equals sign or in the next word; \
+    a switch takes one only after an equals sign (\\fB\\-x=false\\fR). They end at the first other word or at \
     \\fB\\-\\-\\fR.";
 
 const ENVIRONMENT: [(&str, &str); 8] = [
@@ -24,23 +24,23 @@ const ENVIRONMENT: [(&str, &str); 8] = [
     ),
     (
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",
-        "PEM file of the authorities that vouch for the agent's HTTP interface, where -http-ca-file does not \
+        "PEM file of the CAs to trust for the agent's HTTP interface, where -http-ca-file does not \
          give it.",
     ),
     (
         "CONSUL_HTTP_SSL",
-        "If it is true, the HTTP interface is served over TLS, unless its address says http://.",
+        "If it is true, the HTTP interface is served over TLS, unless its address begins with http://.",
     ),
     (
         "TIDINGS_DISCOVERY",
         "URL of the store for elect, register -keep and watch, where -store does not give it.",
     ),
-    ("SSL_CERT_FILE", "PEM file of the authorities that are trusted in place of the system's."),
+    ("SSL_CERT_FILE", "PEM file of the authorities that are trusted instead of the system's."),
 ];
 
 const SIGNALS: [(&str, &str); 4] = [
-    ("SIGINT", "Leave the cluster and end; a second one ends at once."),
-    ("SIGTERM", "End without leaving, to be found failed; with leave_on_terminate, leave."),
+    ("SIGINT", "Leave the cluster and exit; a second one exits at once."),
+    ("SIGTERM", "Exit without leaving; with leave_on_terminate, leave."),
     ("SIGHUP", "Read the configuration files again."),
     ("SIGUSR1", "Write all metrics to the standard error."),
 ];
@@ -62,7 +62,7 @@ pub(super) fn program(commands: &[Command]) -> String {
     }
     section(&mut page, "ENVIRONMENT", &ENVIRONMENT);
     page.push_str(
-        ".SH EXIT STATUS\n0: done. 1: it failed, and said why. 2: the agent was asked, and there is nothing of that name, \
+        ".SH EXIT STATUS\n0: done. 1: an error, which is printed. 2: the agent has nothing of that name, \
          or a condition does not hold. 127: there is no such command.\n",
     );
     page

@@ -105,7 +105,7 @@ fn manual_pages_and_completions_are_those_of_the_commands() {
     let again = "run the tests with TIDINGS_PACKAGING=write and commit what changed";
     for (name, text) in &files {
         let committed = fs::read_to_string(folder().join(name)).unwrap_or_default();
-        assert!(committed == *text, "packaging/{name} is not what the commands say: {again}");
+        assert!(committed == *text, "packaging/{name} is outdated: {again}");
     }
     for part in ["man", "completions"] {
         for entry in fs::read_dir(folder().join(part)).unwrap() {

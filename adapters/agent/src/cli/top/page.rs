@@ -72,7 +72,7 @@ fn head(board: &Board) -> Vec<Line> {
         (Style::Faint, keys),
     ]];
     if let Some(why) = &board.outage {
-        lines.push(vec![(Style::Bad, format!("{}; asking again until it answers", EscapedText(why)))]);
+        lines.push(vec![(Style::Bad, format!("{}; retrying until it answers", EscapedText(why)))]);
     }
     let serf = |key: &str| board.stat("serf", key).to_owned();
     let Some(traffic) = &board.traffic else {
