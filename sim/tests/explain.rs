@@ -129,10 +129,10 @@ fn news_that_came_by_push_pull_is_followed_to_the_peer() {
     // Datagrams to and from n7 are lost; streams work, and keep it a member.
     let text = "members = 12\ntime = '60s'\nconfig = { push_pull_interval = '2s' }\n[[fault]]\nat = '1s'\nfor = '55s'\n\
         do.block = { datagrams = true, streams = false, links = { from = [7], to = 'all', both = true } }\n\
-        [[fault]]\nat = '10s'\ndo.power-loss = { members = [3], return = 'never' }\n";
+        [[fault]]\nat = '10s'\ndo.power-loss = { members = [4], return = 'never' }\n";
     let by_stream = |seed: &u64| {
-        let why = why(text, *seed, 45, "n7", "n3");
-        assert!(why.headline.ends_with("holds n3 failed."), "{why}");
+        let why = why(text, *seed, 45, "n7", "n4");
+        assert!(why.headline.ends_with("holds n4 failed."), "{why}");
         let place = why.steps.iter().position(|step| {
             step.details.iter().any(|detail| detail.starts_with("learned in a push/pull with n"))
         });
