@@ -85,11 +85,11 @@ pub(crate) fn back_up_damaged(
         let message = format!("{path_shown}: the last write was cut short and is dropped ({fault})");
         return Ok((Level::Warn, message));
     }
-    let kept = path.with_extension("damaged");
-    files::replace_now(&kept, bytes)?;
-    let (lost, kept) = (bytes.len() - good_len, kept.display());
+    let backup = path.with_extension("damaged");
+    files::replace_now(&backup, bytes)?;
+    let (lost, backup) = (bytes.len() - good_len, backup.display());
     let message =
-        format!("{path_shown}: {fault}; the {lost} bytes from there on are lost, and kept in {kept}");
+        format!("{path_shown}: {fault}; the {lost} bytes from there on are lost, with a backup in {backup}");
     Ok((Level::Err, message))
 }
 

@@ -1,5 +1,4 @@
-//! What can be asked of a running agent, by RPC and by its own start: each with its log lines, in
-//! the original's words.
+//! Commands to a running agent's node, used by the servers and at start-up. Each logs the same lines as Serf.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -13,7 +12,7 @@ use crate::config::render_tags;
 use crate::files;
 use crate::log::Log;
 
-/// The agent's own operations on its node. Clones share it.
+/// A shared handle that sends commands to the agent's node, and logs them.
 #[derive(Clone)]
 pub struct Control(Arc<Inner>);
 
@@ -21,14 +20,14 @@ struct Inner {
     node: Handle,
     log: Log,
     tags_file: Option<PathBuf>,
-    /// The tags as configured and changed since; what others see of them depends on the protocol.
+    /// The current tags. The protocol version determines which of them other members see.
     tags: Mutex<BTreeMap<String, String>>,
-    /// One change of tags at a time, so that the file and the node agree.
-    tags_turn: tokio::sync::Mutex<()>,
+    /// Serialises tag changes, so that the file and the node agree.
+    tags_lock: tokio::sync::Mutex<()>,
 }
 
 impl Control {
-    /// Over a running node with these tags.
+    /// Wraps a running node that has these tags.
     #[must_use]
     pub fn new(
         node: Handle,
@@ -36,31 +35,31 @@ impl Control {
         tags: BTreeMap<String, String>,
         tags_file: Option<PathBuf>,
     ) -> Control {
-        let (tags, tags_turn) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
-        Control(Arc::new(Inner { node, log, tags_file, tags, tags_turn }))
+        let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
+        Control(Arc::new(Inner { node, log, tags_file, tags, tags_lock }))
     }
 
-    /// The node itself.
+    /// The underlying node.
     pub fn node(&self) -> &Handle {
         &self.0.node
     }
 
-    /// Where all of it is logged.
+    /// The agent's log.
     #[must_use]
     pub fn log(&self) -> &Log {
         &self.0.log
     }
 
-    /// The own tags as they are set now.
+    /// This member's current tags.
     #[must_use]
     pub fn tags(&self) -> BTreeMap<String, String> {
         self.0.tags.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Enters a cluster through any of these addresses; no address is no error.
+    /// Joins a cluster through any of these addresses. An empty list succeeds.
     ///
     /// # Errors
-    /// None of them worked.
+    /// The join failed at every address.
     pub async fn join(&self, addresses: Vec<String>, replay: bool) -> Result<Joined, Error> {
         let log = &self.0.log;
         log.info("agent", format_args!("joining: [{}] replay: {replay}", addresses.join(" ")));
@@ -69,7 +68,7 @@ impl Control {
         }
         let mut result = self.0.node.join(addresses, replay).await;
         if let Err(Error::Command(CommandError::NameTaken { contacted, .. })) = &result {
-            // The members decide which one keeps the name, as those of Serf do, and the log says so.
+            // As in Serf, the members vote on the name conflict, and the outcome is logged.
             let mut joined = Joined::default();
             joined.contacted = *contacted;
             result = Ok(joined);
@@ -89,16 +88,16 @@ impl Control {
     /// Leaves gracefully.
     ///
     /// # Errors
-    /// A leave is under way already.
+    /// A leave is already in progress.
     pub async fn leave(&self) -> Result<(), Error> {
         self.0.log.info("agent", format_args!("requesting graceful leave from Serf"));
         self.0.node.leave().await
     }
 
-    /// Turns a failed member into one that left. As in the original it is no error if there is no such member.
+    /// Marks a failed member as left. As in Serf, an unknown member is not an error.
     ///
     /// # Errors
-    /// The word did not get through in time.
+    /// The broadcast timed out.
     pub async fn force_leave(&self, node: String, prune: bool) -> Result<(), Error> {
         let how = if prune { " (prune)" } else { "" };
         self.0.log.info("agent", format_args!("Force leaving node{how}: {node}"));
@@ -112,10 +111,10 @@ impl Control {
         }
     }
 
-    /// Makes sure that a member is gone, and tells how the others know it then.
+    /// Removes a member, and reports the status that the other members then have for it.
     ///
     /// # Errors
-    /// Nobody knows it, or too many removals are under way.
+    /// No member knows the name, or too many removals are in progress.
     pub async fn remove(&self, node: String, prune: bool) -> Result<RemovalReport, Error> {
         let how = if prune { " (prune)" } else { "" };
         self.0.log.info("agent", format_args!("Force leaving node{how}: {node}"));
@@ -137,7 +136,7 @@ impl Control {
     /// Sends a user event.
     ///
     /// # Errors
-    /// It is too large.
+    /// The event is too large.
     pub async fn user_event(&self, name: String, payload: Bytes, coalesce: bool) -> Result<(), Error> {
         let shown = String::from_utf8_lossy(&payload);
         self.0.log.debug(
@@ -151,10 +150,10 @@ impl Control {
         result
     }
 
-    /// Asks the cluster.
+    /// Sends a query to the cluster.
     ///
     /// # Errors
-    /// It is too large or its name is reserved.
+    /// The query is too large or its name is reserved.
     pub async fn query(&self, params: QueryParams) -> Result<QueryStream, Error> {
         let shown = String::from_utf8_lossy(&params.payload);
         self.0.log.debug("agent", format_args!("Requesting query send: {}. Payload: {shown:?}", params.name));
@@ -165,10 +164,10 @@ impl Control {
         result
     }
 
-    /// A key operation on the whole cluster.
+    /// Runs a keyring operation on all members.
     ///
     /// # Errors
-    /// Not every member carried it out; then with the report.
+    /// The operation failed on some member. The error contains the report.
     pub async fn keys(&self, command: KeyCommand) -> Result<KeyReport, Error> {
         let what = match &command {
             KeyCommand::Install(_) => "key installation",
@@ -180,10 +179,10 @@ impl Control {
         self.0.node.keys(command).await
     }
 
-    /// Changes the own tags, deletions first, and writes them to their file if there is one.
+    /// Deletes and then sets tags of this member, and writes the tags file if there is one.
     ///
     /// # Errors
-    /// They are too large, did not get through in time, or could not be written.
+    /// The tags are too large, the broadcast timed out, or the file could not be written.
     pub async fn update_tags(&self, delete: &[String], set: BTreeMap<String, String>) -> Result<(), String> {
         let delete = delete.to_vec();
         self.change_tags(move |mut tags| {
@@ -194,7 +193,7 @@ impl Control {
         .await
     }
 
-    /// Sets the own tags as a whole, if they are not so, and writes them to their file if there is one.
+    /// Replaces this member's tags if they differ, and writes the tags file if there is one.
     ///
     /// # Errors
     /// As for [`Control::update_tags`].
@@ -202,15 +201,15 @@ impl Control {
         self.change_tags(move |before| (before != tags).then_some(tags)).await
     }
 
-    /// Changes the tags, after any change before it. A task of its own keeps node, file and the copy here in
-    /// step, since the client may be gone before the change has spread.
+    /// Applies a change after all earlier ones. It runs in its own task, so that the node, the file and the cached tags
+    /// stay consistent if the client disconnects.
     async fn change_tags(
         &self,
         change: impl FnOnce(BTreeMap<String, String>) -> Option<BTreeMap<String, String>> + Send + 'static,
     ) -> Result<(), String> {
         let control = self.clone();
         let changed = tokio::spawn(async move {
-            let _turn = control.0.tags_turn.lock().await;
+            let _guard = control.0.tags_lock.lock().await;
             match change(control.tags()) {
                 Some(tags) => control.set_tags(tags).await,
                 None => Ok(()),
@@ -223,7 +222,7 @@ impl Control {
         let set = tags.clone().into_iter().collect();
         let command = Command::UpdateTags { delete: Vec::new(), set, replace: true };
         let result = self.0.node.command(command).await;
-        // Without confirmation the change is in force all the same.
+        // The change takes effect even if its broadcast times out.
         let in_force = matches!(&result, Ok(_) | Err(Error::Command(CommandError::UpdateTimedOut)));
         if in_force {
             self.0.tags.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&tags);

@@ -1,4 +1,4 @@
-//! Hands events to streams. A stream that does not keep up loses events; others do not.
+//! Publishes events to the clients' streams. A slow stream loses events without affecting the others.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -29,7 +29,7 @@ struct Subscriber {
 }
 
 impl Hub {
-    /// Without streams.
+    /// Creates a hub without streams.
     #[must_use]
     pub fn new(log: Log) -> Hub {
         Hub(Arc::new(Inner { log, streams: Mutex::new(Vec::new()) }))
@@ -46,7 +46,7 @@ impl Hub {
         receiver
     }
 
-    /// Hands an event to every stream that wants it.
+    /// Sends an event to every stream with a matching filter.
     pub fn publish(&self, event: &Arc<Event>) {
         let mut streams = self.0.streams.lock().unwrap_or_else(PoisonError::into_inner);
         streams.retain_mut(|stream| stream.offer(event, &self.0.log));
@@ -54,7 +54,7 @@ impl Hub {
 }
 
 impl Subscriber {
-    /// Hands over an event. Returns `false` once nobody reads the stream any more.
+    /// Returns `false` if the stream is closed.
     fn offer(&mut self, event: &Arc<Event>, log: &Log) -> bool {
         if !self.filters.iter().any(|filter| filter.matches(event)) {
             return !self.events.is_closed();
@@ -87,7 +87,7 @@ mod tests {
         let hub = Hub::new(log.clone());
         let all = || EventFilter::parse_list("*").unwrap();
         let mut slow = hub.subscribe(all(), "127.0.0.1:9".into());
-        drop(hub.subscribe(all(), "gone".into()));
+        drop(hub.subscribe(all(), "closed".into()));
         let event = Arc::new(Event::User(UserEvent {
             ltime: LamportTime(1),
             name: "e".into(),

@@ -1,4 +1,4 @@
-//! Files the agent rewrites: whole, atomically where the system allows it, readable by their owner alone.
+//! Replaces files, atomically where the system allows it, with permissions for their owner only.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -8,23 +8,23 @@ use std::path::{Path, PathBuf};
 use crate::errors::FileError;
 use crate::text;
 
-/// Replaces a file through a temporary one beside it, which is on disk before it takes the name.
+/// Replaces a file: writes and syncs a temporary file beside it, then renames that.
 ///
 /// # Errors
-/// What failed, with the path; the old file is as it was.
+/// An I/O error, with the path. The old file is unchanged.
 pub(crate) async fn replace(path: PathBuf, text: String) -> Result<(), FileError> {
     let file = path.clone();
     let task = tokio::task::spawn_blocking(move || replace_now(&file, text.as_bytes()));
     task.await.unwrap_or_else(|error| Err(FileError::new("write", path, error.into())))
 }
 
-/// The same, on the thread that calls it. A file that cannot be replaced, as one that is mounted alone into a
-/// container, is written where it is; meanwhile the temporary one holds the whole.
+/// Blocking version of [`replace`]. A file that cannot be renamed over, such as a bind mount in a container, is written in
+/// place, with the temporary file as a backup.
 ///
 /// # Errors
 /// As for [`replace`].
 pub(crate) fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    // A link keeps pointing to the file it points to.
+    // Preserves symbolic links.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let temporary = temporary(path);
     let result = match write_new(&temporary, content).and_then(|()| fs::rename(&temporary, path)) {
@@ -43,7 +43,7 @@ pub(crate) fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> 
     Ok(())
 }
 
-/// Has the names in a file's directory on disk.
+/// Syncs the directory that contains `path`.
 pub(crate) fn sync_directory(path: &Path) {
     if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
         // Some file systems cannot sync a directory; the file itself is complete either way.
@@ -51,33 +51,32 @@ pub(crate) fn sync_directory(path: &Path) {
     }
 }
 
-/// Brings back a file that was being written where it is when the system went down, if the temporary one holds
-/// the whole. Whether a text is whole `is_whole` says.
-pub(crate) fn restore(path: &Path, is_whole: impl Fn(&str) -> bool) {
+/// Recovers from a crash during an in-place write, if the temporary file passes `is_complete`.
+pub(crate) fn restore(path: &Path, is_complete: impl Fn(&str) -> bool) {
     let Ok(path) = fs::canonicalize(path) else { return };
     let temporary = temporary(&path);
-    let whole = |path: &Path| {
+    let read_complete = |path: &Path| {
         let bytes = fs::read(path).ok()?;
-        let is_whole = text::decode(&bytes).is_ok_and(|text| is_whole(&text));
-        is_whole.then_some(bytes)
+        let is_complete = text::decode(&bytes).is_ok_and(|text| is_complete(&text));
+        is_complete.then_some(bytes)
     };
-    if let Some(bytes) = whole(&temporary)
-        && (whole(&path).is_some() || write_in_place(&path, &bytes).is_ok())
+    if let Some(bytes) = read_complete(&temporary)
+        && (read_complete(&path).is_some() || write_in_place(&path, &bytes).is_ok())
     {
         remove(&temporary);
     }
 }
 
-/// Copies a damaged file to one beside it, whose name ends in `.damaged`, and returns that.
+/// Copies a damaged file to `<path>.damaged`, and returns that path.
 ///
 /// # Errors
-/// What failed, with the path.
+/// An I/O error, with the path.
 pub(crate) fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
     let bytes = fs::read(path).map_err(|error| FileError::new("open", path, error))?;
-    let mut kept = path.as_os_str().to_owned();
-    kept.push(".damaged");
-    replace_now(Path::new(&kept), &bytes)?;
-    Ok(kept.into())
+    let mut backup = path.as_os_str().to_owned();
+    backup.push(".damaged");
+    replace_now(Path::new(&backup), &bytes)?;
+    Ok(backup.into())
 }
 
 fn temporary(path: &Path) -> PathBuf {
@@ -86,13 +85,12 @@ fn temporary(path: &Path) -> PathBuf {
     temporary.into()
 }
 
-/// Removes what may not exist; and if it stays, the next attempt replaces it.
+/// Ignores errors: the file may not exist, and the next attempt replaces a leftover.
 fn remove(temporary: &Path) {
     let _ = fs::remove_file(temporary);
 }
 
-/// Whether a file is there that no other can take the place of: something is mounted there, or its directory
-/// cannot be written.
+/// Whether the file exists but cannot be renamed over: it is a mount point, or its directory is read-only.
 fn is_fixed(path: &Path, error: io::ErrorKind) -> bool {
     use io::ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
 
@@ -107,7 +105,7 @@ fn write_in_place(path: &Path, content: &[u8]) -> io::Result<()> {
 }
 
 fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
-    // A left-over might have other permissions or be a link: start afresh.
+    // A leftover might have other permissions or be a link.
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -124,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_replaced_as_a_whole_and_private() {
+    fn a_file_is_replaced_atomically_and_is_private() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("tags.json");
         fs::write(&path, "old").unwrap();
@@ -139,7 +137,7 @@ mod tests {
     fn a_write_that_was_cut_short_is_brought_back() {
         let dir = tempfile::tempdir().unwrap();
         let (path, copy) = (dir.path().join("tags.json"), dir.path().join("tags.json.tmp"));
-        let is_whole = |text: &str| text.starts_with('{') && text.ends_with('}');
+        let is_complete = |text: &str| text.starts_with('{') && text.ends_with('}');
         for (there, beside, expected) in [
             ("{new}ld}x", "{new}", "{new}"),
             ("{old}", "{new", "{old}"),
@@ -148,9 +146,9 @@ mod tests {
         ] {
             fs::write(&path, there).unwrap();
             fs::write(&copy, beside).unwrap();
-            restore(&path, is_whole);
+            restore(&path, is_complete);
             assert_eq!(fs::read_to_string(&path).unwrap(), expected, "{there}");
-            assert_eq!(copy.exists(), !is_whole(beside), "{there}");
+            assert_eq!(copy.exists(), !is_complete(beside), "{there}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Paths and types of earlier versions, for programs that use them.
 
-/// Where the start and the operations of an agent were.
+/// The former path of `Agent` and `Control`.
 #[deprecated(note = "its items are in `start` and `control`")]
 #[doc(hidden)]
 pub mod agent {
@@ -8,7 +8,7 @@ pub mod agent {
     pub use crate::start::{Agent, run};
 }
 
-/// Where the RPC server was.
+/// The former path of the RPC server.
 #[deprecated(note = "renamed to `rpc`")]
 #[doc(hidden)]
 pub mod server {
@@ -17,13 +17,13 @@ pub mod server {
     /// Opens a port.
     ///
     /// # Errors
-    /// Why it cannot be opened.
+    /// The port cannot be bound.
     pub fn bind(address: &str) -> Result<std::net::TcpListener, String> {
         crate::listen::tcp(address).map_err(|error| error.to_string())
     }
 }
 
-/// Where the catalog and the HTTP servers were.
+/// The former path of the catalog and the HTTP server.
 #[deprecated(note = "its items are in `catalog`, `web` and `consul`")]
 #[doc(hidden)]
 pub mod http {
@@ -42,7 +42,7 @@ pub mod http {
     use crate::tls::Certificates;
     pub use crate::web::{Limits, Rules};
 
-    /// What a server serves, setting by setting.
+    /// The HTTP server's settings, as separate fields.
     pub struct Setup {
         /// The catalog.
         pub directory: Directory,
@@ -52,25 +52,25 @@ pub mod http {
         pub datacenter: String,
         /// The port of DNS; `None`: it is off.
         pub dns_port: Option<u16>,
-        /// How many questions came there.
+        /// The DNS server's query counters.
         pub dns_counts: Arc<Counts>,
-        /// What clients may use.
+        /// Limits on clients.
         pub limits: Limits,
         /// Answers are always indented.
         pub pretty: bool,
-        /// The page for people is served, at `/ui/`.
+        /// Whether the web UI is served at `/ui/`.
         pub ui: bool,
         /// What may be registered.
         pub allowed: Allowed,
-        /// What clients have to show; `None`: nothing.
+        /// The token that clients must present, if any.
         pub token: Option<String>,
-        /// What is refused and added.
+        /// Access rules and extra headers.
         pub rules: Rules,
-        /// What it shows of itself over TLS; `None`: it serves without.
+        /// TLS certificates; `None`: plain HTTP.
         pub certificates: Option<Arc<Certificates>>,
-        /// Where prepared queries outlive the process; `None`: they do not.
+        /// The file that persists prepared queries, if any.
         pub queries: Option<PathBuf>,
-        /// Who reads the configuration again.
+        /// The channel for reload requests.
         pub reload: mpsc::Sender<ReloadRequest>,
     }
 
@@ -79,7 +79,7 @@ pub mod http {
             let Setup { datacenter, limits, allowed, pretty, ui, token, rules, .. } = setup;
             // The socket is open already, and certificates are loaded.
             let (addr, tls) = (SocketAddr::from(([0, 0, 0, 0], 0)), None);
-            // Whoever was let in could change everything.
+            // In that version every admitted client had write access.
             let rules = rules.with_access(true, None);
             crate::consul::Setup {
                 config: HttpConfig { addr, token, tls, pretty, ui, rules },

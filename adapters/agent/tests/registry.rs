@@ -102,7 +102,7 @@ fn a_reload_checks_what_the_next_start_reads_and_says_what_waits_for_it() {
     assert_eq!((answer.status, answer.text().contains(wrong)), (500, true), "{}", answer.text());
     std::fs::write(&path, r#"{"http_config": {"block_endpoints": ["/v1/acl"]}}"#).unwrap();
     assert_eq!(request(addr, "PUT", "/v1/agent/reload", "").status, 200);
-    agent.wait_for("changed, but in force only after a restart: http_config", 1);
+    agent.wait_for("Restart required for changed settings: http_config", 1);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_start_that_cannot_work_says_why_in_one_line() {
         (
             vec!["-data-dir=foreign".into()],
             "Failed to start the Serf agent: cannot read foreign/registrations.log: byte 0: this is no log of \
-             registrations; move it away to start without it"
+             registrations; rename it to start without it"
                 .to_owned(),
         ),
         (

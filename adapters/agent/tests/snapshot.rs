@@ -98,7 +98,7 @@ fn a_snapshot_whose_directory_comes_late_leads_back_to_the_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let b = agent(dir.path(), "b", "127.0.0.1:0", &[]);
     let alpha = Process::alpha(dir.path(), &["-snapshot=mount/snap"]);
-    alpha.wait_for("Cannot keep the snapshot", 1);
+    alpha.wait_for("Cannot write the snapshot", 1);
     fs::create_dir(dir.path().join("disk")).unwrap();
     fs::write(dir.path().join("disk/snap"), format!("alive: b {}\n", b.shown::<String>("Bind addr")))
         .unwrap();
@@ -157,7 +157,7 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     let path = dir.path().join("a.snap");
     fs::write(&path, "alive: b 127.0.0.1:9\nal\u{0}ve: c 127.0.0.1:9\nclock: 7\nclock: ").unwrap();
     let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
-    a.wait_for("a.snap: 1 lines mean nothing and are passed over; the file is kept as", 1);
+    a.wait_for("a.snap: 1 invalid lines are ignored; the file is saved as", 1);
     a.wait_for("Attempting re-join to previously known node: b: 127.0.0.1:9", 1);
     a.signal("INT");
     a.end();
@@ -168,14 +168,14 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     for content in ["clock: 7\nalive: b 127.0.", "\0\0\0\0"] {
         fs::write(&path, content).unwrap();
         let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
-        a.wait_for("a.snap: its end is cut off and passed over; the file is kept as", 1);
+        a.wait_for("a.snap: its truncated last line is ignored; the file is saved as", 1);
         a.signal("INT");
         a.end();
     }
 
     fs::write(&path, "{\"tags\": {}}\n").unwrap();
     let (status, said) = agent(dir.path(), "a", "127.0.0.1:0", &[]).end();
-    assert!(status == Some(1) && said.contains("a.snap is no snapshot: name another file"), "{said}");
+    assert!(status == Some(1) && said.contains("a.snap is not a snapshot: name another file"), "{said}");
     assert_eq!(fs::read_to_string(&path).unwrap(), "{\"tags\": {}}\n");
 }
 

@@ -263,7 +263,7 @@ fn a_reload_takes_over_what_it_can_and_survives_broken_files() {
     let later = r#""protocol": 4, "timings": {"probe": {"interval": "2s"}}"#;
     reload(&format!(r#"{{"tags": {{"v": "2", "w": "3"}}, "log_level": "debug", {later}}}"#), 1);
     process.wait_for("EventMemberUpdate: reloader", 1);
-    process.wait_for("changed, but in force only after a restart: protocol, timings", 1);
+    process.wait_for("Restart required for changed settings: protocol, timings", 1);
     reload(r#"{"nope": 1}"#, 2);
     process.wait_for("==> Failed to reload configs", 1);
     reload(r#"{"log_level": "loud", "tags": {"v": "2", "w": "3"}, "leave_on_terminate": true}"#, 3);

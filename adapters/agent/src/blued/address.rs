@@ -1,5 +1,4 @@
-//! Addresses of apps: free texts, in paths as base64 in any of its forms, in the catalog as host and
-//! port if they have them.
+//! App addresses: free text, encoded as base64 in paths, and split into host and port for the catalog if possible.
 
 use std::net::IpAddr;
 
@@ -9,10 +8,10 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use percent_encoding::percent_decode_str;
 use tidings_core::registry::catalog::Instance;
 
-/// Bytes of an address at most: it is kept as meta data, which may have no more.
+/// Maximum bytes of an address, which is the limit of a metadata value.
 pub(super) const ADDR_MAX: usize = 512;
 
-/// Where an instance of the catalog keeps its app's address as it was given.
+/// The metadata key of an instance's verbatim app address.
 pub(super) const META: &str = "msd-addr";
 
 /// Base64 for URLs, written without padding and read with or without.
@@ -24,11 +23,10 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-/// The address in a path: base64 of the standard or the URL's alphabet, padded or not, with or
-/// without percent signs; slashes of the standard alphabet are no separators. `None`: it is none, or
-/// longer than any address.
+/// Decodes the address in a path: standard or URL-safe base64, optionally padded or percent-encoded. Slashes are data, not
+/// separators. `None`: invalid or too long.
 pub(super) fn from_path(part: &str) -> Option<String> {
-    // Each byte may be written as three, and four letters stand for three bytes.
+    // Base64 takes four characters for three bytes, and percent-encoding triples that.
     if part.len() > 3 * (ADDR_MAX.div_ceil(3) * 4) {
         return None;
     }
@@ -73,8 +71,8 @@ pub(super) fn host_and_port(addr: &str) -> (&str, i64) {
     }
 }
 
-/// Whether an address means another place on each host: `http://localhost:80`, `127.0.0.1:80`.
-pub(super) fn is_of_every_host(addr: &str) -> bool {
+/// Whether an address is host-local: `http://localhost:80`, `127.0.0.1:80`.
+pub(super) fn is_loopback(addr: &str) -> bool {
     let (host, _) = host_and_port(addr);
     host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
@@ -82,8 +80,8 @@ pub(super) fn is_of_every_host(addr: &str) -> bool {
 /// The address by which consumers reach an instance: that of its app, or host and port.
 pub(super) fn of_instance(instance: &Instance<'_>) -> String {
     let meta = &instance.service.meta;
-    if let Ok(place) = meta.binary_search_by(|(key, _)| (**key).cmp(META)) {
-        return meta[place].1.to_string();
+    if let Ok(index) = meta.binary_search_by(|(key, _)| (**key).cmp(META)) {
+        return meta[index].1.to_string();
     }
     let (host, port) = (instance.address(), instance.service.port);
     match port {

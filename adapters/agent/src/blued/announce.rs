@@ -1,5 +1,4 @@
-//! What agents of the original say to each other: events that announce and withdraw an app, and the
-//! query for the address of an agent's RPC.
+//! Blued's gossip protocol: events that announce and withdraw an app, and the query for an agent's RPC address.
 
 use std::net::SocketAddr;
 
@@ -12,7 +11,7 @@ use super::app::App;
 use super::names::{REGISTER, RPC_ADDR, UNREGISTER};
 use super::{Blued, address};
 
-/// What an event `rs` says.
+/// The payload of the event `rs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Announcement {
     node: String,
@@ -33,83 +32,81 @@ impl Announcement {
     }
 
     fn decode(payload: &[u8]) -> Result<Announcement, Malformed> {
-        let mut said = Announcement::default();
+        let mut announcement = Announcement::default();
         Reader::new(payload).fields(&["NodeAddr", "Services"], |index, r| {
             if index == 1 {
                 // An element takes a byte at least.
                 let len = r.array_len()?;
-                said.services = (0..len).map(|_| r.str().map(str::to_owned)).collect::<Result<_, _>>()?;
+                announcement.services =
+                    (0..len).map(|_| r.str().map(str::to_owned)).collect::<Result<_, _>>()?;
                 return Ok(());
             }
             r.fields(&["Addr", "Node"], |index, r| {
-                let place = if index == 0 { &mut said.addr } else { &mut said.node };
-                *place = r.str()?.to_owned();
+                let field = if index == 0 { &mut announcement.addr } else { &mut announcement.node };
+                *field = r.str()?.to_owned();
                 Ok(())
             })
         })?;
-        Ok(said)
+        Ok(announcement)
     }
 }
 
-/// For the fuzz target: what can be read is written and read the same.
+/// For the fuzz target: a decodable payload survives a round trip.
 pub(crate) fn reread(payload: &[u8]) {
-    if let Ok(said) = Announcement::decode(payload) {
-        assert_eq!(Announcement::decode(&said.encode()), Ok(said));
+    if let Ok(announcement) = Announcement::decode(payload) {
+        assert_eq!(Announcement::decode(&announcement.encode()), Ok(announcement));
     }
 }
 
 impl Blued {
-    /// Tells agents of the original of an app. Ours know by the registry, so that a failure is none
-    /// of the app's.
+    /// Announces an app to Blued agents. Tidings agents use the registry, so a failure does not fail the registration.
     pub(super) async fn announce(&self, app: &App) {
         let services = app.providers.clone();
-        let said = Announcement { node: self.name().to_owned(), addr: app.addr.clone(), services };
-        self.say(REGISTER, said.encode(), &app.addr).await;
+        let announcement = Announcement { node: self.name().to_owned(), addr: app.addr.clone(), services };
+        self.send_event(REGISTER, announcement.encode(), &app.addr).await;
     }
 
-    /// Tells them that it is gone.
+    /// Withdraws an address from Blued agents.
     pub(super) async fn withdraw_address(&self, addr: &str) {
         let mut payload = Vec::new();
         Writer::new(&mut payload, Dialect::Gossip).str(addr);
-        self.say(UNREGISTER, payload.into(), addr).await;
+        self.send_event(UNREGISTER, payload.into(), addr).await;
     }
 
-    async fn say(&self, name: &str, payload: Bytes, addr: &str) {
-        // Receivers must not fold it: see `EVENTS`.
+    async fn send_event(&self, name: &str, payload: Bytes, addr: &str) {
+        // Receivers must not coalesce it: see `EVENTS`.
         let sent = self.0.control.node().user_event(name, payload, false).await;
         if let Err(error) = sent {
-            let problem = "agents without a registry are not told of";
+            let problem = "failed to notify Blued agents of";
             self.0.control.log().warn("agent", format_args!("{problem} '{addr}': {error}"));
         }
     }
 
-    /// Listens to the others until the node ends.
+    /// Handles events until the node stops.
     pub(super) async fn listen(self, mut events: Events) {
         while let Some(notice) = events.next().await {
             match notice {
-                Notice::Event(event) => self.hear(&event).await,
+                Notice::Event(event) => self.on_event(&event).await,
                 Notice::Missed(count) => self.0.control.log().warn(
                     "agent",
-                    format_args!(
-                        "{count} events were missed: services of agents without a registry may be too"
-                    ),
+                    format_args!("{count} events dropped: services of Blued agents may be missing"),
                 ),
                 _ => {}
             }
         }
     }
 
-    async fn hear(&self, event: &Event) {
+    async fn on_event(&self, event: &Event) {
         match event {
-            Event::User(event) => self.hear_event(event).await,
+            Event::User(event) => self.on_user_event(event).await,
             Event::Members(change)
                 if !matches!(change.kind, MemberEventKind::Join | MemberEventKind::Update) =>
             {
                 for member in &change.members {
-                    self.0.routers.heard.forget_node(member.name());
+                    self.0.routers.remote.forget_node(member.name());
                 }
             }
-            // Who asks wants to call: a socket file, or none, is of no use to it.
+            // Only a TCP address is useful to a remote caller.
             Event::Query(query) if &*query.name == RPC_ADDR && self.0.rpc_addr.port() != 0 => {
                 let answer = reachable(self.0.rpc_addr, self.0.control.node().advertised());
                 // The query is over, or a script has answered it.
@@ -119,31 +116,38 @@ impl Blued {
         }
     }
 
-    async fn hear_event(&self, event: &UserEvent) {
-        let heard = match &*event.name {
+    async fn on_user_event(&self, event: &UserEvent) {
+        let decoded = match &*event.name {
             REGISTER => match Announcement::decode(&event.payload) {
-                Ok(said) => {
-                    self.hear_announcement(event, &said);
-                    self.hear_move(event.ltime, &said).await;
+                Ok(announcement) => {
+                    self.on_announcement(event, &announcement);
+                    self.remove_if_moved(event.ltime, &announcement).await;
                     Ok(())
                 }
                 Err(error) => Err(error),
             },
-            UNREGISTER => {
-                Reader::new(&event.payload).str().map(|addr| self.0.routers.heard.withdraw(addr, event.ltime))
-            }
+            UNREGISTER => Reader::new(&event.payload)
+                .str()
+                .map(|addr| self.0.routers.remote.withdraw(addr, event.ltime)),
             _ => return,
         };
-        if let Err(error) = heard {
+        if let Err(error) = decoded {
             let name = &event.name;
-            self.0.control.log().warn("agent", format_args!("an event '{name}' makes no sense: {error}"));
+            self.0.control.log().warn("agent", format_args!("malformed event '{name}': {error}"));
         }
     }
 
-    fn hear_announcement(&self, event: &UserEvent, said: &Announcement) {
-        let counts = super::routers::is_heard(&self.0.directory.catalog(), &said.node);
-        if counts && !self.0.routers.heard.announce(&said.node, &said.addr, &said.services, event.ltime) {
-            let Announcement { node, addr, .. } = said;
+    fn on_announcement(&self, event: &UserEvent, announcement: &Announcement) {
+        let counts = super::routers::uses_announcements(&self.0.directory.catalog(), &announcement.node);
+        if counts
+            && !self.0.routers.remote.announce(
+                &announcement.node,
+                &announcement.addr,
+                &announcement.services,
+                event.ltime,
+            )
+        {
+            let Announcement { node, addr, .. } = announcement;
             self.0
                 .control
                 .log()
@@ -151,23 +155,23 @@ impl Blued {
         }
     }
 
-    /// An app of this agent that another one announces later has moved there. Addresses that each host has mean
-    /// another app at each.
-    async fn hear_move(&self, at: LamportTime, said: &Announcement) {
-        if said.node == self.name() {
-            return self.0.apps.announced(&said.addr, at);
+    /// Removes a local app that another agent has announced more recently: it has moved. A loopback address is a different
+    /// app on each host.
+    async fn remove_if_moved(&self, at: LamportTime, announcement: &Announcement) {
+        if announcement.node == self.name() {
+            return self.0.apps.announced(&announcement.addr, at);
         }
-        if address::is_of_every_host(&said.addr) {
+        if address::is_loopback(&announcement.addr) {
             return;
         }
-        let _turn = self.turn(&said.addr).lock().await;
-        if self.0.apps.has_older(&said.addr, at) {
-            self.remove(&said.addr).await;
+        let _guard = self.address_lock(&announcement.addr).lock().await;
+        if self.0.apps.has_older(&announcement.addr, at) {
+            self.remove(&announcement.addr).await;
         }
     }
 }
 
-/// Where others reach what listens here.
+/// Replaces a wildcard address with the advertised one.
 fn reachable(listening: SocketAddr, advertised: SocketAddr) -> SocketAddr {
     if listening.ip().is_unspecified() {
         SocketAddr::new(advertised.ip(), listening.port())
@@ -182,14 +186,14 @@ mod tests {
 
     #[test]
     fn an_announcement_is_read_as_it_is_written_in_either_dialect() {
-        let said = Announcement {
+        let announcement = Announcement {
             node: "foo".into(),
             addr: "http://127.0.0.1:8081".into(),
             services: vec!["x.c".into(), "y.c".into()],
         };
-        let bytes = said.encode();
+        let bytes = announcement.encode();
         assert!(bytes.starts_with(b"\x82\xa8NodeAddr\x82\xa4Addr\xb5http:"));
-        assert_eq!(Announcement::decode(&bytes), Ok(said));
+        assert_eq!(Announcement::decode(&bytes), Ok(announcement));
         let nothing =
             Announcement::decode(b"\x82\xa8NodeAddr\x82\xa4Node\xa1n\xa4Addr\xd9\x01a\xa8Services\xc0");
         let expected = Announcement { node: "n".into(), addr: "a".into(), services: Vec::new() };
@@ -206,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_for_everybody_is_told_as_the_nodes_own() {
+    fn a_wildcard_address_becomes_the_advertised_one() {
         let addr = |text: &str| text.parse::<SocketAddr>().unwrap();
         let own = addr("10.0.0.7:7946");
         assert_eq!(reachable(addr("0.0.0.0:7373"), own), addr("10.0.0.7:7373"));

@@ -13,15 +13,15 @@ use super::address::{self, ADDR_MAX, BASE64};
 
 /// Bytes of a service's name.
 pub(super) const NAME_MAX: usize = 255;
-/// Services that one app may provide, and again that it may use.
+/// Maximum services that an app provides, and that it consumes.
 const SERVICES_MAX: usize = 256;
-/// An instance goes as soon as its time is over: the shortest there is.
+/// The shortest delay, so that an instance is deregistered as soon as its TTL expires.
 const AT_ONCE: Duration = Duration::from_nanos(1);
 
 /// One running program at this agent's host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct App {
-    /// Where it is reached: any text, usually a URL.
+    /// Its address: any text, usually a URL.
     pub addr: String,
     /// The services it offers, each once.
     pub providers: Vec<String>,
@@ -33,7 +33,7 @@ impl App {
     /// An app with these services, each counted once.
     ///
     /// # Errors
-    /// What is wrong with it, for its author.
+    /// The address or a list of services is invalid.
     pub fn new(addr: String, providers: Vec<String>, consumers: Vec<String>) -> Result<App, String> {
         if addr.is_empty() {
             return Err("addr must not be empty".to_owned());
@@ -77,8 +77,8 @@ pub(super) fn check_id(addr: &str, provider: &str) -> Text {
     format!("service:{}", instance_id(addr, provider)).into()
 }
 
-/// Registers the instance, or starts its time anew. It depends on nothing else of the app, so that
-/// doing it again says nothing new to anybody.
+/// Registers the instance, or restarts its TTL. It is independent of the app's other services, so repeating it gossips no
+/// update.
 pub(super) fn registration(addr: &str, provider: &str, ttl: Duration) -> RegistryCommand {
     let id = instance_id(addr, provider);
     let (host, port) = address::host_and_port(addr);
@@ -101,7 +101,7 @@ pub(super) fn registration(addr: &str, provider: &str, ttl: Duration) -> Registr
     RegistryCommand::Register { id, service, checks: vec![check], replace_checks: true }
 }
 
-/// Starts the time of the instance's check anew.
+/// Restarts the TTL of the instance's check.
 pub(super) fn renewal(addr: &str, provider: &str) -> RegistryCommand {
     RegistryCommand::Report {
         check: check_id(addr, provider),

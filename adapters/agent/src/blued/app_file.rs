@@ -1,4 +1,4 @@
-//! The apps of this agent on disk, from where a later run takes them over.
+//! Persists this agent's apps across restarts.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,6 @@ use super::apps::Apps;
 use crate::errors::FileError;
 use crate::files;
 
-/// The file that apps are kept in, if there is one.
 #[derive(Debug, Default)]
 pub(super) struct AppFile {
     path: OnceLock<PathBuf>,
@@ -24,10 +23,10 @@ pub(super) struct AppFile {
 }
 
 impl AppFile {
-    /// Keeps apps in this file from now on, and gives those of an earlier run.
+    /// Sets the file's path, and returns the previous run's apps.
     ///
     /// # Errors
-    /// It is there and cannot be read; it is left to be looked at until the next change.
+    /// The file is unreadable. It stays for inspection until the next change.
     pub(super) fn open(&self, path: PathBuf) -> Result<Vec<App>, FileError> {
         let found = read(&path);
         // It is opened once.
@@ -35,7 +34,7 @@ impl AppFile {
         found
     }
 
-    /// Returns when the apps as they are now are on disk. Changes that come together are written together.
+    /// Writes the current apps durably. Concurrent changes share a write.
     ///
     /// # Errors
     /// They could not be written.
@@ -49,7 +48,7 @@ impl AppFile {
         let so_far = self.changes.load(Ordering::Relaxed);
         let apps: Vec<_> = apps.list(Instant::now());
         let apps: Vec<&App> = apps.iter().map(|app| &**app).collect();
-        // Lists of texts are always JSON.
+        // Serialising strings cannot fail.
         let text = serde_json::to_string(&apps).unwrap_or_default();
         files::replace(path.clone(), text).await?;
         *written = so_far;
@@ -77,12 +76,12 @@ mod tests {
     async fn what_is_written_is_there_at_the_next_start() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("apps.json");
-        let (kept, apps) = (AppFile::default(), Apps::default());
-        kept.write(&apps).await.unwrap();
-        assert_eq!(kept.open(path.clone()).unwrap(), []);
+        let (file, apps) = (AppFile::default(), Apps::default());
+        file.write(&apps).await.unwrap();
+        assert_eq!(file.open(path.clone()).unwrap(), []);
         let app = App { addr: "a".into(), providers: vec!["x".into()], consumers: vec!["y".into()] };
         apps.put(Arc::new(app.clone()), Instant::now() + Duration::from_secs(60), 0);
-        let (first, second) = tokio::join!(kept.write(&apps), kept.write(&apps));
+        let (first, second) = tokio::join!(file.write(&apps), file.write(&apps));
         first.and(second).unwrap();
         assert_eq!(AppFile::default().open(path.clone()).unwrap(), [app]);
         std::fs::write(&path, "[{").unwrap();

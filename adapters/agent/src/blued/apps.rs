@@ -1,4 +1,4 @@
-//! The apps registered at this agent, each until its time is over.
+//! The apps registered at this agent, each until its TTL expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,8 +11,7 @@ use super::app::App;
 /// Apps at one agent; further ones are refused.
 pub(super) const APPS_MAX: usize = 16_384;
 
-/// The apps by their addresses. Every operation costs the logarithm of their number, listing them
-/// excepted.
+/// The apps by address. All operations except listing take O(log n).
 #[derive(Debug, Default)]
 pub(super) struct Apps(Mutex<Table>);
 
@@ -27,17 +26,16 @@ struct Table {
 struct Entry {
     app: Arc<App>,
     deadline: Instant,
-    life: u64,
-    /// When it was announced last, on the cluster's event clock; `None`: that is under way.
+    incarnation: u64,
+    /// The Lamport time of its last announcement; `None`: in progress.
     announced: Option<LamportTime>,
 }
 
-/// An app whose time is not over.
 #[derive(Clone, Debug)]
-pub(super) struct Live {
+pub(super) struct LiveApp {
     pub(super) app: Arc<App>,
-    /// In which life of this member it was announced last.
-    pub(super) life: u64,
+    /// This member's incarnation at the app's last announcement.
+    pub(super) incarnation: u64,
 }
 
 impl Apps {
@@ -46,13 +44,13 @@ impl Apps {
     }
 
     /// An app that is live now.
-    pub(super) fn live(&self, addr: &str, now: Instant) -> Option<Live> {
+    pub(super) fn live(&self, addr: &str, now: Instant) -> Option<LiveApp> {
         let table = self.lock();
         let entry = table.by_addr.get(addr).filter(|entry| entry.deadline > now)?;
-        Some(Live { app: Arc::clone(&entry.app), life: entry.life })
+        Some(LiveApp { app: Arc::clone(&entry.app), incarnation: entry.incarnation })
     }
 
-    /// An app, also one whose time is over that has not been taken out yet.
+    /// Looks up an app, even an expired one that is not removed yet.
     pub(super) fn known(&self, addr: &str) -> Option<Arc<App>> {
         self.lock().by_addr.get(addr).map(|entry| Arc::clone(&entry.app))
     }
@@ -63,13 +61,13 @@ impl Apps {
         table.by_addr.len() < APPS_MAX || table.by_addr.contains_key(addr)
     }
 
-    /// Puts an app in the place of the one at its address; whether its deadline is the first of all.
-    pub(super) fn put(&self, app: Arc<App>, deadline: Instant, life: u64) -> bool {
+    /// Inserts or replaces an app. Returns whether its deadline is the earliest.
+    pub(super) fn put(&self, app: Arc<App>, deadline: Instant, incarnation: u64) -> bool {
         let mut table = self.lock();
         let addr: Arc<str> = app.addr.as_str().into();
         let before = table.by_addr.get(&addr).filter(|entry| Arc::ptr_eq(&entry.app, &app));
         let announced = before.and_then(|entry| entry.announced);
-        let entry = Entry { app, deadline, life, announced };
+        let entry = Entry { app, deadline, incarnation, announced };
         if let Some(old) = table.by_addr.insert(Arc::clone(&addr), entry) {
             table.by_deadline.remove(&(old.deadline, Arc::clone(&addr)));
         }
@@ -77,14 +75,14 @@ impl Apps {
         table.by_deadline.first().is_some_and(|(_, first)| *first == addr)
     }
 
-    /// This agent has announced an app.
+    /// Records this agent's announcement of an app.
     pub(super) fn announced(&self, addr: &str, at: LamportTime) {
         if let Some(entry) = self.lock().by_addr.get_mut(addr) {
             entry.announced = entry.announced.max(Some(at));
         }
     }
 
-    /// Whether an app is here that was announced before.
+    /// Whether the local app at this address was announced before `at`.
     pub(super) fn has_older(&self, addr: &str, at: LamportTime) -> bool {
         let table = self.lock();
         table.by_addr.get(addr).and_then(|entry| entry.announced).is_some_and(|announced| announced < at)
@@ -97,12 +95,11 @@ impl Apps {
         Some(entry.app)
     }
 
-    /// When the next app's time is over.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.lock().by_deadline.first().map(|(deadline, _)| *deadline)
     }
 
-    /// An app whose time is over, the first of them.
+    /// The app that expired first, if any.
     pub(super) fn expired(&self, now: Instant) -> Option<Arc<str>> {
         let table = self.lock();
         table.by_deadline.first().filter(|(deadline, _)| *deadline <= now).map(|(_, addr)| Arc::clone(addr))
@@ -136,7 +133,7 @@ mod tests {
         assert!(!apps.put(app("b"), at(1), 7), "a tie goes by address");
         apps.put(app("b"), at(4), 7);
         assert_eq!(apps.next_deadline(), Some(at(1)));
-        assert_eq!(apps.live("b", at(3)).map(|live| live.life), Some(7));
+        assert_eq!(apps.live("b", at(3)).map(|live| live.incarnation), Some(7));
         assert!(apps.live("a", at(1)).is_none());
         assert!(apps.known("a").is_some());
         let addrs = |now| apps.list(now).iter().map(|app| app.addr.clone()).collect::<Vec<_>>();
@@ -161,7 +158,7 @@ mod tests {
         apps.announced("a", early);
         assert!(apps.has_older("a", late) && !apps.has_older("a", early));
         apps.put(a, now, 0);
-        assert!(apps.has_older("a", late), "it only said that it is still there");
+        assert!(apps.has_older("a", late), "a heartbeat is no announcement");
         apps.put(app("a"), now, 0);
         assert!(!apps.has_older("a", late), "it registered again");
     }
@@ -174,6 +171,6 @@ mod tests {
             apps.put(app(&n.to_string()), now, 0);
         }
         assert!(!apps.has_room("x"));
-        assert!(apps.has_room("7"), "it takes its own place");
+        assert!(apps.has_room("7"), "it replaces itself");
     }
 }

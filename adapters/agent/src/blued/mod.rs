@@ -1,19 +1,17 @@
-//! Apps that register by a simple REST interface, as the agent Blued had it: register, say that you
-//! are still there, ask where what you use is.
+//! Blued's REST interface: apps register, send heartbeats, and fetch the addresses of the services that they consume.
 //!
-//! What an app provides becomes instances in the registry, each with a check of the kind `ttl`: there
-//! they are known to all, over HTTP, DNS and the command line alike. Only here is known which app has
-//! which, and what it uses; with a data directory a later run knows that, too.
+//! Each service that an app provides becomes an instance with a TTL check in the registry, visible over HTTP, DNS and the
+//! command line. Only this agent knows which app provides and consumes what; a data directory persists that.
 //!
 //! | file | purpose |
 //! |---|---|
 //! | `rest` | the requests |
 //! | `app` | an app, and what it becomes in the registry |
-//! | `apps` | those registered here, until their time is over |
-//! | `kept` | the same on disk |
+//! | `apps` | the apps registered here, with their deadlines |
+//! | `app_file` | persists them |
 //! | `address` | their addresses in paths and in the catalog |
-//! | `routers` | where each service is |
-//! | `heard`, `announce`, `names` | what agents of the original say, and are told |
+//! | `routers` | the addresses of each service |
+//! | `remote_apps`, `announce`, `names` | the events exchanged with Blued agents |
 
 mod address;
 pub(crate) mod announce;
@@ -58,10 +56,10 @@ use crate::persist::data_dir::APPS;
 use crate::socket::Listener;
 use crate::web::{Limits, Style, serve};
 
-/// Requests about as many addresses are carried out at the same time.
-const TURNS: usize = 64;
+/// Number of locks that app addresses are hashed to.
+const ADDRESS_LOCKS: usize = 64;
 
-/// What the interface is about.
+/// The arguments of [`Blued::new`].
 #[deprecated(note = "`Blued::over` takes the configuration as a whole")]
 #[doc(hidden)]
 pub struct Setup {
@@ -69,9 +67,9 @@ pub struct Setup {
     pub directory: LiveCatalog,
     /// The agent's operations on its node.
     pub control: Control,
-    /// How long an app lives that says nothing.
+    /// How long an app stays registered without a heartbeat.
     pub ttl: Duration,
-    /// What clients have to show; `None`: nothing.
+    /// The token that clients must present, if any.
     pub token: Option<String>,
     /// Where the agent's RPC listens.
     pub rpc_addr: SocketAddr,
@@ -85,13 +83,13 @@ struct Inner {
     control: Control,
     directory: LiveCatalog,
     config: RestConfig,
-    /// Where the agent's RPC listens, which agents of the original ask for.
+    /// The agent's RPC address, which Blued agents query.
     rpc_addr: SocketAddr,
     apps: Apps,
-    kept: AppFile,
+    file: AppFile,
     routers: Routers,
-    /// One request about an address at a time.
-    turns: [Mutex<()>; TURNS],
+    /// Serialise the requests for each address.
+    address_locks: [Mutex<()>; ADDRESS_LOCKS],
     /// Wakes the task that removes expired apps: there is an earlier deadline.
     sooner: Notify,
 }
@@ -106,7 +104,6 @@ enum Refusal {
     Failed(String),
 }
 
-/// How an app fares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct AppState {
     live: bool,
@@ -124,13 +121,13 @@ impl Blued {
             config,
             rpc_addr,
             apps: Apps::default(),
-            kept: AppFile::default(),
-            turns: [const { Mutex::const_new(()) }; TURNS],
+            file: AppFile::default(),
+            address_locks: [const { Mutex::const_new(()) }; ADDRESS_LOCKS],
             sooner: Notify::new(),
         }))
     }
 
-    /// The same from its parts.
+    /// Like [`Blued::over`], from separate fields.
     #[deprecated(note = "`over` takes the configuration as a whole")]
     #[doc(hidden)]
     #[must_use]
@@ -141,10 +138,9 @@ impl Blued {
         Blued::over(RestConfig { addr, token, ttl }, directory, control, rpc_addr)
     }
 
-    /// Keeps the apps in a file, and takes over those of an earlier run whose services are all there still. Each
-    /// has its whole time to say that it lives.
-    async fn keep_in(&self, path: PathBuf) {
-        let apps = match self.0.kept.open(path) {
+    /// Persists the apps in a file, and restores those whose services are all still registered, each with a full TTL.
+    async fn persist_in(&self, path: PathBuf) {
+        let apps = match self.0.file.open(path) {
             Ok(apps) => apps,
             Err(error) => {
                 self.0.control.log().warn("agent", format_args!("apps of an earlier run are lost: {error}"));
@@ -158,16 +154,15 @@ impl Blued {
         for app in apps {
             if app.providers.iter().all(|provider| checks.contains(&app::check_id(&app.addr, provider))) {
                 let addr = app.addr.clone();
-                self.0.apps.put(Arc::new(app), deadline, self.life());
-                // Whoever announces it from now on does so later.
+                self.0.apps.put(Arc::new(app), deadline, self.incarnation());
+                // Any further announcement counts as newer.
                 self.0.apps.announced(&addr, LamportTime::default());
             }
         }
     }
 
-    /// Has the apps on disk as they are now.
-    async fn keep(&self) {
-        if let Err(error) = self.0.kept.write(&self.0.apps).await {
+    async fn persist(&self) {
+        if let Err(error) = self.0.file.write(&self.0.apps).await {
             self.0.control.log().warn("agent", format_args!("a restart will lose apps: {error}"));
         }
     }
@@ -184,16 +179,15 @@ impl Blued {
         self.0.routers.all()
     }
 
-    /// Takes over what another agent knows, in the place of what was heard in events. What the
-    /// registry knows stays.
+    /// Replaces the routers learned from events with those of another agent. The registry is unaffected.
     pub fn replace_routers(&self, mut routers: Vec<Router>) {
         {
             let catalog = self.0.directory.catalog();
             for router in &mut routers {
-                router.addrs.retain(|it| routers::is_heard(&catalog, &it.node));
+                router.addrs.retain(|it| routers::uses_announcements(&catalog, &it.node));
             }
         }
-        if !self.0.routers.heard.replace(&routers) {
+        if !self.0.routers.remote.replace(&routers) {
             self.0.control.log().warn("agent", format_args!("not all routers can be remembered"));
         }
     }
@@ -203,22 +197,22 @@ impl Blued {
     }
 
     /// The lock under which an address is changed.
-    fn turn(&self, addr: &str) -> &Mutex<()> {
+    fn address_lock(&self, addr: &str) -> &Mutex<()> {
         let mut hasher = DefaultHasher::new();
         addr.hash(&mut hasher);
-        &self.0.turns[hasher.finish() as usize % TURNS]
+        &self.0.address_locks[hasher.finish() as usize % ADDRESS_LOCKS]
     }
 
-    /// In which life this member is: another one after it was held failed, when agents of the original
-    /// have dropped its addresses.
-    fn life(&self) -> u64 {
+    /// This member's incarnation. It changes after the member was declared failed, when Blued agents have dropped its
+    /// addresses.
+    fn incarnation(&self) -> u64 {
         self.0.control.node().view().local().map_or(0, |member| member.incarnation().into())
     }
 
-    /// Registers an app in the place of the one at its address; wholly or not at all.
+    /// Registers an app with all its services or none, replacing the app at its address.
     async fn register(&self, app: App) -> Result<(), Refusal> {
         let Inner { control, directory, config, apps, sooner, .. } = &*self.0;
-        let _turn = self.turn(&app.addr).lock().await;
+        let _guard = self.address_lock(&app.addr).lock().await;
         if !apps.has_room(&app.addr) {
             let max = apps::APPS_MAX;
             return Err(Refusal::Full(format!("this agent holds {max} apps and may not hold more")));
@@ -226,11 +220,11 @@ impl Blued {
         let before = apps.known(&app.addr);
         let had: BTreeSet<&String> = before.iter().flat_map(|app| &app.providers).collect();
         let now = Instant::now();
-        for (place, provider) in app.providers.iter().enumerate() {
+        for (index, provider) in app.providers.iter().enumerate() {
             if let Err(error) =
                 control.node().register(app::registration(&app.addr, provider, config.ttl)).await
             {
-                let added = app.providers[..=place].iter().filter(|name| !had.contains(name));
+                let added = app.providers[..=index].iter().filter(|name| !had.contains(name));
                 self.deregister(&app.addr, added).await;
                 return Err(error.into());
             }
@@ -238,17 +232,17 @@ impl Blued {
         let has: BTreeSet<&String> = app.providers.iter().collect();
         self.deregister(&app.addr, had.difference(&has).copied()).await;
         let app = Arc::new(app);
-        if apps.put(Arc::clone(&app), now + config.ttl, self.life()) {
+        if apps.put(Arc::clone(&app), now + config.ttl, self.incarnation()) {
             sooner.notify_one();
         }
-        self.keep().await;
-        // What a client has been told is done can be read.
+        self.persist().await;
+        // Lets the client read its own write.
         directory.refresh();
         self.announce(&app).await;
         Ok(())
     }
 
-    /// What is not there any more needs no removal, and what cannot be removed ends with its time.
+    /// Errors are only logged: an instance that cannot be removed expires with its TTL.
     async fn deregister(&self, addr: &str, providers: impl Iterator<Item = &String>) {
         for provider in providers {
             let command = RegistryCommand::Deregister(app::instance_id(addr, provider));
@@ -258,56 +252,56 @@ impl Blued {
         }
     }
 
-    /// Starts the time of an app anew.
+    /// Restarts an app's TTL.
     async fn refresh(&self, addr: &str) -> AppState {
-        let _turn = self.turn(addr).lock().await;
+        let _guard = self.address_lock(addr).lock().await;
         let dead = AppState { live: false, checksum: Checksum::default() };
         let now = Instant::now();
         let Some(live) = self.0.apps.live(addr, now) else { return dead };
         for provider in &live.app.providers {
             let renewed = self.0.control.node().register(app::renewal(addr, provider)).await;
             // It was removed over HTTP or by a command: the app has to register again.
-            let gone = |error: &RegistryError| {
+            let is_removed = |error: &RegistryError| {
                 matches!(error, RegistryError::UnknownCheck(_) | RegistryError::NotTtl(_))
             };
-            if matches!(&renewed, Err(Error::Command(CommandError::Registry(error))) if gone(error))
+            if matches!(&renewed, Err(Error::Command(CommandError::Registry(error))) if is_removed(error))
                 || renewed == Err(Error::Stopped)
             {
                 self.withdraw(addr).await;
                 return dead;
             }
         }
-        let life = self.life();
-        self.0.apps.put(Arc::clone(&live.app), now + self.0.config.ttl, life);
-        if life != live.life {
+        let incarnation = self.incarnation();
+        self.0.apps.put(Arc::clone(&live.app), now + self.0.config.ttl, incarnation);
+        if incarnation != live.incarnation {
             self.announce(&live.app).await;
         }
         AppState { live: true, checksum: self.checksum_for(&live.app) }
     }
 
-    /// The sum of the checksums of what an app uses.
+    /// The sum of the checksums of the services that an app consumes.
     fn checksum_for(&self, app: &App) -> Checksum {
         let mut sum = Checksum::default();
         app.consumers.iter().for_each(|service| sum.add(self.0.routers.checksum(service)));
         sum
     }
 
-    /// Where what an app uses is; `None`: there is no such app.
+    /// The routers of the services that an app consumes; `None`: there is no such app.
     fn fetch(&self, addr: &str) -> Option<Vec<Router>> {
         let live = self.0.apps.live(addr, Instant::now())?;
         Some(live.app.consumers.iter().filter_map(|service| self.0.routers.of(service)).collect())
     }
 
-    /// Takes an app out, wherever it is known. Its turn must be held.
+    /// Removes an app here and at Blued agents. The caller holds its address lock.
     async fn withdraw(&self, addr: &str) {
         let Some(app) = self.remove(addr).await else { return };
-        // Agents of the original drop the address, even if another agent announced it since.
+        // Blued agents drop the address, even if another agent has announced it since.
         if !app.providers.iter().any(|service| self.0.routers.is_at(service, addr)) {
             self.withdraw_address(addr).await;
         }
     }
 
-    /// Takes an app out here, with its services. Its turn must be held.
+    /// Removes an app and its services locally. The caller holds its address lock.
     async fn remove(&self, addr: &str) -> Option<Arc<App>> {
         let app = self.0.apps.remove(addr)?;
         self.deregister(addr, app.providers.iter()).await;
@@ -315,7 +309,7 @@ impl Blued {
         Some(app)
     }
 
-    /// Takes out apps whose time is over, for as long as it runs.
+    /// Removes expired apps until it is aborted.
     async fn sweep(self) {
         loop {
             let next = self.0.apps.next_deadline();
@@ -325,14 +319,14 @@ impl Blued {
             }
             let mut is_changed = false;
             while let Some(addr) = self.0.apps.expired(Instant::now()) {
-                let _turn = self.turn(&addr).lock().await;
+                let _guard = self.address_lock(&addr).lock().await;
                 if self.0.apps.live(&addr, Instant::now()).is_none() {
                     self.withdraw(&addr).await;
                     is_changed = true;
                 }
             }
             if is_changed {
-                self.keep().await;
+                self.persist().await;
             }
         }
     }
@@ -378,13 +372,13 @@ impl Bound {
         let Bound(listener, config) = self;
         let blued = Blued::over(config, catalog.clone(), control.clone(), rpc_addr);
         if let Some(dir) = &registry.data_dir {
-            blued.keep_in(dir.join(APPS)).await;
+            blued.persist_in(dir.join(APPS)).await;
         }
         Rest::start(TcpListener::from_std(listener)?, blued, registry.limits)
     }
 }
 
-/// The interface at work. Dropped, it takes no more requests.
+/// A running REST server. Dropping it stops the server.
 pub struct Rest {
     blued: Blued,
     addr: SocketAddr,
@@ -410,7 +404,7 @@ impl Rest {
         Ok(Rest { blued, addr, tasks })
     }
 
-    /// Where it listens.
+    /// The bound address.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr

@@ -1,5 +1,5 @@
-//! What agents of the original announce: addresses heard in events, or read from another agent. Agents
-//! of this kind keep theirs in the registry and are not listened to here.
+//! The apps of Blued agents, received in events or copied from another agent. Those of Tidings agents come from the
+//! registry instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use tidings_core::registry::service::Text;
 use super::address::ADDR_MAX;
 use super::app::NAME_MAX;
 
-/// Pairs of an address and a service; further ones are not taken.
+/// Maximum pairs of address and service; further ones are dropped.
 const PAIRS_MAX: usize = 16_384;
 
 /// Addresses by service. Each address is one node's.
@@ -20,19 +20,18 @@ pub(super) struct RemoteApps(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
-    by_addr: BTreeMap<Text, Announced>,
+    by_addr: BTreeMap<Text, RemoteApp>,
     by_service: BTreeMap<Text, BTreeSet<Text>>,
     by_node: BTreeMap<Text, BTreeSet<Text>>,
     pairs: usize,
-    /// Grows with each change, so that checksums know when they are old.
+    /// Grows with each change, which invalidates cached checksums.
     version: u64,
 }
 
 #[derive(Debug)]
-struct Announced {
+struct RemoteApp {
     node: Text,
     services: BTreeSet<Text>,
-    /// When, on the cluster's event clock.
     at: LamportTime,
 }
 
@@ -41,13 +40,12 @@ impl RemoteApps {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Differs after every change; 0: nothing was ever heard.
+    /// Differs after every change; 0: nothing was ever received.
     pub(super) fn version(&self) -> u64 {
         self.lock().version
     }
 
-    /// An agent announces an address, in the place of all it stood for before; whether there was room
-    /// for all of it.
+    /// Replaces the services of an address. Returns whether all of them fit.
     pub(super) fn announce(&self, node: &str, addr: &str, services: &[String], at: LamportTime) -> bool {
         let mut table = self.lock();
         if table.is_older(addr, at) {
@@ -57,7 +55,7 @@ impl RemoteApps {
         services.iter().map(|service| table.add(node, addr, service, at)).fold(true, |all, one| all & one)
     }
 
-    /// An agent withdraws an address, if nothing later is known of it.
+    /// Removes an address, unless it was announced after `at`.
     pub(super) fn withdraw(&self, addr: &str, at: LamportTime) {
         let mut table = self.lock();
         if !table.is_older(addr, at) {
@@ -72,7 +70,7 @@ impl RemoteApps {
         }
     }
 
-    /// Takes over what another agent has, in the place of everything; whether there was room.
+    /// Replaces the table with another agent's routers. Returns whether all of them fit.
     pub(super) fn replace(&self, routers: &[Router]) -> bool {
         let mut table = self.lock();
         *table = Table { version: table.version + 1, ..Table::default() };
@@ -113,7 +111,7 @@ impl Table {
             self.remove(addr);
         }
         let (addr, node, service) = (Text::from(addr), Text::from(node), Text::from(service));
-        let announced = self.by_addr.entry(addr.clone()).or_insert_with(|| Announced {
+        let announced = self.by_addr.entry(addr.clone()).or_insert_with(|| RemoteApp {
             node: node.clone(),
             services: BTreeSet::new(),
             at,
@@ -158,8 +156,8 @@ mod tests {
         words.iter().map(|word| (*word).to_owned()).collect()
     }
 
-    fn addrs(heard: &RemoteApps, service: &str) -> Vec<String> {
-        heard.of(service).iter().map(|(node, addr)| format!("{node}={addr}")).collect()
+    fn addrs(remote: &RemoteApps, service: &str) -> Vec<String> {
+        remote.of(service).iter().map(|(node, addr)| format!("{node}={addr}")).collect()
     }
 
     fn at(time: u64) -> LamportTime {
@@ -167,55 +165,55 @@ mod tests {
     }
 
     #[test]
-    fn an_announcement_stands_in_the_place_of_the_one_before() {
-        let heard = RemoteApps::default();
-        assert!(heard.announce("n", "a", &texts(&["x", "y"]), at(1)));
-        assert!(heard.announce("m", "b", &texts(&["x"]), at(2)));
-        assert_eq!(addrs(&heard, "x"), ["n=a", "m=b"]);
-        heard.announce("m", "a", &texts(&["z"]), at(3));
-        assert_eq!((addrs(&heard, "x"), addrs(&heard, "z")), (texts(&["m=b"]), texts(&["m=a"])));
-        assert_eq!(heard.services(), ["x".into(), "z".into()], "y is gone with its last address");
-        heard.forget_node("n");
-        heard.forget_node("m");
-        assert_eq!((heard.services().len(), heard.lock().pairs), (0, 0));
-        assert!(heard.lock().by_node.is_empty());
+    fn an_announcement_replaces_the_previous_one() {
+        let remote = RemoteApps::default();
+        assert!(remote.announce("n", "a", &texts(&["x", "y"]), at(1)));
+        assert!(remote.announce("m", "b", &texts(&["x"]), at(2)));
+        assert_eq!(addrs(&remote, "x"), ["n=a", "m=b"]);
+        remote.announce("m", "a", &texts(&["z"]), at(3));
+        assert_eq!((addrs(&remote, "x"), addrs(&remote, "z")), (texts(&["m=b"]), texts(&["m=a"])));
+        assert_eq!(remote.services(), ["x".into(), "z".into()], "y is removed with its last address");
+        remote.forget_node("n");
+        remote.forget_node("m");
+        assert_eq!((remote.services().len(), remote.lock().pairs), (0, 0));
+        assert!(remote.lock().by_node.is_empty());
     }
 
     #[test]
-    fn what_comes_late_does_not_undo_what_was_said_after_it() {
-        let heard = RemoteApps::default();
-        heard.announce("n", "a", &texts(&["x"]), at(5));
-        let version = heard.version();
-        heard.withdraw("a", at(4));
-        heard.announce("o", "a", &texts(&["y"]), at(4));
-        assert_eq!((addrs(&heard, "x"), heard.version()), (texts(&["n=a"]), version));
-        heard.withdraw("a", at(6));
-        assert!(addrs(&heard, "x").is_empty());
-        assert_ne!(heard.version(), version);
+    fn a_late_event_does_not_undo_a_newer_one() {
+        let remote = RemoteApps::default();
+        remote.announce("n", "a", &texts(&["x"]), at(5));
+        let version = remote.version();
+        remote.withdraw("a", at(4));
+        remote.announce("o", "a", &texts(&["y"]), at(4));
+        assert_eq!((addrs(&remote, "x"), remote.version()), (texts(&["n=a"]), version));
+        remote.withdraw("a", at(6));
+        assert!(addrs(&remote, "x").is_empty());
+        assert_ne!(remote.version(), version);
     }
 
     #[test]
     fn another_agents_table_replaces_all() {
-        let heard = RemoteApps::default();
-        heard.announce("n", "a", &texts(&["x"]), at(5));
+        let remote = RemoteApps::default();
+        remote.announce("n", "a", &texts(&["x"]), at(5));
         let addr = RouterAddr { node: "m".into(), addr: "b".into() };
         let router = |service: &str| Router {
             service: service.into(),
             addrs: vec![addr.clone()],
             ..Router::default()
         };
-        assert!(heard.replace(&[router("x"), router("y")]));
-        assert_eq!((addrs(&heard, "x"), addrs(&heard, "y")), (texts(&["m=b"]), texts(&["m=b"])));
-        assert!(!heard.replace(&[router("")]), "a service without a name is none");
-        assert!(heard.services().is_empty());
+        assert!(remote.replace(&[router("x"), router("y")]));
+        assert_eq!((addrs(&remote, "x"), addrs(&remote, "y")), (texts(&["m=b"]), texts(&["m=b"])));
+        assert!(!remote.replace(&[router("")]), "a service without a name is none");
+        assert!(remote.services().is_empty());
     }
 
     #[test]
     fn there_is_room_for_so_much() {
-        let heard = RemoteApps::default();
+        let remote = RemoteApps::default();
         let many: Vec<String> = (0..=PAIRS_MAX).map(|n| n.to_string()).collect();
-        assert!(!heard.announce("n", "a", &many, at(1)));
-        assert_eq!(heard.lock().pairs, PAIRS_MAX);
-        assert!(!heard.announce("n", &"a".repeat(513), &texts(&["x"]), at(1)));
+        assert!(!remote.announce("n", "a", &many, at(1)));
+        assert_eq!(remote.lock().pairs, PAIRS_MAX);
+        assert!(!remote.announce("n", &"a".repeat(513), &texts(&["x"]), at(1)));
     }
 }

@@ -11,7 +11,6 @@ use crate::log::Log;
 use crate::web::access::Access;
 use crate::web::{Answer, Api, Body, Head, Request};
 
-/// What a path asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Call<'a> {
     Register,
@@ -23,7 +22,7 @@ fn call<'a>(method: &Method, path: &'a str) -> Option<Call<'a>> {
     if path == "/msd/register" {
         return (method == Method::PUT).then_some(Call::Register);
     }
-    // `fresh` is what the original serves and `refresh` what it says that it does.
+    // Blued serves `fresh`, but documents `refresh`.
     let refresh = path.strip_prefix("/msd/fresh/").or_else(|| path.strip_prefix("/msd/refresh/"));
     let fetch = || path.strip_prefix("/msd/fetch/").map(Call::Fetch);
     let found = refresh.map(Call::Refresh).or_else(fetch);
@@ -44,7 +43,7 @@ impl Api for Blued {
         match call(&request.method, &request.path) {
             Some(Call::Register) => register(self, &request.body).await,
             Some(Call::Refresh(part)) => match address::from_path(part) {
-                Some(addr) => fresh(self, &addr).await,
+                Some(addr) => refresh(self, &addr).await,
                 None => no_address(),
             },
             Some(Call::Fetch(part)) => match address::from_path(part) {
@@ -59,7 +58,7 @@ impl Api for Blued {
     }
 }
 
-/// A status, and what is written in the order of its fields.
+/// A JSON response that preserves the field order.
 fn json(status: StatusCode, value: &impl Serialize) -> Answer {
     // Maps have text keys, and nothing else can fail.
     let bytes = serde_json::to_vec(value).unwrap_or_default();
@@ -109,9 +108,9 @@ struct State {
     checksum: String,
 }
 
-async fn fresh(blued: &Blued, addr: &str) -> Answer {
-    let fresh = blued.refresh(addr).await;
-    json(StatusCode::ACCEPTED, &State { is_live: fresh.live, checksum: fresh.checksum.hex() })
+async fn refresh(blued: &Blued, addr: &str) -> Answer {
+    let state = blued.refresh(addr).await;
+    json(StatusCode::ACCEPTED, &State { is_live: state.live, checksum: state.checksum.hex() })
 }
 
 #[derive(Serialize)]

@@ -1,4 +1,4 @@
-//! Routers: where each service is, out of the catalog and of what was heard.
+//! Routers: the addresses of each service, from the catalog and from Blued's events.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, PoisonError};
@@ -16,7 +16,7 @@ use super::address;
 use super::remote_apps::RemoteApps;
 use crate::catalog::LiveCatalog;
 
-/// Checksums remembered; then all are forgotten and computed anew.
+/// The cache of checksums is cleared at this size.
 const CHECKSUMS_MAX: usize = 4096;
 
 /// The sum of digests, byte by byte: it does not depend on their order.
@@ -38,23 +38,22 @@ impl Checksum {
 
 pub(super) struct Routers {
     directory: LiveCatalog,
-    pub(super) heard: RemoteApps,
-    /// By service: what it was made of, and the checksum.
-    kept: Mutex<HashMap<String, (Source, Checksum)>>,
+    pub(super) remote: RemoteApps,
+    /// Checksums by service.
+    cache: Mutex<HashMap<String, (Source, Checksum)>>,
 }
 
-/// What a checksum was made of: counts of changes of the service, of what was heard and, if anything
-/// was, of the nodes that say so.
+/// The versions behind a checksum: of the service, of the remote apps and, if there ever were any, of the nodes.
 type Source = (u64, u64, u64);
 
 impl Routers {
     pub(super) fn new(directory: LiveCatalog) -> Routers {
-        Routers { directory, heard: RemoteApps::default(), kept: Mutex::default() }
+        Routers { directory, remote: RemoteApps::default(), cache: Mutex::default() }
     }
 
-    /// The router of a service; `None`: it is nowhere.
+    /// The router of a service; `None`: it has no address.
     pub(super) fn of(&self, service: &str) -> Option<Router> {
-        router(&self.directory.catalog(), &self.heard, service)
+        router(&self.directory.catalog(), &self.remote, service)
     }
 
     /// Whether a service is at an address, from the registry or from events.
@@ -64,29 +63,28 @@ impl Routers {
 
     pub(super) fn all(&self) -> Vec<Router> {
         let catalog = self.directory.catalog();
-        let heard = self.heard.services();
+        let remote = self.remote.services();
         let names: BTreeSet<&str> =
-            catalog.services().into_keys().chain(&heard).map(|name| &**name).collect();
-        names.into_iter().filter_map(|name| router(&catalog, &self.heard, name)).collect()
+            catalog.services().into_keys().chain(&remote).map(|name| &**name).collect();
+        names.into_iter().filter_map(|name| router(&catalog, &self.remote, name)).collect()
     }
 
-    /// The checksum of a service's router; of one that is nowhere nothing. Costs a look-up as long as
-    /// nothing has changed.
+    /// The checksum of a service's router, or zero if it has none. Cached until its source changes.
     pub(super) fn checksum(&self, service: &str) -> Checksum {
         let catalog = self.directory.catalog();
-        let heard = self.heard.version();
-        let nodes = if heard == 0 { 0 } else { catalog.nodes_index() };
-        let source = (catalog.service_index(service), heard, nodes);
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, sum)) = kept.get(service).filter(|(of, _)| *of == source) {
+        let remote = self.remote.version();
+        let nodes = if remote == 0 { 0 } else { catalog.nodes_index() };
+        let source = (catalog.service_index(service), remote, nodes);
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, sum)) = cache.get(service).filter(|(of, _)| *of == source) {
             return *sum;
         }
-        let addrs = addrs(&catalog, &self.heard, service);
+        let addrs = addrs(&catalog, &self.remote, service);
         let sum = sum_of(addrs.iter().map(|(_, addr)| addr.as_str()));
-        if kept.len() >= CHECKSUMS_MAX {
-            kept.clear();
+        if cache.len() >= CHECKSUMS_MAX {
+            cache.clear();
         }
-        kept.insert(service.to_owned(), (source, sum));
+        cache.insert(service.to_owned(), (source, sum));
         sum
     }
 }
@@ -122,8 +120,8 @@ fn sum_of<'a>(addrs: impl Iterator<Item = &'a str>) -> Checksum {
     sum
 }
 
-fn router(catalog: &Catalog, heard: &RemoteApps, service: &str) -> Option<Router> {
-    let addrs = addrs(catalog, heard, service);
+fn router(catalog: &Catalog, remote: &RemoteApps, service: &str) -> Option<Router> {
+    let addrs = addrs(catalog, remote, service);
     if addrs.is_empty() {
         return None;
     }
@@ -132,19 +130,18 @@ fn router(catalog: &Catalog, heard: &RemoteApps, service: &str) -> Option<Router
     Some(Router { addrs, checksum: checksum.0.to_vec().into(), service: service.to_owned() })
 }
 
-/// Nodes and addresses at which a service of exactly this name is to be used, each once.
-fn addrs(catalog: &Catalog, heard: &RemoteApps, service: &str) -> BTreeSet<(String, String)> {
+/// The distinct usable nodes and addresses of the service with exactly this name.
+fn addrs(catalog: &Catalog, remote: &RemoteApps, service: &str) -> BTreeSet<(String, String)> {
     let usable = catalog
         .service(service)
         .filter(|instance| *instance.service.name == *service && instance.health() != Health::Critical);
     let registered = usable.map(|it| (it.node.name().to_string(), address::of_instance(&it)));
-    let heard = heard.of(service).into_iter().filter(|(node, _)| is_heard(catalog, node));
-    registered.chain(heard.map(|(node, addr)| (node.to_string(), addr.to_string()))).collect()
+    let remote = remote.of(service).into_iter().filter(|(node, _)| uses_announcements(catalog, node));
+    registered.chain(remote.map(|(node, addr)| (node.to_string(), addr.to_string()))).collect()
 }
 
-/// Whether what a node announces in events counts: those that have failed or left are gone, and those
-/// that keep a registry say there what holds.
-pub(super) fn is_heard(catalog: &Catalog, node: &str) -> bool {
+/// Whether a node's announcements count: not if it has failed or left, or if it uses the registry.
+pub(super) fn uses_announcements(catalog: &Catalog, node: &str) -> bool {
     let Some(node) = catalog.node(node) else { return true };
     match node.member() {
         Some(member) => member.status() == Status::Alive && node.info().is_none(),

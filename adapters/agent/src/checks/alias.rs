@@ -1,14 +1,13 @@
-//! A check that fares as something else does.
+//! Alias checks, which mirror the health of a node or an instance.
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::{Check, Health};
 
 use super::Outcome;
 
-/// The worst of the checks of a node and of one of its instances; `service` may be empty, and a node
-/// that is not named is the own one.
+/// The worst status among the checks of a node and of `service`, which may be empty. An empty `node` means this one.
 ///
-/// Aliases of nodes do not count: two of them would hold each other critical for ever.
+/// Node-level aliases are ignored: two of them would hold each other critical for ever.
 pub(super) fn probe(catalog: &Catalog, own: &str, id: &str, node: &str, service: &str) -> Outcome {
     let name = if node.is_empty() { own } else { node };
     let missing = || Outcome::critical(format!("Service {service} could not be found on node {node}"));

@@ -1,8 +1,7 @@
-//! One request in HTTP/1.1 and its answer, read as browsers read answers.
+//! A single HTTP/1.1 exchange, with a response parser as lenient as a browser's.
 //!
-//! A server is well if people can use it, so that what is odd in an answer does not count: a length that is no number,
-//! more headers than usual, pieces where the version has none, an answer that comes before the request, or one that
-//! breaks off. Clients made for programs refuse some of it. Only the beginning of the body is of interest.
+//! A server that browsers can use is healthy. So, unlike most client libraries, this tolerates an invalid length, many
+//! headers, chunks in HTTP/1.0, and early or truncated responses. Only the start of the body is read.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,14 +14,13 @@ use tokio::time::{Instant, timeout_at};
 /// Bytes of an answer's head, as in Chrome.
 const HEAD_MAX: usize = 256 << 10;
 const HEADERS_MAX: usize = 2000;
-/// How long the beginning of a body is awaited once the status is known: it may be a stream without an end.
-const BODY_PATIENCE: Duration = Duration::from_secs(1);
+/// How long to wait for the body after the status: it may be an endless stream.
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a server answers.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) status: u16,
-    /// Where it sends its clients.
+    /// The redirect target.
     pub(super) location: Option<Vec<u8>>,
     /// The beginning of the body.
     pub(super) body: Vec<u8>,
@@ -37,11 +35,11 @@ enum Framing {
     Closed,
 }
 
-/// Sends a request, and reads the answer with `body_max` bytes of its body at most. After the deadline nothing more is
-/// read: that there is no head until then is an error, but not that the body is not whole.
+/// Sends a request, and reads the response with at most `body_max` bytes of its body. At the deadline an incomplete head is
+/// an error, but an incomplete body is not.
 ///
 /// # Errors
-/// There is no answer, or what comes is none.
+/// The response is missing or malformed.
 pub(super) async fn exchange(
     stream: Connection,
     request: &[u8],
@@ -50,7 +48,7 @@ pub(super) async fn exchange(
 ) -> Result<Answer, String> {
     let (mut reader, mut writer) = split(stream);
     let write = async {
-        // Who has answered need not take all of the request.
+        // A server may respond without reading the entire request.
         if writer.write_all(request).await.is_ok() {
             let _ = writer.flush().await;
         }
@@ -83,14 +81,14 @@ async fn read(
         }
         while let Some(head) = head(&received)? {
             received.drain(..head.len);
-            // More is to come, such as after `103 Early Hints`.
+            // An interim response, such as `103 Early Hints`.
             if matches!(head.status, 100 | 102..=199) {
                 continue;
             }
             let body = match head.status {
                 204 | 304 => Vec::new(),
                 _ => {
-                    let deadline = deadline.min(Instant::now() + BODY_PATIENCE);
+                    let deadline = deadline.min(Instant::now() + BODY_TIMEOUT);
                     beginning(reader, received, head.framing, body_max, deadline).await
                 }
             };
@@ -108,7 +106,6 @@ fn malformed(received: &[u8]) -> String {
     format!("malformed HTTP response {:?}", String::from_utf8_lossy(line).trim_end())
 }
 
-/// What stands before a body.
 struct Head {
     len: usize,
     status: u16,
@@ -116,7 +113,7 @@ struct Head {
     framing: Framing,
 }
 
-/// The head at the beginning of what was received, if it is there in full.
+/// Parses the response head, if it is complete.
 fn head(received: &[u8]) -> Result<Option<Head>, String> {
     let mut headers = vec![EMPTY_HEADER; HEADERS_MAX];
     let mut response = Response::new(&mut headers);
@@ -147,7 +144,7 @@ fn head(received: &[u8]) -> Result<Option<Head>, String> {
     Ok(Some(Head { len, status: response.code.unwrap_or(0), location, framing }))
 }
 
-/// The first bytes of a body. What comes of it after that, or not at all, is of no interest.
+/// Reads the first bytes of a body, ignoring errors.
 async fn beginning(
     reader: &mut ReadHalf<Connection>,
     mut received: Vec<u8>,
@@ -155,7 +152,7 @@ async fn beginning(
     max: usize,
     deadline: Instant,
 ) -> Vec<u8> {
-    // Pieces of one byte each take six.
+    // A one-byte chunk takes six bytes.
     let received_max = max.saturating_mul(8);
     let read = async {
         while !is_enough(&received, framing, max) && received.len() < received_max {
@@ -171,11 +168,11 @@ async fn beginning(
 }
 
 fn is_enough(received: &[u8], framing: Framing, max: usize) -> bool {
-    let (body, whole) = unframed(received, framing);
-    whole || body.len() >= max
+    let (body, is_complete) = unframed(received, framing);
+    is_complete || body.len() >= max
 }
 
-/// What has arrived of a body, and whether that is all of it.
+/// Decodes the body so far, and returns whether it is complete.
 fn unframed(mut received: &[u8], framing: Framing) -> (Vec<u8>, bool) {
     match framing {
         Framing::Closed => (received.to_vec(), false),
@@ -189,7 +186,7 @@ fn unframed(mut received: &[u8], framing: Framing) -> (Vec<u8>, bool) {
                 if len == 0 {
                     return (body, true);
                 }
-                // The line's end behind it belongs to it.
+                // Skips the CRLF after the chunk.
                 let Some(behind) = len.checked_add(2).and_then(|end| rest.get(end..)) else { break };
                 received = behind;
             }
@@ -208,7 +205,7 @@ mod tests {
         Instant::now() + Duration::from_millis(millis)
     }
 
-    /// What is made of an answer that comes in pieces, and then the end.
+    /// Parses a response that arrives in pieces, followed by EOF.
     async fn of(pieces: &[&str]) -> Result<(u16, String), String> {
         let (client, mut server) = duplex(1 << 20);
         for piece in pieces {

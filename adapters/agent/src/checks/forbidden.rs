@@ -1,4 +1,4 @@
-//! Programs that an earlier run was allowed to run as checks, and this one is not.
+//! Restored script checks that the current configuration no longer allows.
 
 use std::sync::Arc;
 
@@ -9,9 +9,8 @@ use super::is_script;
 use crate::config::AgentConfig;
 use crate::control::Control;
 
-/// Removes the checks by scripts that are there from an earlier run, unless the configuration still allows
-/// what clients register, or has a check of that ID in its files. Returns those that must not be run as they
-/// are: the node may have asked for it already.
+/// Deregisters restored script checks, unless clients may still register scripts or a configuration file defines the same
+/// ID. Returns the checks that must not run, since the node may already have queued their probes.
 pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<CheckSpec>> {
     if config.registry.allowed.scripts {
         return Vec::new();
@@ -23,7 +22,7 @@ pub(super) async fn remove(control: &Control, config: &AgentConfig) -> Vec<Arc<C
         let same = defined.get(&spec.id).is_some_and(|defined| defined.probe == spec.probe);
         !same && is_script(spec)
     });
-    // What stands in files takes the place of the one that is there, and goes on as that fared.
+    // A check from a file replaces the restored one, and inherits its status.
     for id in forbidden.iter().map(|spec| &spec.id).filter(|id| !defined.contains_key(*id)) {
         control.log().warn(
             "agent",

@@ -1,4 +1,4 @@
-//! Whether a gRPC server says that it is well: one call of the health protocol (`grpc.health.v1`).
+//! gRPC checks: one call of the health protocol (`grpc.health.v1`).
 
 use std::error::Error as _;
 use std::time::Duration;
@@ -17,10 +17,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Outcome;
 
-/// Bytes of an answer: there is a number in it.
+/// Maximum bytes of a response, which contains only a status.
 const ANSWER_MAX: usize = 4096;
 const METHOD: &str = "/grpc.health.v1.Health/Check";
-/// The status of a server that is well.
 const SERVING: u64 = 1;
 
 #[derive(Clone, PartialEq, Message)]
@@ -35,13 +34,13 @@ struct Answer {
     status: u64,
 }
 
-/// Asks `host:port`, or `host:port/service` about one of its services.
+/// Probes `host:port`, or one service with `host:port/service`.
 pub(super) async fn probe(target: &str, trust: Option<Trust<'_>>, timeout: Duration) -> Outcome {
     let deadline = Instant::now() + timeout;
-    match timeout_at(deadline, ask(target, trust, deadline)).await {
+    match timeout_at(deadline, fetch(target, trust, deadline)).await {
         Ok(Ok(SERVING)) => Outcome::new(Health::Passing, format!("gRPC check {target}: success")),
         Ok(Ok(other)) => Outcome::critical(format!(
-            "gRPC check {target}: the server says {}, not SERVING",
+            "gRPC check {target}: the server reports {}, not SERVING",
             ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"]
                 .get(usize::try_from(other).unwrap_or(usize::MAX))
                 .map_or_else(|| other.to_string(), |word| (*word).to_owned())
@@ -51,7 +50,7 @@ pub(super) async fn probe(target: &str, trust: Option<Trust<'_>>, timeout: Durat
     }
 }
 
-async fn ask(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Result<u64, String> {
+async fn fetch(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Result<u64, String> {
     let (address, service) = target.split_once('/').unwrap_or((target, ""));
     let stream = dial::connect(address, deadline).await?;
     let (stream, scheme): (Connection, _) = match trust {
@@ -80,9 +79,9 @@ async fn ask(target: &str, trust: Option<Trust<'_>>, deadline: Instant) -> Resul
         return Err(format!("the server answers with HTTP status {}", head.status.as_u16()));
     }
     let body = Limited::new(body, ANSWER_MAX).collect().await.map_err(|error| error.to_string())?;
-    // Without a message the status stands in the head.
+    // A response without a message has its status in the headers.
     refused(body.trailers().unwrap_or(&head.headers))?;
-    answer(&body.to_bytes()).ok_or_else(|| "the answer is none of the health protocol".to_owned())
+    answer(&body.to_bytes()).ok_or_else(|| "malformed health check response".to_owned())
 }
 
 /// Why a call failed, if it did.
@@ -117,7 +116,7 @@ fn name_of(code: &str) -> &str {
     code.parse().ok().and_then(|code: usize| NAMES.get(code).copied()).unwrap_or(code)
 }
 
-/// The status in an answer. `None`: it is no such message.
+/// Decodes the status of a response; `None` if it is malformed.
 fn answer(bytes: &[u8]) -> Option<u64> {
     let message = unframed(&mut BytesMut::from(bytes)).ok().flatten()?;
     Some(Answer::decode(message).ok()?.status)
@@ -141,14 +140,14 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(30);
 
-    /// Says by the service's name how that fares, and what is wrong with the call.
+    /// Chooses the status or error by the service's name.
     async fn respond(
         request: Request<hyper::body::Incoming>,
     ) -> Result<http::Response<http_body_util::combinators::BoxBody<Bytes, Infallible>>, Infallible> {
         assert_eq!(request.uri().path(), METHOD);
         assert_eq!(request.headers()["te"], "trailers");
-        let asked = request.into_body().collect().await.unwrap().to_bytes();
-        let service = String::from_utf8_lossy(asked.get(7..).unwrap_or_default()).into_owned();
+        let requested = request.into_body().collect().await.unwrap().to_bytes();
+        let service = String::from_utf8_lossy(requested.get(7..).unwrap_or_default()).into_owned();
         let message: &[u8] = match &*service {
             "" | "web" => &[0, 0, 0, 0, 2, 8, 1],
             "down" => &[0, 0, 0, 0, 2, 8, 2],
@@ -193,15 +192,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_says_how_it_and_its_services_fare() {
+    async fn a_server_reports_its_own_health_and_that_of_its_services() {
         let addr = server(None).await;
         for (service, status, expected) in [
             ("", Health::Passing, "success"),
             ("/web", Health::Passing, "success"),
-            ("/down", Health::Critical, "the server says NOT_SERVING, not SERVING"),
-            ("/zero", Health::Critical, "the server says UNKNOWN, not SERVING"),
+            ("/down", Health::Critical, "the server reports NOT_SERVING, not SERVING"),
+            ("/zero", Health::Critical, "the server reports UNKNOWN, not SERVING"),
             ("/missing", Health::Critical, "rpc error: code = NotFound desc = unknown service"),
-            ("/odd", Health::Critical, "the answer is none of the health protocol"),
+            ("/odd", Health::Critical, "malformed health check response"),
             ("/teapot", Health::Critical, "the server answers with HTTP status 418"),
         ] {
             let target = format!("{addr}{service}");
@@ -228,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_silent_or_talks_nonsense_is_critical_in_time() {
+    async fn a_silent_or_invalid_target_is_critical_in_time() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let target = listener.local_addr().unwrap().to_string();
         let outcome = probe(&target, None, Duration::from_millis(100)).await;

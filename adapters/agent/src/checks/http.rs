@@ -1,7 +1,6 @@
-//! What a web server answers.
+//! HTTP checks.
 //!
-//! Each probe opens a connection of its own. URLs are read as browsers read them, redirects included; what is read
-//! of an answer is bounded.
+//! Each probe opens its own connection. URLs and redirects are parsed as in browsers, and the response size is bounded.
 
 use std::borrow::Cow;
 use std::net::Ipv4Addr;
@@ -23,7 +22,7 @@ use super::exchange::{Answer, exchange};
 
 const REDIRECTS_MAX: usize = 10;
 
-/// What is asked, as it was registered.
+/// The request as defined in the check.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Request<'a> {
     pub(super) url: &'a str,
@@ -37,14 +36,14 @@ pub(super) struct Request<'a> {
 
 pub(super) async fn probe(request: &Request<'_>, timeout: Duration, output_max: usize) -> Outcome {
     let method = method(request.method);
-    // The output of a check can be read in the whole cluster.
+    // Every member can read a check's output.
     let url = without_password(request.url);
     let failed = |what: &str| {
-        // Go writes the method like a word here.
+        // Go capitalises only the method's first letter here.
         let (first, rest) = method.split_at(method.chars().next().map_or(0, char::len_utf8));
         Outcome::critical(format!("{first}{} {url:?}: {what}", rest.to_lowercase()))
     };
-    match ask(request, &method, output_max, Instant::now() + timeout).await {
+    match fetch(request, &method, output_max, Instant::now() + timeout).await {
         Ok(Answer { status: code, body, .. }) => {
             let health = match code {
                 200..=299 => Health::Passing,
@@ -60,7 +59,7 @@ pub(super) async fn probe(request: &Request<'_>, timeout: Duration, output_max: 
     }
 }
 
-/// A method as servers know it: the usual ones are not case-sensitive for people.
+/// Converts the common methods to upper case.
 fn method(given: &str) -> String {
     let upper = given.trim().to_ascii_uppercase();
     match &*upper {
@@ -70,21 +69,21 @@ fn method(given: &str) -> String {
     }
 }
 
-/// A URL as it may be shown.
+/// Masks the password of a URL.
 pub(crate) fn without_password(text: &str) -> String {
     match parse(text) {
         Ok(mut url) if url.password().is_some() => match url.set_password(Some("***")) {
             Ok(()) => url.into(),
             Err(()) => String::new(),
         },
-        // One that is none may still hold a password.
+        // An invalid URL may still contain a password.
         Err(_) if text.contains('@') => format!("...@{}", text.rsplit('@').next().unwrap_or_default()),
         _ => text.to_owned(),
     }
 }
 
-/// Asks, and where it is sent on to; the final answer.
-async fn ask(
+/// Sends the request, follows redirects, and returns the final response.
+async fn fetch(
     request: &Request<'_>,
     method: &str,
     output_max: usize,
@@ -116,7 +115,7 @@ async fn ask(
         };
         let next = redirected(&url, &location)?;
         if next.host() != url.host() {
-            // What is meant for one server is no other's business.
+            // Credentials must not leak to another host.
             headers.retain(|(name, _)| ![AUTHORIZATION, COOKIE].contains(name));
         }
         url = next;
@@ -124,14 +123,14 @@ async fn ask(
     Err(format!("stopped after {REDIRECTS_MAX} redirects"))
 }
 
-/// A URL that can be asked. People leave the scheme out, as of `localhost:8000/health`.
+/// Parses an HTTP or HTTPS URL. The scheme is optional, as in `localhost:8000/health`.
 pub(crate) fn parse(text: &str) -> Result<Url, String> {
     let text = &*unbracketed(text.trim());
     let scheme = text.split(':').next().unwrap_or_default();
     let has_scheme =
         text.contains("://") || ["http", "https"].iter().any(|it| scheme.eq_ignore_ascii_case(it));
     let url = if has_scheme { Url::parse(text) } else { Url::parse(&format!("http://{text}")) };
-    asked(url)
+    require_http(url)
 }
 
 /// A URL without the brackets around an IPv4 address, which Go's clients write and read, though only IPv6 ones have them.
@@ -144,7 +143,7 @@ fn unbracketed(text: &str) -> Cow<'_, str> {
     }
 }
 
-fn asked(url: Result<Url, ParseError>) -> Result<Url, String> {
+fn require_http(url: Result<Url, ParseError>) -> Result<Url, String> {
     let url = url.map_err(|error| format!("invalid URL: {error}"))?;
     match url.scheme() {
         "http" | "https" => Ok(url),
@@ -152,18 +151,18 @@ fn asked(url: Result<Url, ParseError>) -> Result<Url, String> {
     }
 }
 
-/// Where a server sends its clients. Bytes that are no text stay as they are.
+/// Resolves a `Location` header, preserving bytes that are not UTF-8.
 fn redirected(from: &Url, location: &[u8]) -> Result<Url, String> {
-    asked(from.join(&percent_encode(location, CONTROLS).to_string()))
+    require_http(from.join(&percent_encode(location, CONTROLS).to_string()))
 }
 
-/// The headers of a request: those given, and the agent's own.
+/// Validates the check's headers.
 fn headers(given: &[(String, Vec<String>)]) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
     let mut headers = Vec::new();
     for (name, values) in given {
         let wrong = || format!("net/http: invalid header field name {name:?}");
         let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| wrong())?;
-        // What says how the message is written is not for others to say.
+        // Framing headers cannot be overridden.
         if [CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING].contains(&name) {
             continue;
         }
@@ -176,7 +175,7 @@ fn headers(given: &[(String, Vec<String>)]) -> Result<Vec<(HeaderName, HeaderVal
     Ok(headers)
 }
 
-/// The header for the name and password of a URL.
+/// The `Authorization` value for a URL's credentials.
 pub(crate) fn basic(url: &Url) -> String {
     let mut plain: Vec<u8> = percent_decode_str(url.username()).collect();
     plain.push(b':');
@@ -196,7 +195,7 @@ async fn connect(url: &Url, trust: Trust<'_>, deadline: Instant) -> Result<Conne
     }
 }
 
-/// A request as it is sent. Names of headers begin with capitals: small servers know no others.
+/// Encodes a request. Header names are capitalised, because some small servers require it.
 fn message(url: &Url, method: &str, headers: &[(HeaderName, HeaderValue)], body: &str) -> Vec<u8> {
     let mut message =
         format!("{method} {} HTTP/1.1\r\n", &url[Position::BeforePath..Position::AfterQuery]).into_bytes();
@@ -247,7 +246,7 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(30);
 
-    /// A server that answers by the path, and tells of the request what `/echo` asks for.
+    /// A server that responds by path; `/echo` returns the request.
     async fn server() -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
@@ -275,7 +274,7 @@ mod tests {
                     }
                     None if path == "/loop" => "HTTP/1.1 307 X\r\nLocation: /loop\r\n\r\n".to_owned(),
                     None if path == "/silent" => {
-                        // It keeps the connection open and says nothing.
+                        // Leaves the connection open without responding.
                         std::mem::forget(stream);
                         continue;
                     }
@@ -300,7 +299,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_status_says_how_it_fares() {
+    async fn the_status_code_determines_the_health() {
         let addr = server().await;
         for (code, status, words) in [
             (200, Health::Passing, "200 OK"),
@@ -330,13 +329,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_is_told_to_the_server_alone_that_the_url_names() {
+    async fn credentials_are_sent_only_to_the_host_of_the_url() {
         let addr = server().await;
-        let said = "Authorization: Basic dTpwQHNz\r\n";
-        for (path, told) in [("echo", true), ("login", true), ("away", false)] {
+        let credentials = "Authorization: Basic dTpwQHNz\r\n";
+        for (path, is_sent) in [("echo", true), ("login", true), ("away", false)] {
             let output = get(&format!("http://u:p%40ss@{addr}/{path}")).await.output;
             assert!(output.contains(&format!("GET http://u:***@{addr}/{path}: 200 ")), "{output}");
-            assert_eq!(output.contains(said), told, "{path}: {output}");
+            assert_eq!(output.contains(credentials), is_sent, "{path}: {output}");
             let header = [("Authorization".into(), vec!["Bearer x".into()])];
             let url = format!("http://u:p%40ss@{addr}/{path}");
             let request = Request {
@@ -348,8 +347,8 @@ mod tests {
                 redirects: true,
             };
             let output = probe(&request, LONG, 4096).await.output;
-            assert!(!output.contains(said), "{path}: {output}");
-            assert_eq!(output.contains("Authorization: Bearer x"), told, "{path}: {output}");
+            assert!(!output.contains(credentials), "{path}: {output}");
+            assert_eq!(output.contains("Authorization: Bearer x"), is_sent, "{path}: {output}");
         }
     }
 
@@ -381,10 +380,10 @@ mod tests {
         }
     }
 
-    /// What the URL standard makes of them, as browsers and curl do.
+    /// The expectations follow the URL standard, as browsers and curl do.
     #[test]
     fn urls_are_read_as_people_write_them() {
-        for (written, host, asked) in [
+        for (written, host, requested) in [
             ("HTTP://Example.COM", "example.com", "/"),
             (" http://h:8000/ ", "h:8000", "/"),
             ("http://h?x=1#part", "h", "/?x=1"),
@@ -402,7 +401,7 @@ mod tests {
             let url = parse(written).unwrap();
             let message = String::from_utf8(message(&url, "GET", &[], "")).unwrap();
             assert!(
-                message.starts_with(&format!("GET {asked} HTTP/1.1\r\nHost: {host}\r\n")),
+                message.starts_with(&format!("GET {requested} HTTP/1.1\r\nHost: {host}\r\n")),
                 "{written}: {message}"
             );
         }
@@ -479,7 +478,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_asked_is_critical_and_says_why() {
+    async fn a_failed_request_is_critical_with_its_reason() {
         let addr = server().await;
         for (url, expected) in [
             ("ftp://h/".to_owned(), "unsupported protocol scheme \"ftp\""),

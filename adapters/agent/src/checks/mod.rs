@@ -1,8 +1,6 @@
-//! Probes: the node says when and what, this looks and reports
-//! (`adapters/agent/docs/http.md#checks`).
+//! Runs health probes. The node schedules them, and gets their results (`adapters/agent/docs/http.md#checks`).
 //!
-//! Each probe is a task of its own, so that none waits for another; how many there are at a time is
-//! bounded, and what does not get its turn within its time has failed.
+//! Each probe is a separate task. Concurrency is bounded: a probe that gets no permit within its time-out fails.
 
 mod alias;
 mod exchange;
@@ -25,13 +23,12 @@ use crate::catalog::LiveCatalog;
 use crate::config::AgentConfig;
 use crate::control::Control;
 
-/// Probes that may wait to be started; further ones fail.
+/// Capacity of the probe queue; further probes fail.
 const PROBES: usize = 4096;
-/// Probes under way at a time.
-const AT_ONCE: usize = 512;
-const SCRIPTS_AT_ONCE: usize = 64;
+/// Maximum concurrent probes.
+const RUNNING_MAX: usize = 512;
+const SCRIPTS_MAX: usize = 64;
 
-/// What came of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) status: Health,
@@ -65,13 +62,13 @@ impl ProbeQueue {
     }
 }
 
-/// Runs probes until the node ends, and with it those under way; none of `forbidden`.
+/// Runs all probes except the `forbidden` ones. Cancels the running probes when the node stops.
 async fn run_all(
     mut requests: mpsc::Receiver<CheckRequest>,
-    directory: LiveCatalog,
+    catalog: LiveCatalog,
     forbidden: Vec<Arc<CheckSpec>>,
 ) {
-    let (probes, scripts) = (Arc::new(Semaphore::new(AT_ONCE)), Arc::new(Semaphore::new(SCRIPTS_AT_ONCE)));
+    let (probes, scripts) = (Arc::new(Semaphore::new(RUNNING_MAX)), Arc::new(Semaphore::new(SCRIPTS_MAX)));
     let mut running = JoinSet::new();
     // A dropped reply counts as a failure, which the check that replaces a forbidden one would inherit.
     let mut withheld = std::collections::BTreeMap::new();
@@ -82,10 +79,10 @@ async fn run_all(
                     withheld.insert(spec.id.clone(), reply);
                 }
                 Some(CheckRequest { spec, reply, .. }) => {
-                    let turns = if is_script(&spec) { scripts.clone() } else { probes.clone() };
-                    let directory = directory.clone();
+                    let permits = if is_script(&spec) { scripts.clone() } else { probes.clone() };
+                    let catalog = catalog.clone();
                     running.spawn(async move {
-                        let Outcome { status, output } = run(&spec, &turns, &directory).await;
+                        let Outcome { status, output } = run(&spec, &permits, &catalog).await;
                         reply.done(status, output);
                     });
                 }
@@ -101,17 +98,17 @@ fn is_script(spec: &CheckSpec) -> bool {
     matches!(&spec.probe, Probe::Run { action, .. } if matches!(**action, Action::Script { .. }))
 }
 
-async fn run(spec: &CheckSpec, turns: &Semaphore, directory: &LiveCatalog) -> Outcome {
+async fn run(spec: &CheckSpec, permits: &Semaphore, catalog: &LiveCatalog) -> Outcome {
     let Probe::Run { timeout, action, .. } = &spec.probe else {
         return Outcome::critical("there is nothing to probe");
     };
-    let Ok(Ok(_turn)) = tokio::time::timeout(*timeout, turns.acquire()).await else {
-        return Outcome::critical(format!("too many checks run at the same time (more than {AT_ONCE})"));
+    let Ok(Ok(_permit)) = tokio::time::timeout(*timeout, permits.acquire()).await else {
+        return Outcome::critical(format!("too many checks run at the same time (more than {RUNNING_MAX})"));
     };
-    probe(spec, action, *timeout, directory).await
+    probe(spec, action, *timeout, catalog).await
 }
 
-/// Whose certificate is good; for an empty name it must be that of the address.
+/// How to verify the server's certificate. Without a name it must match the address.
 fn trust(skip_verify: bool, server_name: &str) -> Trust<'_> {
     match (skip_verify, server_name) {
         (true, _) => Trust::Anybody,
@@ -120,7 +117,7 @@ fn trust(skip_verify: bool, server_name: &str) -> Trust<'_> {
     }
 }
 
-async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, directory: &LiveCatalog) -> Outcome {
+async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, catalog: &LiveCatalog) -> Outcome {
     let (action, name, redirects) = match action {
         Action::Tuned { action, tls_server_name, disable_redirects } => {
             (&**action, tls_server_name.as_str(), !disable_redirects)
@@ -139,8 +136,8 @@ async fn probe(spec: &CheckSpec, action: &Action, timeout: Duration, directory: 
         }
         Action::Script { args } => script::probe(args, timeout, spec.output_max).await,
         Action::Alias { node, service } => {
-            let own = directory.node().config().name.clone();
-            alias::probe(&directory.catalog(), &own, &spec.id, node, service)
+            let own = catalog.node().config().name.clone();
+            alias::probe(&catalog.catalog(), &own, &spec.id, node, service)
         }
         other => {
             Outcome::critical(format!("checks of kind {} are not supported by this agent", other.kind()))

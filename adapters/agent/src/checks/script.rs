@@ -1,4 +1,4 @@
-//! What a program says of something: its exit status, and the end of its output.
+//! Script checks: the result is a program's exit status and the tail of its output.
 
 use std::io;
 use std::process::{ExitStatus, Stdio};
@@ -25,13 +25,13 @@ fn text(output: &OutputTail) -> String {
     }
 }
 
-/// A program and all it started, which end with this.
+/// A process group that is killed on drop.
 struct Group(Option<Pid>);
 
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // Those that have ended already are fine.
+            // The processes may have exited already.
             let _ = killpg(group, Signal::SIGKILL);
         }
     }
@@ -61,7 +61,7 @@ pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize)
     }
 }
 
-/// Runs a program to its end. What it left running in the background is not waited for.
+/// Runs a program until it exits, without waiting for its background processes.
 async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(ExitStatus, OutputTail)> {
     // One pipe for both streams keeps what is written to them in order.
     let (reader, writer) = io::pipe()?;
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_exit_status_says_how_it_fares() {
+    async fn the_exit_status_determines_the_health() {
         for (script, status, output) in [
             ("echo fine; exit 0", Health::Passing, "fine\n"),
             ("echo hm; exit 1", Health::Warning, "hm\n"),
@@ -138,11 +138,11 @@ mod tests {
         assert_eq!(outcome, Outcome::critical("Timed out (2s) running check"));
         let pid: i32 = std::fs::read_to_string(&path).unwrap().trim().parse().unwrap();
         let status = format!("/proc/{pid}/stat");
-        let gone = || match std::fs::read_to_string(&status) {
+        let has_exited = || match std::fs::read_to_string(&status) {
             Ok(text) => text.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),
             Err(_) => true,
         };
-        while !gone() {
+        while !has_exited() {
             tokio::task::yield_now().await;
         }
     }

@@ -22,13 +22,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_accepts_is_well_and_who_refuses_is_not() {
+    async fn an_open_port_passes_and_a_closed_one_is_critical() {
         const LONG: Duration = Duration::from_secs(30);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         let expected = Outcome::new(Health::Passing, format!("TCP connect {addr}: Success"));
         assert_eq!(probe(&addr, LONG).await, expected);
-        // A port that is taken and where nobody listens: a free one could be somebody else's by now.
+        // A port that is bound but not listening: another test could take a free one.
         let taken = TcpSocket::new_v4().unwrap();
         taken.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let addr = taken.local_addr().unwrap().to_string();

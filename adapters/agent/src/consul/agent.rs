@@ -13,7 +13,7 @@ use crate::web::request::Request;
 
 /// The version of Consul whose API this is. Clients compare it with the one that they need.
 const VERSION: &str = "1.8.7";
-/// The same as members show it: version, colon, revision.
+/// The `build` tag of members: version, colon, revision.
 const BUILD: &str = "1.8.7:";
 /// The version of this program.
 const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -49,7 +49,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
         "DebugConfig": {
             "AdvertiseAddrLAN": node.advertised().ip().to_string(),
             "BindAddr": bind.ip().to_string(),
-            // Nomad asks for these, and warns if they are missing.
+            // Nomad reads these, and warns if they are missing.
             "ConnectEnabled": false,
             "GRPCPort": -1,
             "Datacenter": api.registry.datacenter,
@@ -147,7 +147,7 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
 pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
     let params = &request.params;
     if params.get("wan").is_some_and(|wan| !wan.is_empty()) {
-        // There is one cluster only, as a client's agent sees it.
+        // There is no WAN pool, as on a Consul client agent.
         return Answer::json(Value::Null);
     }
     let view = api.control.node().view();
@@ -169,7 +169,7 @@ pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
     }
 }
 
-/// Leaves. The agent ends when the answer has been sent, or the client is gone.
+/// Leaves the cluster. The agent exits once the response is sent or the client has disconnected.
 pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Answer {
     match api.process.leave(&api.control).await {
         Ok(last) => Answer { last: Some(last), ..Answer::done() },
@@ -192,7 +192,7 @@ pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Answer {
     api.process.reload().await.map_or_else(Answer::refused, |()| Answer::done())
 }
 
-/// The log from now on, for as long as the client reads.
+/// Streams new log lines until the client disconnects.
 pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Answer {
     let params = &request.params;
     let name = params.get("loglevel").filter(|name| !name.is_empty()).unwrap_or("info");

@@ -13,7 +13,7 @@ use crate::web::routing::not_allowed;
 
 const PATH: &str = "/v1/control";
 
-/// Whether a path is about the agent itself, however it is written.
+/// Whether a path is below `/v1/control`, in any encoding.
 pub(super) fn has(path: &str) -> bool {
     argument(path).trim_start_matches('/').starts_with(&PATH[1..])
 }
@@ -24,7 +24,7 @@ fn operator(api: &ConsulApi) -> Result<&Operator, Answer> {
     operator.ok_or_else(|| Answer::error(StatusCode::FORBIDDEN, off))
 }
 
-/// What there is.
+/// Lists the operations.
 pub(super) async fn operations(api: &ConsulApi, _: &Request) -> Result<Answer, Answer> {
     operator(api)?;
     let all = operations::all().iter();
@@ -36,11 +36,10 @@ const fn method(operation: &operations::Operation) -> Method {
     if operation.reads { Method::GET } else { Method::POST }
 }
 
-/// Carries out an operation.
 pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let operator = operator(api)?;
     let operation = operations::find(&request.argument).map_err(refusal)?;
-    // A long request may be sent as a body in any case.
+    // POST is always allowed, so that a long request can be sent as a body.
     let is_get = operation.reads && request.method == Method::GET;
     if !is_get && request.method != Method::POST {
         let allow = if operation.reads { "OPTIONS,GET,POST" } else { "OPTIONS,POST" };
@@ -49,7 +48,7 @@ pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
     let outcome = if is_get {
         let params = request.params.clone().without(&["pretty", "token", "dc", "ns"]);
         match operation.run(operator.clone(), body(&params, false)).await {
-            // Parameters are texts; what was asked for may be a number.
+            // Parameters are strings, but the operation may expect a number.
             Err(OperationError::Request(_)) => operation.run(operator.clone(), body(&params, true)).await,
             outcome => outcome,
         }
@@ -71,8 +70,8 @@ fn refusal(error: OperationError) -> Answer {
     Answer::error(status, error.to_string())
 }
 
-/// Parameters as an object: `tags.role=web` is the field `role` of the object `tags`. If they may have other types than
-/// text, numbers and truth values are read as such.
+/// Converts parameters to a JSON object: `tags.role=web` is the field `role` of the object `tags`. With `typed`, numbers
+/// and booleans are parsed.
 fn body(params: &Params, typed: bool) -> Bytes {
     let read = |text: &str| match serde_json::from_str(text) {
         Ok(value @ (Value::Number(_) | Value::Bool(_))) if typed => value,
@@ -82,9 +81,9 @@ fn body(params: &Params, typed: bool) -> Bytes {
     for (name, value) in params.pairs() {
         match name.split_once('.') {
             Some((outer, inner)) => {
-                let place = object.entry(outer).or_insert_with(|| Map::new().into());
-                if let Value::Object(place) = place {
-                    place.insert(inner.to_owned(), read(value));
+                let nested = object.entry(outer).or_insert_with(|| Map::new().into());
+                if let Value::Object(nested) = nested {
+                    nested.insert(inner.to_owned(), read(value));
                 }
             }
             None => _ = object.insert(name.to_owned(), read(value)),

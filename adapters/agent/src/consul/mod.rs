@@ -6,15 +6,15 @@
 //! | file | purpose |
 //! |---|---|
 //! | `routes` | the table: method, path, handler, and what of the catalog a look-up depends on |
-//! | `router` | finds the row; look-ups wait for a change, or are answered from the `cache`, whose answers are put together of `parts` |
+//! | `router` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
 //! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
-//! | `control` | the agent itself, which can be commanded as by RPC |
-//! | `passed_on` | requests about the store that other agents were asked |
-//! | `absent` | what Consul has and this agent has not |
-//! | `page` | the web page under `/ui/` |
-//! | `reading`, `near`, `json` | what handlers share: filters, order by distance, the JSON of nodes, services and checks |
-//! | `event_log`, `query_store`, `positions` | what the API keeps itself |
-//! | `template` | prepared queries for many names |
+//! | `control` | the operations that RPC offers too |
+//! | `forwarded` | store requests that other agents forward |
+//! | `unsupported` | Consul endpoints that this agent lacks |
+//! | `ui` | the web UI under `/ui/` |
+//! | `catalog_read`, `near`, `json` | shared by handlers: filters, sorting by distance, the JSON of nodes, services and checks |
+//! | `event_log`, `query_store`, `external_coordinates` | state that only this API has |
+//! | `template` | prepared query templates |
 
 mod agent;
 mod agent_service;
@@ -68,7 +68,7 @@ use crate::store::StoreBackend;
 use crate::store::forward::Forwarder;
 use crate::web::Answer;
 
-/// What all handlers work with.
+/// The state that all handlers share.
 pub(crate) struct ConsulApi {
     config: HttpConfig,
     registry: RegistryConfig,
@@ -81,12 +81,12 @@ pub(crate) struct ConsulApi {
     parts: EntryCache,
     queries: Queries,
     positions: ExternalCoordinates,
-    /// Where keys and sessions are kept; `None`: not by this agent.
+    /// The store, if this agent has one.
     keeper: Option<Arc<StoreBackend>>,
-    /// To the agent that keeps them for all.
+    /// Forwards requests to the agent that hosts the store.
     forwarder: Forwarder,
     process: Process,
-    /// What the agent can do; `None`: there is a node alone.
+    /// `None`: the server runs on a bare node, without an agent.
     operator: Option<Operator>,
 }
 
@@ -95,20 +95,20 @@ impl ConsulApi {
         &self.directory.node().config().name
     }
 
-    /// Whether this agent keeps keys and sessions for all others, too.
+    /// Whether this agent hosts the cluster's store.
     fn announces(&self) -> bool {
         self.keeper.is_some() && self.registry.store == Some(StoreConfig::Disk)
     }
 
-    /// Where keys and sessions are kept.
+    /// This agent's store.
     ///
     /// # Errors
-    /// The answer of an agent that keeps none.
+    /// The response to send if it has none.
     fn keeper(&self) -> Result<&StoreBackend, Answer> {
         self.keeper.as_deref().ok_or_else(unsupported::store)
     }
 
-    /// The refusal of a request that is for another data centre than this one; an empty name is this one.
+    /// Refuses a request for another data centre. An empty name means the local one.
     fn refuse_datacenter(&self, datacenter: &str) -> Option<Answer> {
         let elsewhere = !datacenter.is_empty() && datacenter != self.registry.datacenter;
         elsewhere.then(|| Answer::refused("No path to datacenter"))

@@ -1,4 +1,4 @@
-//! Consul's API on a port: what it is given, and its tasks.
+//! Builds and runs the HTTP server.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -82,9 +82,9 @@ impl Bound {
     }
 }
 
-/// What the API is about, and how it is served.
+/// The configuration and dependencies of a [`Server`].
 pub struct Setup {
-    /// How it is served. The socket is open already.
+    /// The HTTP settings. The caller binds the socket.
     pub config: HttpConfig,
     /// What may be registered, and the name of the data centre.
     pub registry: RegistryConfig,
@@ -92,21 +92,21 @@ pub struct Setup {
     pub directory: LiveCatalog,
     /// The agent's operations on its node.
     pub control: Control,
-    /// The port of the agent's DNS server, which clients are told; `None`: it has none.
+    /// The port of the agent's DNS server, if any, as reported to clients.
     pub dns_port: Option<u16>,
-    /// The counters of that server, which are shown with all others.
+    /// The DNS server's counters, for the metrics endpoint.
     pub dns_counts: Arc<Counts>,
-    /// With these it is served over TLS.
+    /// TLS certificates; `None`: plain HTTP.
     pub certificates: Option<Arc<Certificates>>,
-    /// The file that prepared queries are kept in; `None`: they go with the process.
+    /// The file that persists prepared queries, if any.
     pub queries: Option<PathBuf>,
-    /// Requests to read the configuration again. Without a receiver they are refused.
+    /// The channel for reload requests. Without a receiver they fail.
     pub reload: mpsc::Sender<ReloadRequest>,
     /// Keys, sessions and locks; the default: this agent has none.
     pub store: store::StoreHandle,
 }
 
-/// A running HTTP server. Dropped, it takes no more connections, and ends those there are.
+/// A running HTTP server. Dropping it closes the listener and all connections.
 #[derive(Debug)]
 pub struct Server {
     addr: SocketAddr,
@@ -133,12 +133,11 @@ impl Server {
         Server::start_with(Some(Listener::Tcp(listener)), setup.into(), None, None)
     }
 
-    /// The same, or without a port; also answers the requests that other agents pass on to this one, and lets clients
-    /// command the agent.
+    /// Like [`start`](Self::start), with an optional listener, forwarded requests and the agent's operations.
     fn start_with(
         listener: Option<Listener>,
         setup: Setup,
-        passed_on: Option<mpsc::Receiver<MemberRequest>>,
+        forwarded: Option<mpsc::Receiver<MemberRequest>>,
         operator: Option<Operator>,
     ) -> std::io::Result<Server> {
         let addr = listener.as_ref().map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
@@ -178,7 +177,7 @@ impl Server {
             operator,
         });
         tasks.extend(
-            passed_on.map(|requests| tokio::spawn(forwarded::answer_all(Arc::clone(&api), requests))),
+            forwarded.map(|requests| tokio::spawn(forwarded::answer_all(Arc::clone(&api), requests))),
         );
         tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates.clone())));
         Ok(Server { addr, tasks, process, certificates })
@@ -194,12 +193,12 @@ impl Server {
         })
     }
 
-    /// Waits until a client made the agent leave and has been told so.
+    /// Waits until a client's leave request has been answered.
     pub async fn left(&self) {
         self.process.left().await;
     }
 
-    /// Where it listens; port 0 if that is a socket file.
+    /// The bound address; port 0 for a Unix socket.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr

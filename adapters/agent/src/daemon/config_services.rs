@@ -1,7 +1,7 @@
-//! Keeps what is registered in step with the services and checks of the configuration files.
+//! Reconciles the registry with the services and checks of the configuration files.
 //!
-//! What was registered over HTTP stays, unless a file defines the same ID, which then stands. With a
-//! data directory a later run knows what came from files: it stands in a file of its own.
+//! HTTP registrations stay, unless a file defines the same ID. A manifest in the data directory records for later runs
+//! which registrations came from files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,122 +21,119 @@ use crate::config::Defined;
 use crate::errors::FileError;
 use crate::files;
 
-/// Registrations under way at a time: they reach the disk together.
-const TOGETHER: usize = 256;
-/// The file in the data directory that tells what came from files.
+/// Concurrent registrations, which share disk writes.
+const CONCURRENCY: usize = 256;
+/// The manifest in the data directory.
 const FILE_NAME: &str = "from-files.json";
 
-/// What of the files is registered.
 pub(super) struct ConfigServices {
-    directory: LiveCatalog,
+    catalog: LiveCatalog,
     path: Option<PathBuf>,
     state: Mutex<State>,
 }
 
 struct State {
     current: Arc<Defined>,
-    /// What an earlier run may have registered from files, and this one has not looked at yet.
+    /// Definitions that previous runs may have registered, not yet reconciled.
     earlier: Vec<Defined>,
-    /// What stands in the data directory.
-    noted: String,
+    /// The manifest's content on disk.
+    manifest: String,
 }
 
-/// What is registered here at a moment.
+/// This agent's current registrations.
 struct Registered {
     services: BTreeMap<Text, Service>,
     checks: BTreeMap<Text, CheckSpec>,
 }
 
 impl ConfigServices {
-    /// Over a running node; what an earlier run left is read from its data directory.
-    pub(super) fn new(directory: LiveCatalog, data_dir: Option<&Path>) -> Self {
+    /// Reads the previous run's manifest, if there is one.
+    pub(super) fn new(catalog: LiveCatalog, data_dir: Option<&Path>) -> Self {
         let path = data_dir.map(|dir| dir.join(FILE_NAME));
         let text = path.as_ref().and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
-        let state = State { current: Arc::default(), earlier: Defined::parse_each(&text), noted: text };
-        ConfigServices { directory, path, state: Mutex::new(state) }
+        let state = State { current: Arc::default(), earlier: Defined::parse_each(&text), manifest: text };
+        ConfigServices { catalog, path, state: Mutex::new(state) }
     }
 
-    /// Registers what is defined and not there or different, and removes what was defined and is no
-    /// more.
+    /// Registers new and changed definitions, and deregisters removed ones.
     ///
     /// # Errors
-    /// What could not be done; then all is as it was, as far as that can be done.
-    pub(super) async fn apply(&self, wanted: &Arc<Defined>) -> Result<(), ServicesError> {
+    /// A step failed. The changes are rolled back as far as possible.
+    pub(super) async fn apply(&self, desired: &Arc<Defined>) -> Result<(), ServicesError> {
         let mut state = self.state.lock().await;
-        if state.earlier.is_empty() && state.current.is_empty() && wanted.is_empty() {
+        if state.earlier.is_empty() && state.current.is_empty() && desired.is_empty() {
             return Ok(());
         }
         let before = state.current.clone();
         let known: Vec<&Defined> = state.earlier.iter().chain([&*before]).collect();
-        self.check(&known, wanted).await?;
-        let after = Defined::render([&**wanted]);
-        if state.noted != after {
-            // First it is noted what may come from files from now on: whenever this process ends, a later one
-            // knows at least that much.
-            let all = state.earlier.iter().chain([&*before, &**wanted]);
-            state.noted = self.note(Defined::render(all)).await?;
+        self.check(&known, desired).await?;
+        let after = Defined::render([&**desired]);
+        if state.manifest != after {
+            // Records old and new definitions first, so that after a crash the manifest covers all that may be registered.
+            let all = state.earlier.iter().chain([&*before, &**desired]);
+            state.manifest = self.write_manifest(Defined::render(all)).await?;
         }
         let mut known: Vec<&Defined> = state.earlier.iter().collect();
         known.push(&before);
-        if let Err(refused) = self.change(&known, wanted).await {
-            let undo = self.change(&[&**wanted], &before).await.err().map(Box::new);
+        if let Err(refused) = self.change(&known, desired).await {
+            let undo = self.change(&[&**desired], &before).await.err().map(Box::new);
             return Err(ServicesError::Refused { refused, undo });
         }
-        if state.noted != after
-            && let Ok(noted) = self.note(after).await
+        if state.manifest != after
+            && let Ok(manifest) = self.write_manifest(after).await
         {
-            // Else it tells more than needed, which does no harm.
-            state.noted = noted;
+            // After a failure the manifest lists too much, which is harmless.
+            state.manifest = manifest;
         }
-        (state.current, state.earlier) = (wanted.clone(), Vec::new());
+        (state.current, state.earlier) = (desired.clone(), Vec::new());
         Ok(())
     }
 
     /// Finds what the registry would refuse, before anything changes.
-    async fn check(&self, known: &[&Defined], wanted: &Defined) -> Result<(), ServicesError> {
-        let mut there = self.registered().await;
+    async fn check(&self, known: &[&Defined], desired: &Defined) -> Result<(), ServicesError> {
+        let mut registered = self.registered().await;
         let elsewhere =
-            self.directory.own_records().saturating_sub(there.services.len() + there.checks.len());
+            self.catalog.own_records().saturating_sub(registered.services.len() + registered.checks.len());
         let mut removed = BTreeSet::new();
-        for (_, command) in obsolete(known, wanted, &there) {
+        for (_, command) in obsolete(known, desired, &registered) {
             match command {
                 RegistryCommand::Deregister(id) => _ = removed.insert(id),
-                RegistryCommand::DeregisterCheck(id) => _ = there.checks.remove(&id),
+                RegistryCommand::DeregisterCheck(id) => _ = registered.checks.remove(&id),
                 _ => {}
             }
         }
-        there.services.retain(|id, _| !removed.contains(id) && !wanted.services.contains_key(id));
-        there
+        registered.services.retain(|id, _| !removed.contains(id) && !desired.services.contains_key(id));
+        registered
             .checks
-            .retain(|id, check| !removed.contains(&check.service_id) && !wanted.checks.contains_key(id));
-        let others = elsewhere + there.services.len() + there.checks.len();
-        let config = self.directory.node().config();
-        let first = problems(config, wanted, others, |id| there.services.contains_key(id)).next();
+            .retain(|id, check| !removed.contains(&check.service_id) && !desired.checks.contains_key(id));
+        let others = elsewhere + registered.services.len() + registered.checks.len();
+        let config = self.catalog.node().config();
+        let first = problems(config, desired, others, |id| registered.services.contains_key(id)).next();
         first.map_or(Ok(()), Err)
     }
 
-    async fn note(&self, text: String) -> Result<String, FileError> {
+    async fn write_manifest(&self, text: String) -> Result<String, FileError> {
         if let Some(path) = self.path.clone() {
             files::replace(path, text.clone()).await?;
         }
         Ok(text)
     }
 
-    /// Makes of what is registered what is wanted. What is there of `known` came from files.
-    async fn change(&self, known: &[&Defined], wanted: &Defined) -> Result<(), Refused> {
-        let there = self.registered().await;
-        self.ask_all(obsolete(known, wanted, &there)).await?;
-        // With an instance go its checks, which may be wanted.
-        let there = self.registered().await;
-        self.ask_all(missing(wanted, &there)).await
+    /// Brings the registry to the `desired` state. Registrations that match `known` came from files.
+    async fn change(&self, known: &[&Defined], desired: &Defined) -> Result<(), Refused> {
+        let registered = self.registered().await;
+        self.execute_all(obsolete(known, desired, &registered)).await?;
+        // Deregistering an instance removes its checks, which may still be defined.
+        let registered = self.registered().await;
+        self.execute_all(missing(desired, &registered)).await
     }
 
     async fn registered(&self) -> Registered {
-        self.directory.refresh();
-        let node = self.directory.node();
+        self.catalog.refresh();
+        let node = self.catalog.node();
         let checks = node.inspect(|node| node.checks().map(|it| (**it.spec).clone()).collect::<Vec<_>>());
         let checks = checks.await.unwrap_or_default();
-        let catalog = self.directory.catalog();
+        let catalog = self.catalog.catalog();
         let services = catalog.node(&node.config().name).into_iter().flat_map(|node| node.services());
         let services = services.filter_map(|it| Some((it.id().clone(), it.record().service()?.clone())));
         Registered {
@@ -145,20 +142,20 @@ impl ConfigServices {
         }
     }
 
-    async fn ask_all(&self, commands: Vec<(String, RegistryCommand)>) -> Result<(), Refused> {
-        let mut under_way = JoinSet::new();
+    async fn execute_all(&self, commands: Vec<(String, RegistryCommand)>) -> Result<(), Refused> {
+        let mut running = JoinSet::new();
         let mut first_error = None;
         let mut commands = commands.into_iter().fuse();
         loop {
-            while under_way.len() < TOGETHER
+            while running.len() < CONCURRENCY
                 && let Some((what, command)) = commands.next()
             {
-                let node = self.directory.node().clone();
-                under_way.spawn(async move {
+                let node = self.catalog.node().clone();
+                running.spawn(async move {
                     node.register(command).await.map_err(|error| Refused { what, error })
                 });
             }
-            match under_way.join_next().await {
+            match running.join_next().await {
                 None => break,
                 Some(Ok(Ok(()))) => {}
                 Some(Ok(Err(error))) => first_error = first_error.or(Some(error)),
@@ -169,25 +166,29 @@ impl ConfigServices {
                 }
             }
         }
-        self.directory.refresh();
+        self.catalog.refresh();
         first_error.map_or(Ok(()), Err)
     }
 }
 
-/// What came from files, is as it stood there, and stands there no more.
-fn obsolete(known: &[&Defined], wanted: &Defined, there: &Registered) -> Vec<(String, RegistryCommand)> {
+/// Deregistrations for definitions that were removed from the files, unless a client has changed them.
+fn obsolete(
+    known: &[&Defined],
+    desired: &Defined,
+    registered: &Registered,
+) -> Vec<(String, RegistryCommand)> {
     let mut commands = BTreeMap::new();
     for known in known {
         for (id, service) in &known.services {
-            if !wanted.services.contains_key(id) && there.services.get(id) == Some(service) {
+            if !desired.services.contains_key(id) && registered.services.get(id) == Some(service) {
                 commands.insert(format!("service \"{id}\""), RegistryCommand::Deregister(id.clone()));
             }
         }
         for (id, check) in &known.checks {
-            // How much of its output was kept the settings of that run said, too.
+            // The output limit depended on that run's settings.
             let is_it =
                 |it: &CheckSpec| same(&CheckSpec { output_max: check.output_max, ..it.clone() }, check);
-            if !wanted.checks.contains_key(id) && there.checks.get(id).is_some_and(is_it) {
+            if !desired.checks.contains_key(id) && registered.checks.get(id).is_some_and(is_it) {
                 commands.insert(format!("check \"{id}\""), RegistryCommand::DeregisterCheck(id.clone()));
             }
         }
@@ -195,8 +196,8 @@ fn obsolete(known: &[&Defined], wanted: &Defined, there: &Registered) -> Vec<(St
     commands.into_iter().collect()
 }
 
-/// Why the registry would refuse definitions. Beside them the agent owns so many `others`, among which `has_service` finds
-/// instances.
+/// Reasons why the registry would refuse definitions. `others` counts the agent's other records, and `has_service` looks up
+/// instances among them.
 pub(crate) fn problems(
     config: &Config,
     defined: &Defined,
@@ -222,24 +223,24 @@ pub(crate) fn problems(
 }
 
 /// The instances and checks that are not registered as they are defined.
-fn missing(defined: &Defined, there: &Registered) -> Vec<(String, RegistryCommand)> {
+fn missing(defined: &Defined, registered: &Registered) -> Vec<(String, RegistryCommand)> {
     let mut commands: Vec<_> = defined.commands().collect();
     commands.retain_mut(|(_, command)| match command {
         RegistryCommand::Register { id, service, checks, .. } => {
-            checks.retain(|check| !is_there(check, there));
-            there.services.get(id) != Some(service) || !checks.is_empty()
+            checks.retain(|check| !is_registered(check, registered));
+            registered.services.get(id) != Some(service) || !checks.is_empty()
         }
-        RegistryCommand::RegisterCheck(check) => !is_there(check, there),
+        RegistryCommand::RegisterCheck(check) => !is_registered(check, registered),
         _ => true,
     });
     commands
 }
 
-fn is_there(check: &CheckSpec, there: &Registered) -> bool {
-    there.checks.get(&check.id).is_some_and(|it| same(it, check))
+fn is_registered(check: &CheckSpec, registered: &Registered) -> bool {
+    registered.checks.get(&check.id).is_some_and(|it| same(it, check))
 }
 
-/// Whether two checks are the same but for the state they begin in, which a restart changes.
+/// Compares two checks except for their initial status, which a restart changes.
 fn same(a: &CheckSpec, b: &CheckSpec) -> bool {
     let without = |it: &CheckSpec| CheckSpec { status: None, ..it.clone() };
     without(a) == without(b)

@@ -1,6 +1,6 @@
-//! Why an agent does not start, or does not take over a changed configuration.
+//! Errors of start-up and reload.
 //!
-//! Each variant adds its context once, in the words that users of the original know.
+//! Each variant adds its context once, in Serf's wording.
 
 use std::fmt;
 use std::io;
@@ -16,17 +16,17 @@ use crate::errors::{FileError, ListenError, reason};
 use crate::persist::DataError;
 use crate::tls::CertificateError;
 
-/// Why an agent does not start. Nothing of it is left behind.
+/// An agent failed to start. None of its parts is left running.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A setting or a configuration file cannot be used.
+    /// A setting or a configuration file is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The keyring or the file of tags cannot be used.
+    /// The keyring file or the tags file is unusable.
     #[error("Failed to setup the Serf agent: {0}")]
     Files(ConfigError),
-    /// The system keeps no log. No longer returned: the agent starts, and connects when there is one.
+    /// Syslog is unavailable. No longer returned: the agent starts, and connects later.
     #[error("Syslog setup failed: Unix syslog delivery error")]
     NoSyslog,
     /// Signals cannot be caught.
@@ -35,10 +35,10 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error("Failed to start the Serf agent: {0}")]
     Data(#[from] DataError),
-    /// Nothing can be served over TLS.
+    /// The TLS certificates cannot be loaded.
     #[error("Failed to start the Serf agent: {0}")]
     Certificates(#[from] CertificateError),
-    /// A node cannot have such settings.
+    /// The node's settings are invalid.
     #[error("Failed to start the Serf agent: Error creating Serf: {0}")]
     Settings(ConfigError),
     /// The node does not start.
@@ -47,9 +47,9 @@ pub enum StartError {
     /// A port cannot be opened or served.
     #[error("Error starting {interface}: {error}")]
     Listen {
-        /// What was to be served there.
+        /// The affected server.
         interface: Interface,
-        /// Why that cannot be done.
+        /// The cause.
         error: ListenError,
     },
     /// The services of the configuration files cannot be registered.
@@ -58,42 +58,42 @@ pub enum StartError {
     /// No member could be joined.
     #[error(transparent)]
     Join(tidings_tokio::Error),
-    /// What was started already could not be stopped in order, either.
+    /// The start failed, and so did stopping the node.
     #[error("{start}; {stop}")]
     Stop {
-        /// Why the agent does not start.
+        /// The start-up error.
         start: Box<StartError>,
-        /// Why it could not be stopped.
+        /// The shutdown error.
         stop: tidings_tokio::Error,
     },
 }
 
 impl StartError {
-    /// What the words of the original leave out, for a line of its own: what mends it.
+    /// How to fix the error. It is printed separately, because Serf's messages have no hints.
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
             StartError::Config(error) | StartError::Files(error) | StartError::Settings(error) => {
                 error.hint()
             }
-            StartError::Node(SpawnError::Bind { addr, error, .. }) => mend("-bind", *addr, error),
+            StartError::Node(SpawnError::Bind { addr, error, .. }) => bind_hint("-bind", *addr, error),
             StartError::Listen { interface, error: ListenError::Bind { addr, source, .. } } => {
-                mend(interface.flag(), *addr, source)
+                bind_hint(interface.flag(), *addr, source)
             }
             StartError::Listen { error: ListenError::Unix { path, source }, .. } => {
-                mend_socket(&path.display().to_string(), source)
+                socket_hint(&path.display().to_string(), source)
             }
             StartError::Stop { start, .. } => start.hint(),
             _ => None,
         }
     }
 
-    /// For `map_err`: the port of this interface is the cause.
+    /// For `map_err`: attributes an error to this interface's listener.
     pub(crate) fn listen<E: Into<ListenError>>(interface: Interface) -> impl Fn(E) -> StartError {
         move |error| StartError::Listen { interface, error: error.into() }
     }
 }
 
-/// What an agent serves on ports of its own.
+/// A server of the agent that has its own port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interface {
     /// Serf's RPC.
@@ -102,12 +102,12 @@ pub enum Interface {
     Http,
     /// Blued's interface for apps.
     Rest,
-    /// Names.
+    /// DNS.
     Dns,
 }
 
 impl Interface {
-    /// The flag that says where it is served.
+    /// The flag that sets its address.
     const fn flag(self) -> &'static str {
         match self {
             Interface::Rpc => "-rpc-addr",
@@ -129,7 +129,7 @@ impl fmt::Display for Interface {
     }
 }
 
-/// Why a node does not start, without all that the original was doing then.
+/// Describes a node's start-up error, without Serf's chain of contexts.
 fn cause(error: &SpawnError) -> String {
     match error {
         SpawnError::Bind { network, addr, error, .. } => {
@@ -142,8 +142,7 @@ fn cause(error: &SpawnError) -> String {
     }
 }
 
-/// Which flag mends an address that cannot be had.
-fn mend(flag: &str, addr: SocketAddr, error: &io::Error) -> Option<String> {
+fn bind_hint(flag: &str, addr: SocketAddr, error: &io::Error) -> Option<String> {
     let (ip, port) = (addr.ip(), addr.port());
     Some(match error.kind() {
         io::ErrorKind::AddrInUse => format!(
@@ -161,13 +160,12 @@ fn mend(flag: &str, addr: SocketAddr, error: &io::Error) -> Option<String> {
     })
 }
 
-/// What mends a socket file that cannot be had.
-fn mend_socket(path: &str, error: &io::Error) -> Option<String> {
+fn socket_hint(path: &str, error: &io::Error) -> Option<String> {
     Some(match error.kind() {
         io::ErrorKind::AddrInUse => {
             "Another agent listens there: give this one another path with -rpc-addr".to_owned()
         }
-        io::ErrorKind::AlreadyExists => format!("Move {path} away, or give another path with -rpc-addr"),
+        io::ErrorKind::AlreadyExists => format!("Move or delete {path}, or give another path with -rpc-addr"),
         io::ErrorKind::NotFound => {
             format!("The directory of {path} must be there: make it, or give another path with -rpc-addr")
         }
@@ -178,20 +176,20 @@ fn mend_socket(path: &str, error: &io::Error) -> Option<String> {
     })
 }
 
-/// Why the services and checks of the configuration files are not registered. Those from before are.
+/// The services and checks of the configuration files could not be registered. The previous ones remain.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ServicesError {
-    /// There is nothing to register them with.
+    /// The registry is disabled.
     #[error(
         "this agent was started without a registry: services in configuration files need it to be started with \
          them, or with one of -http-addr, -rest-addr, -dns-addr and -data-dir"
     )]
     NoRegistry,
-    /// It could not be noted in the data directory what comes from files.
+    /// The list of definitions could not be written to the data directory.
     #[error(transparent)]
     Note(#[from] FileError),
-    /// They are more than the agent may hold. Nothing has changed.
+    /// The definitions exceed the agent's record limit. Nothing has changed.
     #[error(
         "Services of configuration files: with them the agent would hold {count} registrations (services, checks and \
          its node); at most {max} are allowed (timings.registry.own_records_max)"
@@ -204,17 +202,17 @@ pub enum ServicesError {
         max: usize,
     },
     /// The registry refuses one of them.
-    #[error("Services of configuration files: {refused}{}", going_back(.undo.as_deref()))]
+    #[error("Services of configuration files: {refused}{}", describe_rollback(.undo.as_deref()))]
     Refused {
-        /// The first that it refuses.
+        /// The first refused definition.
         refused: Refused,
-        /// What could not be put back as it was.
+        /// The error of the rollback, if that failed too.
         undo: Option<Box<Refused>>,
     },
 }
 
-fn going_back(undo: Option<&Refused>) -> String {
-    undo.map(|refused| format!("; going back: {refused}")).unwrap_or_default()
+fn describe_rollback(undo: Option<&Refused>) -> String {
+    undo.map(|refused| format!("; rollback failed: {refused}")).unwrap_or_default()
 }
 
 /// A service or check that the registry refuses.
@@ -223,24 +221,24 @@ fn going_back(undo: Option<&Refused>) -> String {
 pub struct Refused {
     /// `service "web"`
     pub what: String,
-    /// Why.
+    /// The registry's error.
     pub error: tidings_tokio::Error,
 }
 
-/// Why a changed configuration is not taken over. The one before is in force.
+/// A reload failed. The previous configuration stays in effect.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ReloadError {
-    /// A setting or a configuration file cannot be used.
+    /// A setting or a configuration file is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// Reading it ended early.
+    /// The task that reads the configuration panicked or was cancelled.
     #[error(transparent)]
     Task(#[from] JoinError),
     /// The certificate of the HTTP server cannot be used.
     #[error(transparent)]
     Certificates(#[from] CertificateError),
-    /// Names cannot be served as it says.
+    /// The DNS names would be too long.
     #[error(transparent)]
     Names(#[from] NamesTooLong),
     /// The services of the configuration files cannot be registered.
@@ -249,13 +247,13 @@ pub enum ReloadError {
 }
 
 impl ReloadError {
-    /// What the words of the original leave out, for a line of its own.
+    /// How to fix the error.
     pub(crate) fn hint(&self) -> Option<String> {
         if let ReloadError::Config(error) = self { error.hint() } else { None }
     }
 }
 
-/// Errors were texts in earlier versions.
+/// Errors were strings in earlier versions.
 impl From<StartError> for String {
     fn from(error: StartError) -> Self {
         error.to_string()

@@ -1,4 +1,4 @@
-//! The way of a node's news: into the log at once, folded to scripts and streams.
+//! Delivers the node's events: immediately to the log, and after coalescing to event handlers and streams.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,6 @@ use crate::log::{Log, Renderer};
 /// How long the node's first event is awaited.
 const FIRST_EVENT: Duration = Duration::from_millis(200);
 
-/// Takes a node's events until it stops.
 pub(super) struct Dispatcher {
     node: Handle,
     log: Log,
@@ -45,7 +44,7 @@ impl Dispatcher {
         Dispatcher { renderer, members, start: Instant::now(), node, log, handlers, hub, name_lost }
     }
 
-    /// Takes the node's first event, its own join, so that its line stands before all that follows.
+    /// Handles the node's first event, its own join, so that it is logged first.
     pub(super) async fn begin(&mut self, events: &mut Events) {
         let first = async {
             loop {
@@ -57,7 +56,7 @@ impl Dispatcher {
             }
         };
         if let Ok(Some(event)) = tokio::time::timeout(FIRST_EVENT, first).await {
-            self.take(event);
+            self.on_event(event);
         }
     }
 
@@ -72,7 +71,7 @@ impl Dispatcher {
                 }
             };
             match notice {
-                Some(Notice::Event(event)) => self.take(event),
+                Some(Notice::Event(event)) => self.on_event(event),
                 Some(Notice::Decision(trace)) => self.renderer.decision(&trace),
                 Some(Notice::AddressLost(ip)) => self.log.error(
                     "agent",
@@ -85,16 +84,16 @@ impl Dispatcher {
                     self.log.info("agent", format_args!("This host has the address {ip} again"));
                 }
                 Some(Notice::Missed(count)) => {
-                    self.log.warn("agent", format_args!("{count} events were missed: too many at once"));
+                    self.log.warn("agent", format_args!("{count} events dropped: queue full"));
                 }
                 Some(_) => {}
-                // The agent ends: events that are still being folded are dropped.
+                // The agent stops: events that are still being coalesced are dropped.
                 None => return,
             }
         }
     }
 
-    fn take(&mut self, event: Arc<Event>) {
+    fn on_event(&mut self, event: Arc<Event>) {
         self.renderer.event(&event);
         match &*event {
             Event::Members(members) => {

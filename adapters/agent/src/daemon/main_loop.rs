@@ -16,20 +16,20 @@ use crate::config::{
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Log};
 
-/// A graceful leave that takes longer is cut short.
+/// Time-out of a graceful leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
-/// The part of it in which the word spreads, unless the configuration says otherwise.
+/// The default propagation delay, which [`LEAVE_TIME`] includes.
 const LEAVE_DELAY: Duration = Duration::from_secs(1);
 /// Time for the announcement of a restart to be sent.
 const ANNOUNCE_TIME: Duration = Duration::from_secs(1);
 
-/// The agent's output. A reader that is slow or gone must neither hold up the node nor end it.
+/// Stdout and stderr. A slow reader or a closed pipe must neither block nor stop the node.
 pub(crate) struct Outputs {
     pub(crate) out: Console,
     pub(crate) errors: Console,
 }
 
-/// Tells why the configuration cannot be used. What the original does not say goes to stderr.
+/// Prints an error to stdout, as Serf does, and its hint to stderr.
 pub(crate) fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
     outputs.out.headline(&error.to_string());
     if let Some(hint) = hint {
@@ -37,8 +37,7 @@ pub(crate) fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<
     }
 }
 
-/// How an agent came to its end.
-struct End {
+struct Exit {
     status: u8,
     left: bool,
 }
@@ -48,7 +47,7 @@ pub(crate) struct MainLoop<'a> {
     pub(crate) outputs: &'a Outputs,
     pub(crate) log: Log,
     pub(crate) config: &'a AgentConfig,
-    /// As they were at the start.
+    /// The settings at start-up.
     pub(crate) settings: Settings,
     pub(crate) live: ReloadableConfig,
 }
@@ -60,7 +59,7 @@ impl MainLoop<'_> {
         end.status
     }
 
-    async fn wait(&mut self, agent: &Agent, signals: &mut Signals) -> End {
+    async fn wait(&mut self, agent: &Agent, signals: &mut Signals) -> Exit {
         let retried = retry_join(agent, self.config);
         let telemetry = telemetry::send(agent, self.config);
         let discovery = mdns::discover(agent.control(), self.config);
@@ -69,23 +68,23 @@ impl MainLoop<'_> {
         loop {
             let signal = tokio::select! {
                 signal = signals.next() => signal,
-                () = agent.process.left() => return End { status: 0, left: true },
+                () = agent.process.left() => return Exit { status: 0, left: true },
                 Some(reply) = reloads.recv() => {
-                    // The client may be gone.
+                    // The client may have disconnected.
                     let _ = reply.send(self.reload(agent).await.map_err(|error| error.to_string()));
                     continue;
                 }
                 () = agent.name_lost() => {
                     self.log.warn("serf", format_args!("Shutdown without a Leave"));
                     self.log.warn("agent", format_args!("Serf shutdown detected, quitting"));
-                    // Who supervises the agent has to know that it did not end because it was asked to.
-                    return End { status: 1, left: true };
+                    // The status shows a supervisor that the exit was not requested.
+                    return Exit { status: 1, left: true };
                 }
                 error = agent.control().node().ended() => {
                     self.log.error("agent", format_args!("{error}"));
-                    return End { status: 1, left: true };
+                    return Exit { status: 1, left: true };
                 }
-                () = &mut retried => return End { status: 1, left: false },
+                () = &mut retried => return Exit { status: 1, left: false },
                 () = &mut telemetry => continue,
                 () = &mut discovery => continue,
             };
@@ -96,46 +95,46 @@ impl MainLoop<'_> {
                     let _ = self.reload(agent).await;
                 }
                 AgentSignal::Interrupt | AgentSignal::Terminate => {
-                    return self.end_by(signal, agent, signals).await;
+                    return self.exit_on(signal, agent, signals).await;
                 }
             }
         }
     }
 
-    /// Ends by a signal: gracefully if it is to be so, until patience or another signal ends that.
-    async fn end_by(&self, signal: AgentSignal, agent: &Agent, signals: &mut Signals) -> End {
+    /// Handles SIGINT or SIGTERM. Leaves gracefully if so configured; a time-out or another signal aborts the leave.
+    async fn exit_on(&self, signal: AgentSignal, agent: &Agent, signals: &mut Signals) -> Exit {
         self.outputs.out.headline(&format!("Caught signal: {}", signal.name()));
         let graceful = match signal {
             AgentSignal::Interrupt => !self.live.skip_leave_on_interrupt,
             _ => self.live.leave_on_terminate,
         };
         if !graceful {
-            // Without it the members would take the restart for a crash, and no more than that is lost if it fails.
+            // Best effort: without the announcement, the members treat the restart as a crash.
             let _ = tokio::time::timeout(ANNOUNCE_TIME, agent.control().node().announce_restart()).await;
-            return End { status: 1, left: false };
+            return Exit { status: 1, left: false };
         }
         self.outputs.out.headline("Gracefully shutting down agent...");
         let leave = async {
             if let Err(error) = agent.control().leave().await {
                 self.outputs.out.headline(&format!("Error: {error}"));
-                // Another leave may be under way; its end, or the time-out, ends this.
+                // Another leave may be in progress: wait for it, or for the time-out.
                 agent.process.left().await;
             }
         };
         let again = async { while signals.next().await == AgentSignal::Metrics {} };
-        // The word may be given more time to spread than usual.
-        let patience = LEAVE_TIME + self.config.core.leave.propagate_delay.saturating_sub(LEAVE_DELAY);
+        // A longer propagation delay extends the time-out.
+        let timeout = LEAVE_TIME + self.config.core.leave.propagate_delay.saturating_sub(LEAVE_DELAY);
         tokio::select! {
-            () = leave => End { status: 0, left: true },
-            () = again => End { status: 1, left: false },
-            () = tokio::time::sleep(patience) => End { status: 1, left: false },
+            () = leave => Exit { status: 0, left: true },
+            () = again => Exit { status: 1, left: false },
+            () = tokio::time::sleep(timeout) => Exit { status: 1, left: false },
         }
     }
 
-    /// Reads files and flags again and takes over what can change.
+    /// Rereads files and flags, and applies the reloadable settings.
     ///
     /// # Errors
-    /// They cannot be used; nothing has changed.
+    /// The configuration is invalid. Nothing has changed.
     async fn reload(&mut self, agent: &Agent) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
         let console = self.outputs.out.clone();
@@ -151,10 +150,10 @@ impl MainLoop<'_> {
                 return Err(error);
             }
         };
-        let later = self.settings.only_at_start(&settings);
-        if !later.is_empty() {
-            let later = later.join(", ");
-            self.log.warn("agent", format_args!("changed, but in force only after a restart: {later}"));
+        let needs_restart = self.settings.only_at_start(&settings);
+        if !needs_restart.is_empty() {
+            let needs_restart = needs_restart.join(", ");
+            self.log.warn("agent", format_args!("Restart required for changed settings: {needs_restart}"));
         }
         match &live.log_level {
             Ok(level) => self.log.set_level(*level),
@@ -167,7 +166,7 @@ impl MainLoop<'_> {
         let control = agent.control().clone();
         if self.config.tags_file.is_none() {
             let (tags, log) = (live.tags.clone(), self.log.clone());
-            // Waits for the word to spread, and signals must not wait for that.
+            // This waits for the broadcast, which must not delay signals.
             tokio::spawn(async move {
                 if let Err(error) = control.replace_tags(tags).await {
                     log.error("agent", format_args!("Failed to update tags: {error}"));
@@ -187,7 +186,7 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
         return log.warn(
             "agent",
             format_args!(
-                "'encrypt_key' is not taken over: it would cut this agent off from those without a key. Set \
+                "'encrypt_key' is not applied: it would cut this agent off from those without a key. Set \
                  encrypt_verify_incoming and encrypt_verify_outgoing to false first, or restart it"
             ),
         );
@@ -210,25 +209,25 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
                 on(now.verify_outgoing)
             ),
         ),
-        Err(error) => log.error("agent", format_args!("Encryption of gossip is as it was: {error}")),
+        Err(error) => log.error("agent", format_args!("Encryption of gossip is unchanged: {error}")),
     }
 }
 
-/// Reads files and flags. They may name hosts, and looking those up may take long: the node must not wait.
+/// Reads files and flags on another thread, because resolving their host names may block.
 async fn read_again(flags: Flags, console: Console) -> Result<(ReloadableConfig, Settings), ReloadError> {
     let read = tokio::task::spawn_blocking(move || {
         let settings = flags.read()?;
         settings.warn_of_unread(&mut |notice| console.headline(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
-        // What only a start reads is checked, too: the next one must not fail for it.
+        // Also validates settings that need a restart, so that the next start does not fail.
         RegistryConfig::new(&settings)?;
         Ok::<_, ConfigError>((live, settings))
     });
     Ok(read.await??)
 }
 
-/// Returns when retried joins are used up, and else never.
+/// Returns only when the join retries are exhausted.
 async fn retry_join(agent: &Agent, config: &AgentConfig) {
     if !config.retry_join.is_empty() && retry::join(agent.control().clone(), config).await.is_err() {
         return;

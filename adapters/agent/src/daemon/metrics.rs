@@ -1,4 +1,4 @@
-//! What the agent has counted, and the dump of SIGUSR1 in the original's text form.
+//! The agent's metrics, and their dump on SIGUSR1 in Serf's format.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -7,22 +7,21 @@ use super::Agent;
 use crate::counters;
 use crate::hostname::hostname;
 
-/// Characters of a script in a name.
+/// Maximum characters of a script in a metric name.
 const SCRIPT_MAX: usize = 200;
 
-/// What the agent has counted since its start, under the original's names.
-pub(super) struct Counted {
+/// Metrics since start-up, under Serf's names.
+pub(super) struct Sample {
     pub(super) host: String,
-    /// Values as they stand.
     pub(super) gauges: Vec<(&'static str, usize)>,
-    /// How often, and the sum of it: for most the same.
+    /// Name, count and sum. For most counters the two are equal.
     pub(super) counters: Vec<(&'static str, u64, u64)>,
-    /// What took time: how often, and all of it.
+    /// Name, count and total duration.
     pub(super) times: Vec<(String, u64, Duration)>,
 }
 
 impl Agent {
-    pub(super) async fn counted(&self) -> Counted {
+    pub(super) async fn sample(&self) -> Sample {
         let node = self.control.node();
         let core = node.metrics().await.unwrap_or_default();
         let stats = node.stats().await.unwrap_or_default();
@@ -41,12 +40,12 @@ impl Agent {
         let counters = counters.chain(counters::sums(&core)).collect();
         let times = self.handlers.times().into_iter();
         let times = times.map(|(what, (runs, time))| (format!("agent.invoke.{}", plain(&what)), runs, time));
-        Counted { host: hostname(), gauges, counters, times: times.collect() }
+        Sample { host: hostname(), gauges, counters, times: times.collect() }
     }
 
-    /// All of it, one line each.
+    /// Renders all metrics, one per line.
     pub(super) async fn metrics(&self) -> String {
-        let Counted { host, gauges, counters, times } = self.counted().await;
+        let Sample { host, gauges, counters, times } = self.sample().await;
         let now = chrono::Utc::now().format("%Y-%m-%d %H:%M:%S +0000 UTC");
         let mut text = String::new();
         for (name, value) in gauges {
@@ -66,7 +65,7 @@ impl Agent {
     }
 }
 
-/// A script as part of a name: without what has a meaning to those who are told.
+/// Replaces the characters of a script that are special in statsd names.
 fn plain(script: &str) -> String {
     let plain = |c: char| if c.is_whitespace() || c.is_control() || ":|@#'".contains(c) { '_' } else { c };
     script.chars().take(SCRIPT_MAX).map(plain).collect()

@@ -41,7 +41,7 @@ use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::SnapshotMembers;
 use crate::rpc::{self, Server};
 
-/// How long the last events may take to reach log and streams at the end.
+/// Time at shutdown for the last events to reach the log and the streams.
 const LAST_EVENTS: Duration = Duration::from_millis(500);
 
 /// A running agent. Dropping it closes its server; the node lives as long as its handles.
@@ -57,11 +57,11 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Starts everything. The configuration's files must have been
+    /// Starts the node and all configured parts. The configuration's files must have been
     /// [loaded](AgentConfig::load_files).
     ///
     /// # Errors
-    /// What could not be started. Nothing is left behind.
+    /// A part failed to start. The others are stopped again.
     pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
         Agent::start_on(None, config, log).await
     }
@@ -89,7 +89,7 @@ impl Agent {
         }
     }
 
-    /// Serves a node that runs.
+    /// Starts the servers around a running node.
     async fn serve(
         config: &AgentConfig,
         log: Log,
@@ -98,15 +98,15 @@ impl Agent {
         node: Handle,
         mut events: Events,
     ) -> Result<Agent, StartError> {
-        let door = listen::rpc(&config.rpc_addr, config.rpc_socket_mode);
-        let door = door.map_err(StartError::listen(Interface::Rpc))?;
-        let rpc_addr = door.as_ref().map_or(Ok(listen::NOWHERE), RpcListener::local_addr);
+        let listener = listen::rpc(&config.rpc_addr, config.rpc_socket_mode);
+        let listener = listener.map_err(StartError::listen(Interface::Rpc))?;
+        let rpc_addr = listener.as_ref().map_or(Ok(listen::NOWHERE), RpcListener::local_addr);
         let rpc_addr = rpc_addr.map_err(StartError::listen(Interface::Rpc))?;
         if rpc_addr.port() != 0 && !rpc_addr.ip().is_loopback() && config.rpc_auth.is_empty() {
             log.warn(
                 "agent.ipc",
                 format_args!(
-                    "whoever reaches {rpc_addr} may command this agent: set rpc_auth, or bind it to 127.0.0.1"
+                    "any client that reaches {rpc_addr} can control this agent: set rpc_auth, or bind it to 127.0.0.1"
                 ),
             );
         }
@@ -128,7 +128,7 @@ impl Agent {
         };
         let parts = parts.serve(config, &operator, rpc_addr).await?;
         let (lost, name_lost) = watch::channel(false);
-        // Member events are folded as user events are.
+        // Member events are coalesced like user events.
         let coalesce = config.core.events.coalesce.unwrap_or_default();
         let mut dispatcher = Dispatcher::new(node, log, Arc::clone(&handlers), hub.clone(), coalesce, lost);
         dispatcher.begin(&mut events).await;
@@ -140,52 +140,52 @@ impl Agent {
             handlers: scripts,
             blued: parts.rest.as_ref().map(|rest| rest.blued().clone()),
         };
-        let server =
-            Server::start_with(door, setup, Some(operator)).map_err(StartError::listen(Interface::Rpc))?;
+        let server = Server::start_with(listener, setup, Some(operator))
+            .map_err(StartError::listen(Interface::Rpc))?;
         rejoin::spawn(&control, config, members);
         Ok(Agent { control, server, process, reloads, parts, handlers, dispatcher, name_lost })
     }
 
-    /// Its operations.
+    /// Commands to the agent's node.
     #[must_use]
     pub fn control(&self) -> &Control {
         &self.control
     }
 
-    /// Its RPC server.
+    /// The RPC server.
     #[must_use]
     pub fn server(&self) -> &Server {
         &self.server
     }
 
-    /// Its HTTP server, if it serves HTTP.
+    /// The HTTP server, if enabled.
     #[must_use]
     pub fn http(&self) -> Option<&consul::Server> {
         self.parts.http.as_ref()
     }
 
-    /// Its interface for apps, if it has one.
+    /// The REST server for Blued apps, if enabled.
     #[must_use]
     pub fn rest(&self) -> Option<&Rest> {
         self.parts.rest.as_ref()
     }
 
-    /// Its DNS server, if it serves DNS.
+    /// The DNS server, if enabled.
     #[must_use]
     pub fn dns(&self) -> Option<&dns::Server> {
         self.parts.dns.as_ref()
     }
 
-    /// Waits until the vote on the own name is lost.
+    /// Waits until this member loses the vote in a name conflict.
     async fn name_lost(&self) {
         let mut lost = self.name_lost.clone();
         if lost.wait_for(|lost| *lost).await.is_err() {
-            // The node has stopped: there is nothing to lose any more.
+            // The node has stopped, so there will be no vote.
             std::future::pending::<()>().await;
         }
     }
 
-    /// Stops everything. `left`: the cluster was told.
+    /// Stops the node and all parts. `left`: the node has left gracefully.
     pub async fn shutdown(self, left: bool) {
         let Agent { control, server, parts, dispatcher, .. } = self;
         let log = control.log();
@@ -198,7 +198,7 @@ impl Agent {
         if let Err(error) = control.node().shutdown().await {
             log.error("agent", format_args!("{error}"));
         }
-        // A reader that does not keep up loses its last events rather than keep us.
+        // A slow reader loses its last events rather than delay the shutdown.
         let _ = tokio::time::timeout(LAST_EVENTS, dispatcher).await;
         parts.close().await;
         drop(server);

@@ -82,8 +82,8 @@ impl BoundParts {
             return Ok(parts);
         };
         let (store_id, forwarded) = self.store.shared.unzip();
-        if let Err(error) = announce::tell(control.node(), store_id.as_deref()).await {
-            log.error("store", format_args!("Other agents cannot be told who has the store: {error}"));
+        if let Err(error) = announce::publish(control.node(), store_id.as_deref()).await {
+            log.error("store", format_args!("Failed to announce the store to other agents: {error}"));
         }
         let catalog = LiveCatalog::new(control.node().clone());
         if self.joins {

@@ -4,7 +4,6 @@ use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// What a signal asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AgentSignal {
     Interrupt,
@@ -24,7 +23,7 @@ impl AgentSignal {
     }
 }
 
-/// The signals the agent listens to. SIGPIPE is ignored by the runtime of the language.
+/// The signals that the agent handles. Rust's runtime ignores SIGPIPE.
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -33,7 +32,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// From now on these signals do not end the process by themselves.
+    /// Installs the handlers, so that these signals no longer terminate the process.
     pub(crate) fn listen() -> io::Result<Signals> {
         Ok(Signals {
             interrupt: signal(SignalKind::interrupt())?,

@@ -1,4 +1,4 @@
-//! What the agent counts, sent to statsd and statsite once a second.
+//! Sends metrics to statsd and statsite once a second.
 
 use std::collections::HashMap;
 use std::io;
@@ -11,22 +11,21 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::Agent;
-use super::metrics::Counted;
+use super::metrics::Sample;
 use crate::config::AgentConfig;
 use crate::errors::reason;
 use crate::log::Log;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Bytes of a datagram: what no network splits.
+/// A datagram size that avoids fragmentation.
 const DATAGRAM_MAX: usize = 1400;
-/// How long a host that has nothing listening may take to say so.
-const REFUSAL: Duration = Duration::from_millis(50);
-/// How long statsite may take to take something.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for an ICMP "port unreachable".
+const REFUSAL_WAIT: Duration = Duration::from_millis(50);
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Sends until it is dropped. Without an address for it, it does nothing.
+/// Sends until it is dropped. Idles if no sink is configured.
 pub(super) async fn send(agent: &Agent, config: &AgentConfig) {
-    // Each has its own schedule: one that does not answer does not hold up the other.
+    // Each sink has its own schedule, so that a stalled one does not delay the other.
     tokio::join!(
         feed(agent, "statsd", config.statsd.as_deref()),
         feed(agent, "statsite", config.statsite.as_deref())
@@ -36,46 +35,45 @@ pub(super) async fn send(agent: &Agent, config: &AgentConfig) {
 async fn feed(agent: &Agent, name: &'static str, addr: Option<&str>) {
     let Some(addr) = addr else { return std::future::pending().await };
     let mut sink = Sink::new(name, addr.to_owned());
-    let (mut ticks, mut told) = (interval(INTERVAL), LastSent::default());
+    let (mut ticks, mut last_sent) = (interval(INTERVAL), LastSent::default());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let lines = lines(&agent.counted().await, &mut told);
+        let lines = lines(&agent.sample().await, &mut last_sent);
         sink.send(&lines, agent.control().log()).await;
     }
 }
 
-/// What was told last.
 #[derive(Default)]
 struct LastSent {
     counters: HashMap<&'static str, u64>,
-    /// How often, and all of the time.
+    /// Count and total duration.
     times: HashMap<String, (u64, Duration)>,
 }
 
-/// `name:value|type`: gauges as they stand, counters as far as they have moved since they were told, and the mean of the
-/// times since then.
-fn lines(counted: &Counted, told: &mut LastSent) -> Vec<String> {
-    let host = &counted.host;
-    let gauges = counted.gauges.iter().map(|(name, value)| format!("serf-agent.{host}.{name}:{value}|g"));
-    let counters = counted.counters.iter().filter_map(|(name, _, sum)| {
-        let before = told.counters.insert(name, *sum).unwrap_or(0);
-        let moved = sum.saturating_sub(before);
-        (moved > 0).then(|| format!("serf-agent.{name}:{moved}|c"))
+/// Formats `name:value|type`: current gauges, and counter deltas and mean durations since the last call.
+fn lines(sample: &Sample, last_sent: &mut LastSent) -> Vec<String> {
+    let host = &sample.host;
+    let gauges = sample.gauges.iter().map(|(name, value)| format!("serf-agent.{host}.{name}:{value}|g"));
+    let counters = sample.counters.iter().filter_map(|(name, _, sum)| {
+        let before = last_sent.counters.insert(name, *sum).unwrap_or(0);
+        let delta = sum.saturating_sub(before);
+        (delta > 0).then(|| format!("serf-agent.{name}:{delta}|c"))
     });
-    let times = counted.times.iter().filter_map(|(name, count, time)| {
-        let (before, spent) = told.times.get(name).copied().unwrap_or_default();
+    let times = sample.times.iter().filter_map(|(name, count, time)| {
+        let (before, spent) = last_sent.times.get(name).copied().unwrap_or_default();
         // A handler that was removed and added again counts from zero.
         let count = u32::try_from(count.checked_sub(before)?).ok().filter(|count| *count > 0)?;
         let mean = time.saturating_sub(spent) / count;
         Some(format!("serf-agent.{name}:{:.3}|ms", mean.as_secs_f64() * 1e3))
     });
     let lines = gauges.chain(counters).chain(times).collect();
-    told.times = counted.times.iter().map(|(name, count, time)| (name.clone(), (*count, *time))).collect();
+    last_sent.times =
+        sample.times.iter().map(|(name, count, time)| (name.clone(), (*count, *time))).collect();
     lines
 }
 
-/// Lines in as few datagrams as it takes.
+/// Packs lines into datagrams.
 fn datagrams(lines: &[String]) -> Vec<String> {
     let mut datagrams = vec![String::new()];
     for line in lines {
@@ -93,7 +91,6 @@ struct Sink {
     name: &'static str,
     addr: String,
     stream: Option<TcpStream>,
-    /// The log says that it is out of reach.
     outage_logged: bool,
 }
 
@@ -103,7 +100,7 @@ impl Sink {
     }
 
     async fn send(&mut self, lines: &[String], log: &Log) {
-        let sent = timeout(PATIENCE, self.try_send(lines)).await;
+        let sent = timeout(SEND_TIMEOUT, self.try_send(lines)).await;
         let sent = sent.unwrap_or_else(|_| Err("i/o timeout".to_owned()));
         let (name, addr) = (self.name, &self.addr);
         if let Err(error) = &sent {
@@ -120,7 +117,7 @@ impl Sink {
     async fn try_send(&mut self, lines: &[String]) -> Result<(), String> {
         let text = |error: io::Error| reason(&error);
         if self.name == "statsd" {
-            // The name is looked up each time, and no port is kept for it.
+            // Resolves the name each time, and holds no socket in between.
             let addrs = tokio::net::lookup_host(&self.addr).await.map_err(text)?;
             let mut sent = Err("no such host".to_owned());
             for addr in addrs {
@@ -133,7 +130,7 @@ impl Sink {
         }
         let stream = match &mut self.stream {
             Some(stream) => stream,
-            None => self.stream.insert(dial::connect(&self.addr, Instant::now() + PATIENCE).await?),
+            None => self.stream.insert(dial::connect(&self.addr, Instant::now() + SEND_TIMEOUT).await?),
         };
         let text_of_all: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         stream.write_all(text_of_all.as_bytes()).await.map_err(text)
@@ -143,8 +140,7 @@ impl Sink {
 /// Sends lines to one address of a host.
 ///
 /// # Errors
-/// Nothing listens there, as far as the system says so at once: a name may have an IPv4 and an IPv6 address, and statsd only
-/// one of them.
+/// The port is reported as closed. A name may have an IPv4 and an IPv6 address while statsd listens on only one.
 async fn send_datagrams(addr: SocketAddr, lines: &[String]) -> io::Result<()> {
     let any = if addr.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let socket = UdpSocket::bind(any).await?;
@@ -152,8 +148,8 @@ async fn send_datagrams(addr: SocketAddr, lines: &[String]) -> io::Result<()> {
     for datagram in datagrams(lines) {
         socket.send(datagram.as_bytes()).await?;
     }
-    // The refusal of a port comes as an answer.
-    match timeout(REFUSAL, socket.recv(&mut [0])).await {
+    // A closed port shows up as a receive error.
+    match timeout(REFUSAL_WAIT, socket.recv(&mut [0])).await {
         Ok(Err(error)) => Err(error),
         _ => Ok(()),
     }
@@ -164,22 +160,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_are_told_as_far_as_they_have_moved() {
-        let mut told = LastSent::default();
-        let mut counted = Counted {
+    fn counters_are_sent_as_deltas() {
+        let mut last_sent = LastSent::default();
+        let mut sample = Sample {
             host: "h".into(),
             gauges: vec![("a", 7)],
             counters: vec![("b", 2, 30), ("c", 0, 0)],
             times: Vec::new(),
         };
-        assert_eq!(lines(&counted, &mut told), ["serf-agent.h.a:7|g", "serf-agent.b:30|c"]);
-        assert_eq!(lines(&counted, &mut told), ["serf-agent.h.a:7|g"]);
-        counted.counters[1] = ("c", 1, 5);
-        assert_eq!(lines(&counted, &mut told), ["serf-agent.h.a:7|g", "serf-agent.c:5|c"]);
+        assert_eq!(lines(&sample, &mut last_sent), ["serf-agent.h.a:7|g", "serf-agent.b:30|c"]);
+        assert_eq!(lines(&sample, &mut last_sent), ["serf-agent.h.a:7|g"]);
+        sample.counters[1] = ("c", 1, 5);
+        assert_eq!(lines(&sample, &mut last_sent), ["serf-agent.h.a:7|g", "serf-agent.c:5|c"]);
         for (count, millis, expected) in [(1, 10, Some("10.000")), (3, 40, Some("15.000")), (3, 40, None)] {
-            counted.times = vec![("t".into(), count, Duration::from_millis(millis))];
-            let told = lines(&counted, &mut told).get(1).cloned();
-            assert_eq!(told, expected.map(|mean| format!("serf-agent.t:{mean}|ms")));
+            sample.times = vec![("t".into(), count, Duration::from_millis(millis))];
+            let last_sent = lines(&sample, &mut last_sent).get(1).cloned();
+            assert_eq!(last_sent, expected.map(|mean| format!("serf-agent.t:{mean}|ms")));
         }
     }
 

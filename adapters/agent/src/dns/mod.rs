@@ -1,24 +1,24 @@
 //! The DNS interface (`adapters/agent/docs/dns.md`): nodes and services by name, on UDP and TCP.
 //!
-//! What is answered is a function of the catalog and of the question; sockets only carry it. While a
-//! question is looked up, nothing waits for the network, and only questions for others wait at all.
+//! An answer is a pure function of the catalog and the question. Catalog look-ups never wait for the network; only
+//! questions for recursors do.
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `name` | names as they stand in messages |
+//! | `name` | domain names in wire format |
 //! | `record` | records and replies |
-//! | `decode` | questions and records that others wrote |
+//! | `decode` | parses questions and records |
 //! | `request` | from bytes to a question |
-//! | `zone`, `question` | whose names these are, and what they ask for |
-//! | `answer` | what is answered to a question |
-//! | `reach` | where something is reached, and the names that lead there |
-//! | `fit`, `encode` | as much of it as there is room for, as bytes |
-//! | `recursor` | other name servers, for names of others |
-//! | `respond` | from bytes to bytes |
+//! | `zone`, `question` | which names are ours, and what they refer to |
+//! | `answer` | looks up the records for a question |
+//! | `reach` | addresses of nodes and instances, and their names |
+//! | `truncate`, `encode` | fits a reply into the size limit, and encodes it |
+//! | `recursor` | upstream servers for names outside the domain |
+//! | `respond` | from query bytes to response bytes |
 //! | `server` | sockets |
-//! | `multicast` | members that look for each other on the local network |
-//! | `counts` | how many questions came |
-//! | `fuzz` | what the fuzz target does |
+//! | `multicast` | mDNS messages for discovery on the local network |
+//! | `counts` | query counters |
+//! | `fuzz` | the fuzz target |
 
 mod answer;
 mod counts;
@@ -41,10 +41,10 @@ mod zone;
 pub use self::counts::Counts;
 pub(crate) use self::server::Bound;
 pub use self::server::{Limits, NamesTooLong, Server, Setup, Sockets};
-/// Where it was defined.
+/// Its former path.
 #[doc(hidden)]
 pub use crate::config::Truncation;
 
-/// Hashed quickly, and not so that peers could foresee it: names come from the network.
+/// A fast hash with a random seed, because names come from the network.
 type Map<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 type Set<T> = std::collections::HashSet<T, foldhash::fast::RandomState>;

@@ -1,4 +1,4 @@
-//! Sockets: datagrams answered as they come, streams within limits.
+//! The DNS server's UDP and TCP sockets.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
@@ -25,22 +25,21 @@ use crate::config::{DnsConfig, RegistryConfig};
 use crate::errors::ListenError;
 use crate::rng::SharedRng;
 
-/// Datagrams answered before others get their turn.
+/// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
-/// Bytes of a query on a stream.
+/// Maximum bytes of a query over TCP.
 const QUERY_MAX: u16 = 4096;
-/// Ports tried until one is free for both protocols, if any will do.
+/// Attempts to find an ephemeral port that is free for both UDP and TCP.
 const PORTS_TRIED: usize = 32;
 
-/// What clients may use.
+/// Limits on clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Streams open at once; more are closed without an answer.
+    /// Concurrent TCP connections; further ones are closed without an answer.
     pub streams: usize,
-    /// How long a stream may be silent, and how long its client may take to send a question or to
-    /// take an answer.
+    /// Time-out for an idle connection, for receiving a query, and for sending an answer.
     pub idle: Duration,
-    /// Questions that wait for others; more fail.
+    /// Concurrent queries to recursors; further ones fail.
     pub recursions: usize,
 }
 
@@ -50,7 +49,7 @@ impl Default for Limits {
     }
 }
 
-/// Open sockets on one port.
+/// A UDP and a TCP socket on the same port.
 #[derive(Debug)]
 pub struct Sockets {
     udp: StdSocket,
@@ -58,10 +57,10 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Opens both.
+    /// Binds both sockets.
     ///
     /// # Errors
-    /// Which of them cannot be opened, and why.
+    /// One of them cannot be bound.
     pub fn bind(addr: SocketAddr) -> Result<Sockets, ListenError> {
         let mut tries = if addr.port() == 0 { PORTS_TRIED } else { 1 };
         loop {
@@ -83,7 +82,7 @@ impl Sockets {
     }
 }
 
-/// Asks the system for room for questions that come together; halved until it agrees. What does not fit is lost.
+/// Enlarges the receive buffer so that bursts are not dropped. Halves the size until the system accepts it.
 fn enlarge_buffer(socket: &StdSocket) {
     let mut size = 2 << 20;
     while size > 128 << 10 && SockRef::from(socket).set_recv_buffer_size(size).is_err() {
@@ -96,19 +95,19 @@ fn enlarge_buffer(socket: &StdSocket) {
 #[error("the names in domain '{0}' are too long")]
 pub struct NamesTooLong(pub String);
 
-/// What a server serves.
+/// The configuration and dependencies of a [`Server`].
 pub struct Setup {
     /// The catalog. This server does not keep it up to date.
     pub directory: LiveCatalog,
-    /// How.
+    /// The DNS settings.
     pub config: DnsConfig,
     /// The domain of its names.
     pub domain: String,
     /// The name of the data centre.
     pub datacenter: String,
-    /// What clients may use.
+    /// Limits on clients.
     pub limits: Limits,
-    /// Where questions are counted.
+    /// Query counters.
     pub counts: Arc<Counts>,
 }
 
@@ -128,7 +127,7 @@ impl Bound {
     }
 }
 
-/// A running DNS server. Dropped, it answers no more.
+/// A running DNS server. Dropping it closes the sockets.
 pub struct Server {
     addr: SocketAddr,
     serving: Arc<Serving>,
@@ -156,9 +155,9 @@ impl Server {
     /// Outside a tokio runtime.
     pub fn start(sockets: Sockets, setup: Setup) -> io::Result<Server> {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
-        let dice = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
+        let rng = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
         let responder =
-            responder(directory, config, (&domain, &datacenter), dice, counts).map_err(io::Error::other)?;
+            responder(directory, config, (&domain, &datacenter), rng, counts).map_err(io::Error::other)?;
         let udp = UdpSocket::from_std(sockets.udp)?;
         let tcp = TcpListener::from_std(sockets.tcp)?;
         let addr = udp.local_addr()?;
@@ -174,18 +173,18 @@ impl Server {
         Ok(Server { addr, serving, domain, datacenter, tasks })
     }
 
-    /// Answers as this says from the next question on. Where it listens stays.
+    /// Applies new settings from the next query on, except for the address.
     ///
     /// # Errors
-    /// The names of the zone are too long; all is as it was.
+    /// The zone's names are too long. Nothing has changed.
     pub fn reconfigure(&self, config: DnsConfig) -> Result<(), NamesTooLong> {
         let before = self.serving.responder();
         if before.config == config {
             return Ok(());
         }
-        let (directory, dice, counts) =
+        let (directory, rng, counts) =
             (before.directory.clone(), Arc::clone(&before.dice), Arc::clone(&before.counts));
-        let responder = responder(directory, config, (&self.domain, &self.datacenter), dice, counts)?;
+        let responder = responder(directory, config, (&self.domain, &self.datacenter), rng, counts)?;
         *self.serving.responder.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(responder);
         Ok(())
     }
@@ -194,32 +193,31 @@ impl Server {
         Arc::clone(&self.serving.responder().counts)
     }
 
-    /// Where it listens, on both protocols.
+    /// The bound address of UDP and TCP.
     #[must_use]
     pub const fn addr(&self) -> SocketAddr {
         self.addr
     }
 }
 
-/// What questions are answered from, in a domain and a data centre.
 fn responder(
     directory: LiveCatalog,
     config: DnsConfig,
     (domain, datacenter): (&str, &str),
-    dice: Arc<SharedRng>,
+    rng: Arc<SharedRng>,
     counts: Arc<Counts>,
 ) -> Result<Responder, NamesTooLong> {
     let agent = directory.node().config().name.clone();
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, dice, recursors, counts })
+    Ok(Responder { directory, zone, config, dice: rng, recursors, counts })
 }
 
 struct Serving {
-    /// Replaced when the configuration is read again.
+    /// Replaced by a reload.
     responder: RwLock<Arc<Responder>>,
-    /// Free places for questions that others are asked about.
+    /// Permits for queries to recursors.
     recursions: Arc<Semaphore>,
     limits: Limits,
 }
@@ -258,7 +256,7 @@ enum Answer<F> {
     Recursive(F),
 }
 
-/// Time until something that failed may work again.
+/// Pause after a socket error.
 const PAUSE: Duration = Duration::from_millis(50);
 
 async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
@@ -272,7 +270,7 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
         while waiting.try_join_next().is_some() {}
         let responder = serving.responder();
         for _ in 0..BATCH {
-            let (len, asker) = match socket.try_receive(&mut query) {
+            let (len, client) = match socket.try_receive(&mut query) {
                 Ok(received) => received,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(_) => {
@@ -280,12 +278,12 @@ async fn datagrams(socket: Arc<Datagrams>, serving: Arc<Serving>) {
                     break;
                 }
             };
-            match serving.respond(&responder, &query[..len], asker.transport()) {
+            match serving.respond(&responder, &query[..len], client.transport()) {
                 None => {}
-                Some(Answer::Ready(answer)) => socket.answer(asker, &answer).await,
+                Some(Answer::Ready(answer)) => socket.answer(client, &answer).await,
                 Some(Answer::Recursive(answer)) => {
                     let socket = Arc::clone(&socket);
-                    waiting.spawn(async move { socket.answer(asker, &answer.await).await });
+                    waiting.spawn(async move { socket.answer(client, &answer.await).await });
                 }
             }
         }
@@ -301,10 +299,10 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) if open.len() < serving.limits.streams => {
                     // An error only closes the connection: the client disconnected, timed out or sent garbage.
-                    open.spawn(stream_to_its_end(stream, Arc::clone(&serving)));
+                    open.spawn(serve_connection(stream, Arc::clone(&serving)));
                 }
                 Ok(_) => {}
-                // No more files, or the client is gone already: others may fare better soon.
+                // Probably temporary: no file descriptors are left, or the client has disconnected.
                 Err(_) => tokio::time::sleep(PAUSE).await,
             },
             Some(_) = open.join_next() => {}
@@ -312,9 +310,8 @@ async fn streams(listener: TcpListener, serving: Arc<Serving>) {
     }
 }
 
-/// Answers the questions of one client as they come. Those that wait for other servers keep no others waiting, whose
-/// answers come before (RFC 7766, section 6.2.1.1).
-async fn stream_to_its_end(mut stream: TcpStream, serving: Arc<Serving>) -> io::Result<()> {
+/// Serves one TCP connection. Answers may overtake those that wait for a recursor (RFC 7766, section 6.2.1.1).
+async fn serve_connection(mut stream: TcpStream, serving: Arc<Serving>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let idle = serving.limits.idle;
     let (mut received, mut ended) = (BytesMut::new(), false);
@@ -343,10 +340,10 @@ async fn stream_to_its_end(mut stream: TcpStream, serving: Arc<Serving>) -> io::
     }
 }
 
-/// The next question that has arrived whole.
+/// Takes the next complete query from the buffer.
 ///
 /// # Errors
-/// It is longer than any.
+/// It exceeds [`QUERY_MAX`].
 fn question(received: &mut BytesMut) -> io::Result<Option<BytesMut>> {
     let Some(len) = received.first_chunk().copied().map(u16::from_be_bytes) else { return Ok(None) };
     if len > QUERY_MAX {
@@ -356,8 +353,8 @@ fn question(received: &mut BytesMut) -> io::Result<Option<BytesMut>> {
     Ok((received.len() >= end).then(|| received.split_to(end).split_off(2)))
 }
 
-async fn send(stream: &mut TcpStream, answer: &[u8], patience: Duration) -> io::Result<()> {
+async fn send(stream: &mut TcpStream, answer: &[u8], limit: Duration) -> io::Result<()> {
     let len = u16::try_from(answer.len()).map_err(io::Error::other)?;
     let framed = [&len.to_be_bytes(), answer].concat();
-    timeout(patience, stream.write_all(&framed)).await?
+    timeout(limit, stream.write_all(&framed)).await?
 }

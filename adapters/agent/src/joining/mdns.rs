@@ -1,7 +1,7 @@
-//! Members found on the local network: asks who is there, answers who asks, and joins whom it did not know.
+//! Discovery on the local network by mDNS: sends queries, answers those of other agents, and joins unknown responders.
 //!
-//! Before each question it is looked where to ask, and sockets are opened anew where that has changed or they have
-//! failed. So a network may come late, go away for a while and change its addresses.
+//! Before each query the sockets are reopened if the interface has changed or they have failed. The network may thus come
+//! up late, have outages and change its addresses.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::future::{pending, poll_fn};
@@ -27,26 +27,26 @@ use crate::rng::SharedRng;
 const GROUP_V4: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xfb);
 
-/// Between two questions, as in the original.
+/// The query interval, as in Serf.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The same at first, since a datagram may be lost; it doubles each time.
+/// The initial interval, short because a datagram may be lost. It doubles each time.
 const FIRST_INTERVAL: Duration = Duration::from_secs(1);
 /// Between attempts while there is no network.
 const RETRY: Duration = Duration::from_secs(5);
-/// Answers are awaited as long as the last one is not older than this, so that one join is for all.
+/// Responses are batched into one join until none has arrived for this long.
 const QUIET: Duration = Duration::from_millis(100);
-/// But no longer than this, from the first on.
+/// Maximum age of a batch.
 const GATHER_MAX: Duration = Duration::from_secs(1);
-/// Addresses that are remembered, of those who answered and of those who could not be joined.
+/// Bounds the sets of responders and of failed addresses.
 const ADDRS_MAX: usize = 1024;
-/// Addresses joined at the same time: each member that answers tells of all others.
+/// Addresses per join. A few suffice, because each member knows all others.
 const JOIN_MAX: usize = 32;
-/// The longest time after which an address is tried again that could not be joined.
-const AGAIN_MAX: Duration = Duration::from_secs(3600);
+/// Maximum back-off for an address that could not be joined.
+const BACKOFF_MAX: Duration = Duration::from_secs(3600);
 /// Bytes of a message (RFC 6762, section 17).
 const MESSAGE_MAX: usize = 9000;
 
-/// Looks for members until it is dropped. Unless the configuration asks for it, it does nothing.
+/// Discovers members until it is dropped. Idles if mDNS is off.
 pub(crate) async fn discover(control: &Control, config: &AgentConfig) {
     let Some(mdns) = &config.mdns else { return pending().await };
     let node = control.node().config();
@@ -60,8 +60,8 @@ pub(crate) async fn discover(control: &Control, config: &AgentConfig) {
         own,
         addr: node.advertise,
         replay: config.replay_on_join,
-        dice: SharedRng::seeded().unwrap_or_else(|_| SharedRng::new(u64::from(std::process::id()))),
-        answered: Answered::default(),
+        rng: SharedRng::seeded().unwrap_or_else(|_| SharedRng::new(u64::from(std::process::id()))),
+        responders: Responders::default(),
         failed: BTreeMap::new(),
         joining: JoinSet::new(),
     };
@@ -75,22 +75,22 @@ struct Search<'a> {
     own: Announced,
     addr: SocketAddr,
     replay: bool,
-    dice: SharedRng,
-    answered: Answered,
-    /// Who could not be joined: how often, and when to try again.
+    rng: SharedRng,
+    responders: Responders,
+    /// Addresses that could not be joined: the failure count, and the time of the next attempt.
     failed: BTreeMap<SocketAddr, (u32, Instant)>,
     joining: JoinSet<Result<Joined, Error>>,
 }
 
-/// Who has answered and was not looked at yet.
+/// The batch of responders for the next join.
 #[derive(Debug, Default)]
-struct Answered {
+struct Responders {
     addrs: BTreeSet<SocketAddr>,
-    /// When the first and the last of them came.
+    /// The arrival of the first and the last response.
     span: Option<(Instant, Instant)>,
 }
 
-impl Answered {
+impl Responders {
     fn put(&mut self, addr: SocketAddr, now: Instant) {
         if self.addrs.len() < ADDRS_MAX && self.addrs.insert(addr) {
             let first = self.span.map_or(now, |(first, _)| first);
@@ -111,13 +111,13 @@ impl Answered {
 impl Search<'_> {
     async fn run(mut self) {
         let log = self.control.log();
-        let (mut interval, mut is_away) = (FIRST_INTERVAL, false);
+        let (mut interval, mut is_unavailable) = (FIRST_INTERVAL, false);
         let mut network = Network::default();
         loop {
             self.follow_address();
-            let wait = match self.ask(&mut network).await {
+            let wait = match self.send_query(&mut network).await {
                 Ok(()) => {
-                    if std::mem::take(&mut is_away) {
+                    if std::mem::take(&mut is_unavailable) {
                         log.info("agent.mdns", format_args!("Looking for members again"));
                         interval = FIRST_INTERVAL;
                     }
@@ -127,7 +127,7 @@ impl Search<'_> {
                 }
                 Err(problem) => {
                     network = Network::default();
-                    if !std::mem::replace(&mut is_away, true) {
+                    if !std::mem::replace(&mut is_unavailable, true) {
                         let text = "Cannot look for members on the local network";
                         log.warn("agent.mdns", format_args!("{text}: {problem}; trying again every 5s"));
                     }
@@ -151,19 +151,19 @@ impl Search<'_> {
         }
     }
 
-    /// Asks who is there.
+    /// Sends a query.
     ///
     /// # Errors
-    /// Why that can be done by neither protocol.
-    async fn ask(&self, network: &mut Network) -> Result<(), String> {
-        let place = NetworkInterface::find(self.mdns.interface.as_deref(), self.addr.ip())?;
-        // Where the system chooses, it may have another choice by now.
-        if network.place != Some(place) || place.index == 0 {
-            *network = Network { place: Some(place), sockets: self.open(&place)? };
+    /// Both IPv4 and IPv6 failed.
+    async fn send_query(&self, network: &mut Network) -> Result<(), String> {
+        let interface = NetworkInterface::find(self.mdns.interface.as_deref(), self.addr.ip())?;
+        // The system's default interface may have changed.
+        if network.interface != Some(interface) || interface.index == 0 {
+            *network = Network { interface: Some(interface), sockets: self.open(&interface)? };
         }
         let (question, mut sent) = (self.cluster.question(), Err(String::new()));
         for it in &network.sockets {
-            match it.asker.send_to(&question, it.group).await {
+            match it.querier.send_to(&question, it.group).await {
                 Ok(_) => sent = Ok(()),
                 Err(error) => sent = sent.map_err(|_| reason(&error)),
             }
@@ -171,13 +171,13 @@ impl Search<'_> {
         sent
     }
 
-    /// Opens the sockets of all protocols that there are.
+    /// Opens sockets for each enabled IP version.
     ///
     /// # Errors
-    /// There is none.
-    fn open(&self, place: &NetworkInterface) -> Result<Vec<Sockets>, String> {
-        let v6 = self.mdns.ipv6.then(|| Sockets::open_v6(place));
-        let v4 = self.mdns.ipv4.then(|| Sockets::open_v4(place));
+    /// None could be opened.
+    fn open(&self, interface: &NetworkInterface) -> Result<Vec<Sockets>, String> {
+        let v6 = self.mdns.ipv6.then(|| Sockets::open_v6(interface));
+        let v4 = self.mdns.ipv4.then(|| Sockets::open_v4(interface));
         let (mut opened, mut problem) = (Vec::new(), String::new());
         for sockets in v6.into_iter().chain(v4) {
             match sockets {
@@ -188,29 +188,29 @@ impl Search<'_> {
         if opened.is_empty() { Err(problem) } else { Ok(opened) }
     }
 
-    /// Answers questions, gathers answers and joins, until this moment.
+    /// Answers queries, collects responses and joins, until `end`.
     ///
     /// # Errors
     /// A socket has failed.
     async fn listen(&mut self, sockets: &[Sockets], end: Instant) -> io::Result<()> {
         let mut buffer = vec![0; MESSAGE_MAX];
         loop {
-            let due = self.answered.due().filter(|_| self.joining.is_empty());
+            let due = self.responders.due().filter(|_| self.joining.is_empty());
             tokio::select! {
                 () = sleep_until(end) => return Ok(()),
                 () = sleep_until(due.unwrap_or(end)), if due.is_some() => self.join(),
-                Some(joined) = self.joining.join_next() => self.tell(joined.unwrap_or(Err(Error::Stopped))),
-                heard = receive(sockets, &mut buffer) => {
-                    let Heard { by, is_answer, len, from } = heard?;
+                Some(joined) = self.joining.join_next() => self.log_join(joined.unwrap_or(Err(Error::Stopped))),
+                received = receive(sockets, &mut buffer) => {
+                    let Datagram { by, is_answer, len, from } = received?;
                     let message = &buffer[..len];
                     self.follow_address();
                     if is_answer {
                         if let Some(addr) = self.cluster.member(message) {
-                            self.answered.put(addr, Instant::now());
+                            self.responders.put(addr, Instant::now());
                         }
                     } else if let Some(answer) = self.cluster.answer(&self.own, message, from.port()) {
                         let to = if answer.is_for_all { by.group } else { from };
-                        // As any datagram it may be lost.
+                        // A send error is like a lost datagram.
                         if let Some(listener) = &by.listener {
                             let _ = listener.send_to(&answer.message, to).await;
                         }
@@ -220,40 +220,40 @@ impl Search<'_> {
         }
     }
 
-    /// Joins those who answered and are no members yet.
+    /// Joins the responders that are not members yet.
     fn join(&mut self) {
         let (now, view) = (Instant::now(), self.control.node().view());
         let members =
             view.iter().filter(|member| member.status() == Status::Alive).map(|member| member.addr());
         let members: HashSet<SocketAddr> = members.collect();
-        self.failed.retain(|addr, (_, again)| !members.contains(addr) && now < *again + AGAIN_MAX);
-        let mut strangers: Vec<SocketAddr> = self.answered.take().into_iter().collect();
-        strangers.retain(|addr| {
+        self.failed.retain(|addr, (_, again)| !members.contains(addr) && now < *again + BACKOFF_MAX);
+        let mut candidates: Vec<SocketAddr> = self.responders.take().into_iter().collect();
+        candidates.retain(|addr| {
             let is_put_off = self.failed.get(addr).is_some_and(|(_, again)| now < *again);
-            // Nobody else is behind the loopback of another host.
+            // Another host's loopback address is unreachable.
             let is_near = self.addr.ip().is_loopback() || !addr.ip().is_loopback();
             *addr != self.addr && !members.contains(addr) && !is_put_off && is_near
         });
-        // Whoever floods the network with answers is not to keep out the others for good.
-        self.dice.shuffle(&mut strangers);
-        strangers.truncate(JOIN_MAX);
-        if strangers.is_empty() {
+        // A flood of responses must not starve the other candidates.
+        self.rng.shuffle(&mut candidates);
+        candidates.truncate(JOIN_MAX);
+        if candidates.is_empty() {
             return;
         }
         if self.failed.len() > ADDRS_MAX {
             self.failed.clear();
         }
-        for addr in &strangers {
+        for addr in &candidates {
             let (times, again) = self.failed.entry(*addr).or_insert((0, now));
-            *again = now + (INTERVAL * 2_u32.saturating_pow(*times)).min(AGAIN_MAX);
+            *again = now + (INTERVAL * 2_u32.saturating_pow(*times)).min(BACKOFF_MAX);
             *times = (*times + 1).min(6);
         }
         let (control, replay) = (self.control.clone(), self.replay);
-        let addresses = strangers.iter().map(SocketAddr::to_string).collect();
+        let addresses = candidates.iter().map(SocketAddr::to_string).collect();
         self.joining.spawn(async move { control.join(addresses, replay).await });
     }
 
-    fn tell(&self, joined: Result<Joined, Error>) {
+    fn log_join(&self, joined: Result<Joined, Error>) {
         let log = self.control.log();
         match joined {
             Ok(joined) => log.info("agent.mdns", format_args!("Joined {} hosts", joined.contacted)),
@@ -262,14 +262,12 @@ impl Search<'_> {
     }
 }
 
-/// Where members are looked for.
 #[derive(Default)]
 struct Network {
-    place: Option<NetworkInterface>,
+    interface: Option<NetworkInterface>,
     sockets: Vec<Sockets>,
 }
 
-/// The interface that is looked on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct NetworkInterface {
     /// Its IPv4 address; unspecified: the system chooses.
@@ -279,7 +277,7 @@ struct NetworkInterface {
 }
 
 impl NetworkInterface {
-    /// The interface of this name, or else that of an address.
+    /// Finds an interface by name, or else by address.
     ///
     /// # Errors
     /// There is none of this name, or it has no address yet.
@@ -292,7 +290,7 @@ impl NetworkInterface {
         let Some(found) = found else {
             return match name {
                 Some(name) => Err(format!("no interface '{name}' with an address")),
-                // Others reach this host at an address that it does not have itself.
+                // The advertised address is not local, as behind NAT.
                 None => Ok(NetworkInterface { v4: Ipv4Addr::UNSPECIFIED, index: 0 }),
             };
         };
@@ -304,49 +302,49 @@ impl NetworkInterface {
 
 /// The sockets of one protocol.
 struct Sockets {
-    /// Where everybody listens.
+    /// The multicast group.
     group: SocketAddr,
-    /// Receives questions. `None`: another program has the port for itself, and only this agent can ask.
+    /// Receives queries. `None`: another program has bound the port exclusively, so this agent only sends queries.
     listener: Option<UdpSocket>,
-    /// Has asked, and hears the answers at a port of its own.
-    asker: UdpSocket,
+    /// Sends queries and receives their responses, on an ephemeral port.
+    querier: UdpSocket,
 }
 
 impl Sockets {
-    fn open_v4(place: &NetworkInterface) -> io::Result<Sockets> {
+    fn open_v4(interface: &NetworkInterface) -> io::Result<Sockets> {
         let socket = |at: SocketAddr| {
             let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
-            socket.set_multicast_if_v4(&place.v4)?;
+            socket.set_multicast_if_v4(&interface.v4)?;
             socket.set_multicast_ttl_v4(255)?;
             if at.port() != 0 {
                 share(&socket)?;
-                socket.join_multicast_v4(&GROUP_V4, &place.v4)?;
+                socket.join_multicast_v4(&GROUP_V4, &interface.v4)?;
             }
             ready(socket, at)
         };
-        // What is sent to this host's own address is for other programs that serve names here.
+        // Binding to the group leaves unicast traffic to other mDNS responders on this host.
         let group = SocketAddr::from((GROUP_V4, PORT));
-        let asker = socket(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)))?;
-        Ok(Sockets { group, listener: unless_taken(socket(group))?, asker })
+        let querier = socket(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)))?;
+        Ok(Sockets { group, listener: unless_taken(socket(group))?, querier })
     }
 
-    fn open_v6(place: &NetworkInterface) -> io::Result<Sockets> {
+    fn open_v6(interface: &NetworkInterface) -> io::Result<Sockets> {
         let socket = |at: SocketAddr| {
             let socket = Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP))?;
             socket.set_only_v6(true)?;
-            socket.set_multicast_if_v6(place.index)?;
+            socket.set_multicast_if_v6(interface.index)?;
             socket.set_multicast_hops_v6(255)?;
             if at.port() != 0 {
                 share(&socket)?;
-                socket.join_multicast_v6(&GROUP_V6, place.index)?;
+                socket.join_multicast_v6(&GROUP_V6, interface.index)?;
             }
             ready(socket, at)
         };
-        let group = SocketAddr::from(SocketAddrV6::new(GROUP_V6, PORT, 0, place.index));
-        // The group's address is one of an interface, which has to be known.
-        let at = if place.index == 0 { SocketAddr::from((Ipv6Addr::UNSPECIFIED, PORT)) } else { group };
-        let asker = socket(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)))?;
-        Ok(Sockets { group, listener: unless_taken(socket(at))?, asker })
+        let group = SocketAddr::from(SocketAddrV6::new(GROUP_V6, PORT, 0, interface.index));
+        // Binding to a link-local group requires an interface.
+        let at = if interface.index == 0 { SocketAddr::from((Ipv6Addr::UNSPECIFIED, PORT)) } else { group };
+        let querier = socket(SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)))?;
+        Ok(Sockets { group, listener: unless_taken(socket(at))?, querier })
     }
 }
 
@@ -357,7 +355,7 @@ fn unless_taken(socket: io::Result<UdpSocket>) -> io::Result<Option<UdpSocket>> 
     }
 }
 
-/// The port is everybody's: other agents on this host have it, too.
+/// Lets other agents on this host bind the port too.
 fn share(socket: &Socket) -> io::Result<()> {
     socket.set_reuse_address(true)?;
     #[cfg(not(target_os = "linux"))]
@@ -371,8 +369,7 @@ fn ready(socket: Socket, at: SocketAddr) -> io::Result<UdpSocket> {
     UdpSocket::from_std(socket.into())
 }
 
-/// A datagram that has come.
-struct Heard<'a> {
+struct Datagram<'a> {
     by: &'a Sockets,
     is_answer: bool,
     len: usize,
@@ -383,15 +380,15 @@ struct Heard<'a> {
 ///
 /// # Errors
 /// One of them has failed.
-async fn receive<'a>(sockets: &'a [Sockets], buffer: &mut [u8]) -> io::Result<Heard<'a>> {
+async fn receive<'a>(sockets: &'a [Sockets], buffer: &mut [u8]) -> io::Result<Datagram<'a>> {
     poll_fn(|context| {
         for by in sockets {
             let listener = by.listener.iter().map(|socket| (socket, false));
-            for (socket, is_answer) in listener.chain([(&by.asker, true)]) {
+            for (socket, is_answer) in listener.chain([(&by.querier, true)]) {
                 let mut datagram = ReadBuf::new(buffer);
                 if let Poll::Ready(from) = socket.poll_recv_from(context, &mut datagram) {
                     let len = datagram.filled().len();
-                    return Poll::Ready(from.map(|from| Heard { by, is_answer, len, from }));
+                    return Poll::Ready(from.map(|from| Datagram { by, is_answer, len, from }));
                 }
             }
         }
@@ -407,18 +404,18 @@ mod tests {
     #[test]
     fn answers_are_gathered_for_one_join_and_bounded() {
         let begun = Instant::now();
-        let mut answered = Answered::default();
-        assert_eq!(answered.due(), None);
+        let mut responders = Responders::default();
+        assert_eq!(responders.due(), None);
         let addr = |n: usize| SocketAddr::from(([10, 0, (n >> 8) as u8, n as u8], 7946));
-        answered.put(addr(1), begun);
-        answered.put(addr(2), begun + QUIET / 2);
-        answered.put(addr(2), begun + QUIET);
-        assert_eq!(answered.due(), Some(begun + QUIET / 2 + QUIET), "who repeats himself holds up nobody");
-        answered.put(addr(3), begun + GATHER_MAX);
-        assert_eq!(answered.due(), Some(begun + GATHER_MAX));
-        (0..2 * ADDRS_MAX).for_each(|n| answered.put(addr(n), begun));
-        assert_eq!(answered.take().len(), ADDRS_MAX);
-        assert_eq!(answered.due(), None);
+        responders.put(addr(1), begun);
+        responders.put(addr(2), begun + QUIET / 2);
+        responders.put(addr(2), begun + QUIET);
+        assert_eq!(responders.due(), Some(begun + QUIET / 2 + QUIET), "a duplicate adds no delay");
+        responders.put(addr(3), begun + GATHER_MAX);
+        assert_eq!(responders.due(), Some(begun + GATHER_MAX));
+        (0..2 * ADDRS_MAX).for_each(|n| responders.put(addr(n), begun));
+        assert_eq!(responders.take().len(), ADDRS_MAX);
+        assert_eq!(responders.due(), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The way back to the members of a snapshot.
+//! Rejoins the members of the snapshot after a restart.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::control::Control;
 use crate::persist::SnapshotMembers;
 use crate::quote::EscapedText;
 
-/// Members that are tried again and again while this agent is alone.
+/// Members that are retried while this agent is alone.
 const SEEDS: usize = 32;
 /// Time after which the next member is tried as well if one does not answer.
 const HEAD_START: Duration = Duration::from_millis(500);
@@ -58,8 +58,8 @@ async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Opti
     }
 }
 
-/// Joins the members of a snapshot that appears after the start. Its clocks came too late to tell old events from
-/// new ones, so none is replayed.
+/// Joins the members of a snapshot that appears after the start. Its clocks came too late to recognise old events, so none
+/// is replayed.
 async fn run_late(
     control: Control,
     members: oneshot::Receiver<Vec<(String, SocketAddr)>>,
@@ -80,13 +80,13 @@ fn addresses(members: &[(String, SocketAddr)]) -> Vec<String> {
     members.iter().take(SEEDS).map(|(name, addr)| format!("{name}/{addr}")).collect()
 }
 
-/// Finds the way back to the members of the snapshot: each is tried a moment after the one before, until one answers. It may
-/// have started in the same moment, after a power cut, and know as little: those that it does not know are tried, too. If
-/// nobody answers, they are looked for as long as this agent is alone, unless it was told whom to look for.
+/// Tries the snapshot's members in staggered attempts until one answers. After a power cut that member may have just
+/// started too, so members that it does not know are also tried. If none answers, `seeds` are retried while this agent is
+/// alone.
 async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Option<Seeds>) {
     let (node, log) = (control.node(), control.log());
     let (mut attempts, mut left) = (JoinSet::new(), known.into_iter());
-    // Members that may still be tried though one was reached; `None`: none was.
+    // Remaining attempts after the first success; `None`: no success yet.
     let mut missing_left = None;
     loop {
         let next = match &mut missing_left {
@@ -138,8 +138,8 @@ async fn rejoin(control: &Control, known: Vec<(String, SocketAddr)>, seeds: Opti
     }
 }
 
-/// Whom an agent looks for that has found nobody of its snapshot; `None`: the configuration says whom.
+/// Seed addresses to retry if no member of the snapshot answers; `None`: the configuration has its own.
 fn seeds(config: &AgentConfig, known: &[(String, SocketAddr)]) -> Option<Seeds> {
-    let is_told = !(config.start_join.is_empty() && config.retry_join.is_empty());
-    (!is_told).then(|| Seeds::new(addresses(known), config.retry_interval))
+    let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
+    (!has_seeds).then(|| Seeds::new(addresses(known), config.retry_interval))
 }

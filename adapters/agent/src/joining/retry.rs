@@ -1,6 +1,6 @@
-//! Looking for the cluster in the background.
+//! `-retry-join`: joins the seed addresses in the background.
 //!
-//! When and where to try again is decided by the node. Here is what the log says of it, and when to give up.
+//! The node schedules the attempts. This module logs them, and decides when to give up.
 
 use tidings_core::{CommandError, Event, Seeds, SeedsTried};
 use tidings_tokio::Notice;
@@ -13,12 +13,12 @@ use crate::log::Log;
 /// Looks for the cluster as long as the agent runs.
 ///
 /// # Errors
-/// The retries are used up, and nobody was ever there.
+/// The retries are exhausted without any successful join.
 pub(crate) async fn join(control: Control, config: &AgentConfig) -> Result<(), ()> {
     let node = control.node();
     let mut events = node.subscribe();
     let mut search = Search::new(control.log(), config);
-    search.begins();
+    search.log_start();
     let mut seeds = Seeds::new(config.retry_join.clone(), config.retry_interval);
     seeds.replay = config.replay_on_join;
     if node.seek(seeds).await.is_err() {
@@ -35,15 +35,14 @@ pub(crate) async fn join(control: Control, config: &AgentConfig) -> Result<(), (
     Ok(())
 }
 
-/// What has been said of the search, and how long it may be in vain.
 struct Search<'a> {
     log: &'a Log,
     config: &'a AgentConfig,
-    /// Rounds that may still find nobody; `None`: without end.
+    /// Rounds that may still fail; `None`: unlimited.
     retries: Option<u64>,
-    /// The log says that the present round has begun.
+    /// The start of the current round was logged.
     begun: bool,
-    /// The log says that this agent is the first.
+    /// It was logged that this agent is the first.
     first: bool,
 }
 
@@ -53,7 +52,7 @@ impl<'a> Search<'a> {
         Search { log, config, retries, begun: false, first: false }
     }
 
-    fn begins(&mut self) {
+    fn log_start(&mut self) {
         if !std::mem::replace(&mut self.begun, true) {
             let (seeds, replay) = (self.config.retry_join.join(" "), self.config.replay_on_join);
             self.log.info("agent", format_args!("Joining cluster...(replay: {replay})"));
@@ -61,15 +60,15 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Tells how a round went, in the words of the original.
+    /// Logs the result of a round in Serf's wording.
     ///
     /// # Errors
-    /// It was the last one.
+    /// The retries are exhausted.
     fn on_round(&mut self, round: &SeedsTried) -> Result<(), ()> {
         let SeedsTried { contacted, itself, ref failures, alone, next, .. } = *round;
         let next = duration::format(next);
         if contacted > 0 {
-            self.begins();
+            self.log_start();
             self.log.info("agent", format_args!("joined: {contacted} nodes"));
             self.log.info("agent", format_args!("Join completed. Synced with {contacted} initial agents"));
         } else if alone && itself && !std::mem::replace(&mut self.first, true) {
@@ -77,16 +76,16 @@ impl<'a> Search<'a> {
             self.log.info("agent", format_args!("{text}, every {next}"));
         }
         if !alone {
-            // From now on somebody who is missing is no failure.
+            // Once joined, an unreachable seed is not a failure.
             self.retries = None;
             for failure in failures {
                 self.log.debug("agent", format_args!("{failure}, retrying in {next}"));
             }
         } else if !failures.is_empty() {
-            self.begins();
+            self.log_start();
             let error = CommandError::Join(failures.clone());
             self.log.warn("agent", format_args!("error joining: {error}"));
-            // The first member of a cluster has nobody to join, and does not give up.
+            // The first member of a cluster has no peer to join, and does not give up.
             if let Some(retries) = self.retries.as_mut().filter(|_| !itself) {
                 if *retries == 0 {
                     self.log.error("agent", format_args!("maximum retry join attempts made, exiting"));

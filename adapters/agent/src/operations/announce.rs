@@ -1,4 +1,4 @@
-//! `announce`: sends a user event, and says who has it.
+//! `announce`: sends a user event, and reports which members have received it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +8,6 @@ use tidings_core::{Command, EventReceipts, Reply};
 use super::Operator;
 use crate::duration;
 
-/// What is asked.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Request {
@@ -16,30 +15,29 @@ pub(crate) struct Request {
     pub(crate) name: String,
     /// Its payload, if that is text.
     pub(crate) payload: String,
-    /// Its payload in base64, in place of the text.
+    /// The payload in base64, instead of text.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) payload_base64: String,
-    /// Receivers may fold events of one name into the newest.
+    /// Receivers may coalesce events of one name.
     pub(crate) coalesce: bool,
-    /// How long members are asked at most, such as `5s`; empty: 10 s.
+    /// How long to collect receipts, such as `5s`; empty: 10 s.
     pub(crate) wait: String,
 }
 
-/// What is answered.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Answer {
     /// The event's Lamport time.
     pub(crate) ltime: u64,
-    /// Live members that can say whether they have it.
+    /// Live members that support receipts.
     pub(crate) members: usize,
-    /// How many of them have it.
+    /// How many of them have received the event.
     pub(crate) have: usize,
-    /// Those that do not have it yet.
+    /// Those that have not received it yet.
     pub(crate) lack: Vec<String>,
     /// Those that did not answer.
     pub(crate) silent: Vec<String>,
-    /// Live members that run Serf, which cannot say.
+    /// Live Serf members, which send no receipts.
     pub(crate) cannot_say: Vec<String>,
 }
 
@@ -65,12 +63,14 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, 
     let payload = match payload_base64.as_str() {
         "" => payload.into_bytes(),
         _ if !payload.is_empty() => return Err("give \"payload\" or \"payload_base64\", not both".to_owned()),
-        text => STANDARD.decode(text).map_err(|error| format!("\"payload_base64\" is no base64: {error}"))?,
+        text => STANDARD
+            .decode(text)
+            .map_err(|error| format!("\"payload_base64\" is not valid base64: {error}"))?,
     };
     let within = if wait.is_empty() { Ok(std::time::Duration::ZERO) } else { duration::parse(&wait) };
-    let within = within.map_err(|error| format!("\"wait\" is no duration such as \"5s\": {error}"))?;
+    let within = within.map_err(|error| format!("\"wait\" is not a duration such as \"5s\": {error}"))?;
     let log = operator.control.log();
-    log.debug("agent", format_args!("Requesting user event send: {name}, and who has it"));
+    log.debug("agent", format_args!("Requesting user event send: {name}, with receipts"));
     let command = Command::Announce { name, payload: payload.into(), coalesce, within };
     match operator.control.node().command(command).await {
         Ok(Reply::Heard(report)) => Ok(Answer::from(*report)),

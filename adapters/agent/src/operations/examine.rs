@@ -1,5 +1,4 @@
-//! `examine`: what is wrong with the cluster, and with whom, by what all members have noticed
-//! (`adapters/agent/docs/doctor.md`).
+//! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
 use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::{self, Diagnosis, diagnose};
@@ -7,40 +6,38 @@ use tidings_core::{Command, Reply};
 
 use super::Operator;
 
-/// What is asked.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Request {}
 
-/// What is answered: a [`Diagnosis`] as JSON.
+/// A [`Diagnosis`] as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Answer {
-    /// What is wrong, what weighs most first; what is over stands last.
+    /// Most severe first, resolved ones last.
     pub(crate) findings: Vec<Finding>,
-    /// Findings that were left out, since there are so many.
+    /// The number of omitted findings.
     pub(crate) more: usize,
-    /// Members that should be there, and those that answered.
+    /// Expected members; `witnesses` of them answered.
     pub(crate) members: usize,
     pub(crate) witnesses: usize,
-    /// Members of which nothing was found out, by the reason.
+    /// Members without a diagnosis, by reason.
     pub(crate) silent: Vec<String>,
     pub(crate) mute: Vec<String>,
     pub(crate) untried: Vec<String>,
 }
 
-/// Something that is wrong.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Finding {
-    /// A word for it, such as `udp`.
+    /// The kind of problem, such as `udp`.
     pub(crate) trouble: String,
-    /// With whom; two: between them.
+    /// The affected member, or the two ends of a link.
     pub(crate) members: Vec<String>,
     pub(crate) seen: String,
     pub(crate) by: Vec<String>,
     pub(crate) advice: String,
-    /// It was so in the last minutes, and is no longer.
+    /// The problem occurred in the last minutes, and is resolved.
     pub(crate) past: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `handlers`, `add-handler`, `remove-handler`: what runs on events, and how it fares
+//! `handlers`, `add-handler`, `remove-handler`: lists and changes event handlers
 //! (`adapters/agent/docs/handlers.md#changing-handlers-at-run-time`).
 
 use serde::{Deserialize, Serialize};
@@ -7,12 +7,11 @@ use serde_json::{Map, Value};
 use super::Operator;
 use crate::handlers::{HandlerSpec, Report};
 
-/// What is asked: nothing.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Request {}
 
-/// The handlers that there are, or those that were added or removed.
+/// All handlers, or those that were added or removed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Answer {
@@ -23,16 +22,16 @@ pub(crate) async fn list(operator: Operator, _request: Request) -> Result<Answer
     Ok(Answer { handlers: operator.handlers.list() })
 }
 
-/// Takes what stands in `event_handlers` of a configuration as an object.
+/// Takes an object as in the setting `event_handlers`.
 pub(crate) async fn add(operator: Operator, handler: Map<String, Value>) -> Result<Answer, String> {
-    let (filter, plan) = HandlerSpec::from_object(handler)?;
-    let handlers = operator.handlers.add(filter.as_deref().unwrap_or("*"), &plan)?;
+    let (filter, spec) = HandlerSpec::from_object(handler)?;
+    let handlers = operator.handlers.add(filter.as_deref().unwrap_or("*"), &spec)?;
     Ok(Answer { handlers })
 }
 
-/// Takes the same; without a filter all are meant that run this.
+/// Takes the same object. Without a filter it removes all handlers with this target.
 pub(crate) async fn remove(operator: Operator, handler: Map<String, Value>) -> Result<Answer, String> {
-    let (filter, plan) = HandlerSpec::from_object(handler)?;
-    let handlers = operator.handlers.remove(filter.as_deref(), &plan)?;
+    let (filter, spec) = HandlerSpec::from_object(handler)?;
+    let handlers = operator.handlers.remove(filter.as_deref(), &spec)?;
     Ok(Answer { handlers })
 }

@@ -1,4 +1,4 @@
-//! The encryption keys of the whole cluster. What not every member could do is no error here: the report says so.
+//! Keyring operations on all members. A partial failure is part of the report, not an error.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,6 @@ use super::Operator;
 use super::serf::Nothing;
 use crate::config::decode_key;
 
-/// What is asked.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Request {
@@ -18,21 +17,20 @@ pub(crate) struct Request {
     pub(crate) key: String,
 }
 
-/// What the members said.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Report {
-    /// Why not all is well; empty: every member did it.
+    /// Empty if all members succeeded.
     pub(crate) error: String,
-    /// Members that live, that answered, and that answered that they failed.
+    /// Live members, responses, and responses with an error.
     pub(crate) num_nodes: usize,
     pub(crate) num_resp: usize,
     pub(crate) num_err: usize,
-    /// What members have to say, mostly why they failed.
+    /// Messages by member, mostly errors.
     pub(crate) messages: BTreeMap<String, String>,
     /// For a list: how many members have each key.
     pub(crate) keys: BTreeMap<String, usize>,
-    /// For a list: how many encrypt with each. Early versions of Serf do not tell.
+    /// For a list: how many members encrypt with each key. Early versions of Serf do not report it.
     pub(crate) primary_keys: BTreeMap<String, usize>,
 }
 
@@ -50,7 +48,7 @@ impl From<KeyReport> for Report {
     }
 }
 
-async fn ask(operator: Operator, command: KeyCommand) -> Result<Report, String> {
+async fn run(operator: Operator, command: KeyCommand) -> Result<Report, String> {
     match operator.control.keys(command).await {
         Ok(report) => Ok(report.into()),
         Err(Error::Command(CommandError::Keys(report))) => Ok((*report).into()),
@@ -59,17 +57,17 @@ async fn ask(operator: Operator, command: KeyCommand) -> Result<Report, String> 
 }
 
 pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Report, String> {
-    ask(operator, KeyCommand::List).await
+    run(operator, KeyCommand::List).await
 }
 
 pub(super) async fn install(operator: Operator, request: Request) -> Result<Report, String> {
-    ask(operator, KeyCommand::Install(decode_key(&request.key)?)).await
+    run(operator, KeyCommand::Install(decode_key(&request.key)?)).await
 }
 
 pub(super) async fn r#use(operator: Operator, request: Request) -> Result<Report, String> {
-    ask(operator, KeyCommand::Use(decode_key(&request.key)?)).await
+    run(operator, KeyCommand::Use(decode_key(&request.key)?)).await
 }
 
 pub(super) async fn remove(operator: Operator, request: Request) -> Result<Report, String> {
-    ask(operator, KeyCommand::Remove(decode_key(&request.key)?)).await
+    run(operator, KeyCommand::Remove(decode_key(&request.key)?)).await
 }

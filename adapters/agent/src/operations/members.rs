@@ -66,7 +66,7 @@ impl Filter {
     /// Compiles the expressions.
     ///
     /// # Errors
-    /// The first that is none, and why.
+    /// The first invalid expression.
     pub(crate) fn new(request: &MembersFiltered) -> Result<Filter, String> {
         let optional = |text: &str| if text.is_empty() { Ok(None) } else { anchored(text).map(Some) };
         Ok(Filter {
@@ -104,8 +104,7 @@ impl Filter {
     }
 }
 
-/// `^` + expression + `$`, **not** grouped: `x|b` means `^x` or `b$`, as clients of the original
-/// know it.
+/// `^` + expression + `$`, **not** grouped: `x|b` means `^x` or `b$`, as in Serf.
 fn anchored(expression: &str) -> Result<Regex, String> {
     filter::compile(&format!("^{expression}$")).map_err(|error| format!("Failed to compile regex: {error}"))
 }

@@ -1,9 +1,8 @@
-//! What can be asked of an agent, with JSON in and JSON out (`adapters/agent/docs/control.md#operations`): what Serf's
-//! agents do under the names of [RPC's commands](../../docs/rpc.md#commands), and what only this one does. HTTP has them
-//! below `/v1/control/`, RPC as the command `call`.
+//! The agent's operations, with JSON requests and responses (`adapters/agent/docs/control.md#operations`): Serf's, named
+//! after [the RPC commands](../../docs/rpc.md#commands), and those of Tidings. HTTP serves them below `/v1/control/`, RPC
+//! as the command `call`.
 //!
-//! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Answer, String>`, whose error
-//! says what was wrong.
+//! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Answer, String>`.
 
 pub(crate) mod announce;
 pub(crate) mod examine;
@@ -34,47 +33,44 @@ use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::handlers::{EventScript, Handlers};
 
-/// What operations work on. Clones share it.
+/// Shared handles to the parts that operations use.
 #[derive(Clone)]
 pub(crate) struct Operator {
     pub(crate) control: Control,
     pub(crate) handlers: Arc<Handlers>,
-    /// The handlers of the start, which `stats` shows.
+    /// The handlers at start-up, which `stats` shows.
     pub(crate) scripts: Arc<[EventScript]>,
-    /// Where streams of events come from.
     pub(crate) hub: Hub,
     pub(crate) process: Process,
 }
 
-/// Why there is no answer.
 #[derive(Debug, Error)]
 pub(crate) enum OperationError {
     /// There is no such operation.
     #[error("unknown operation \"{0}\"")]
     Unknown(String),
-    /// It answers with lines as they come, for which there was no room.
-    #[error("\"{0}\" goes on: it is a command of its own, and is served over HTTP")]
+    /// The operation streams its response, which `call` does not support.
+    #[error("\"{0}\" streams its response: use its own RPC command, or HTTP")]
     Streaming(&'static str),
-    /// The request is not what the operation takes.
+    /// The request is malformed.
     #[error("{0}")]
     Request(serde_json::Error),
-    /// It was tried.
+    /// The operation ran and failed.
     #[error("{0}")]
     Failed(String),
 }
 
-/// What an operation has brought.
+/// A complete response.
 pub(crate) struct Done {
     /// In JSON.
     pub(crate) body: Vec<u8>,
-    /// The agent has left, and ends when this is dropped: when the client has been told.
+    /// Set after a leave. Drop it after answering the client: the agent then exits.
     pub(crate) last: Option<oneshot::Sender<()>>,
 }
 
-/// Lines of JSON, as they come.
+/// A stream of JSON lines.
 pub(crate) type Lines = mpsc::Receiver<Bytes>;
 
-/// What is answered: at once, or as it comes.
 pub(crate) enum Outcome {
     Done(Done),
     Lines(Lines),
@@ -84,19 +80,18 @@ type Running<T> = Pin<Box<dyn Future<Output = Result<T, OperationError>> + Send>
 
 enum Run {
     Once(fn(Operator, Bytes) -> Running<Done>),
-    Endless(fn(Operator, Bytes) -> Running<Lines>),
+    Streaming(fn(Operator, Bytes) -> Running<Lines>),
 }
 
-/// A row of the table.
 pub(crate) struct Operation {
     pub(crate) name: &'static str,
-    /// It changes nothing, and tells no secret.
+    /// The operation changes nothing, and reveals no secret.
     pub(crate) reads: bool,
     run: Run,
 }
 
-/// `operation!(GET "name", module::function)`, or `POST` for what changes something or tells a secret. Behind `LINES`
-/// stand those whose answers go on.
+/// `operation!(GET "name", module::function)`, or `POST` if it changes state or reveals a secret. `LINES` marks a streaming
+/// response.
 macro_rules! operation {
     (GET $name:literal, $run:path) => {
         operation!(@ $name, true, Run::Once(|operator, body| Box::pin(answer(operator, body, $run))))
@@ -105,17 +100,17 @@ macro_rules! operation {
         operation!(@ $name, false, Run::Once(|operator, body| Box::pin(answer(operator, body, $run))))
     };
     (GET LINES $name:literal, $run:path) => {
-        operation!(@ $name, true, Run::Endless(|operator, body| Box::pin(open(operator, body, $run))))
+        operation!(@ $name, true, Run::Streaming(|operator, body| Box::pin(open(operator, body, $run))))
     };
     (POST LINES $name:literal, $run:path) => {
-        operation!(@ $name, false, Run::Endless(|operator, body| Box::pin(open(operator, body, $run))))
+        operation!(@ $name, false, Run::Streaming(|operator, body| Box::pin(open(operator, body, $run))))
     };
     (@ $name:literal, $reads:literal, $run:expr) => {
         Operation { name: $name, reads: $reads, run: $run }
     };
 }
 
-/// All of them, sorted by name.
+/// Sorted by name.
 const OPERATIONS: &[Operation] = &[
     operation!(POST "add-handler", handlers::add),
     operation!(POST "announce", announce::run),
@@ -148,27 +143,26 @@ pub(crate) fn all() -> &'static [Operation] {
     OPERATIONS
 }
 
-/// The operation of this name.
 pub(crate) fn find(name: &str) -> Result<&'static Operation, OperationError> {
     let found = OPERATIONS.iter().find(|operation| operation.name == name);
     found.ok_or_else(|| OperationError::Unknown(name.to_owned()))
 }
 
-/// Carries out an operation whose answer does not go on. Without a body it gets an empty object.
+/// Runs a non-streaming operation. An empty body counts as `{}`.
 pub(crate) async fn run(operator: Operator, name: &str, body: Bytes) -> Result<Done, OperationError> {
     let operation = find(name)?;
     match operation.run {
         Run::Once(run) => run(operator, body).await,
-        Run::Endless(_) => Err(OperationError::Streaming(operation.name)),
+        Run::Streaming(_) => Err(OperationError::Streaming(operation.name)),
     }
 }
 
 impl Operation {
-    /// Carries it out. Without a body it gets an empty object.
+    /// Runs the operation. An empty body counts as `{}`.
     pub(crate) async fn run(&self, operator: Operator, body: Bytes) -> Result<Outcome, OperationError> {
         match self.run {
             Run::Once(run) => run(operator, body).await.map(Outcome::Done),
-            Run::Endless(run) => run(operator, body).await.map(Outcome::Lines),
+            Run::Streaming(run) => run(operator, body).await.map(Outcome::Lines),
         }
     }
 }

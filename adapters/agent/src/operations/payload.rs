@@ -1,4 +1,4 @@
-//! Bytes in JSON: as text where they are one, else as base64 under another name.
+//! Payloads in JSON: `payload` for UTF-8, otherwise `payload_base64`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,14 +8,16 @@ use serde_json::{Map, Value};
 /// The bytes of a request that has `payload` or `payload_base64`.
 ///
 /// # Errors
-/// It has both, or no base64.
+/// Both are set, or the base64 is invalid.
 pub(super) fn read(text: String, base64: &str) -> Result<Bytes, String> {
     match (text.is_empty(), base64.is_empty()) {
         (_, true) => Ok(text.into()),
         (true, false) => {
             STANDARD.decode(base64).map(Bytes::from).map_err(|error| format!("payload_base64: {error}"))
         }
-        (false, false) => Err("payload and payload_base64 say the same: give one of them".to_owned()),
+        (false, false) => {
+            Err("payload and payload_base64 are mutually exclusive: give one of them".to_owned())
+        }
     }
 }
 
@@ -32,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_come_back_as_they_went() {
+    fn payloads_survive_a_round_trip() {
         for bytes in [&b""[..], b"v1.2", "\u{e4}\0\n".as_bytes(), &[0xff, 0x00]] {
             let mut record = Map::new();
             write(&mut record, bytes);

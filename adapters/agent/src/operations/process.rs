@@ -53,9 +53,9 @@ impl Process {
         result.await.unwrap_or(Err(Error::Stopped))
     }
 
-    /// Waits until a client made the agent leave and has been told so.
+    /// Waits until a client's leave request has been answered.
     pub(crate) async fn left(&self) {
-        // The sender lives as long as this.
+        // Cannot fail: `self` holds the sender.
         let _ = self.left.subscribe().wait_for(|left| *left).await;
     }
 }

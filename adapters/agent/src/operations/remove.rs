@@ -1,40 +1,38 @@
-//! `remove`: makes sure that a member is gone, and says what the others think of it.
+//! `remove`: removes a member, and reports its status at the other members.
 
 use serde::{Deserialize, Serialize};
 use tidings_core::RemovalReport;
 
 use super::Operator;
 
-/// Who is to go.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Request {
     /// The member's name.
     pub(crate) name: String,
-    /// Forget it as well, at once.
+    /// Also prune it.
     pub(crate) prune: bool,
 }
 
-/// How the members know it in the end.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Answer {
     pub(crate) name: String,
-    /// How it is known here; `none`: not at all.
+    /// Its status at this member; `none`: unknown.
     pub(crate) status: String,
-    /// It lives, and stays.
+    /// The member is alive, and refuted the removal.
     pub(crate) objected: bool,
-    /// Members that were asked.
+    /// Members that were queried.
     pub(crate) asked: usize,
     /// How many of them agree.
     pub(crate) agree: usize,
-    /// Those that know it otherwise, 16 at most.
+    /// Those that report another status, 16 at most.
     pub(crate) differ: Vec<MemberView>,
     /// Those that have not answered, 16 at most.
     pub(crate) silent: Vec<String>,
 }
 
-/// How one member knows it.
+/// The status that one member reports.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct MemberView {
@@ -60,7 +58,7 @@ impl From<RemovalReport> for Answer {
 
 pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, String> {
     if request.name.is_empty() {
-        return Err("\"name\" is missing: the member that is to go".to_owned());
+        return Err("\"name\" is missing: the member to remove".to_owned());
     }
     let report = operator.control.remove(request.name, request.prune).await;
     report.map(Answer::from).map_err(|error| error.to_string())

@@ -1,4 +1,4 @@
-//! What Serf's agents do, too: the fields are those of RPC's commands, in snake case.
+//! Serf's operations. The fields are those of the RPC commands, in snake case.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use super::members::{Filter, to_protocol};
 use super::{Operator, payload};
 use crate::text;
 
-/// Nothing is asked, or answered.
+/// An empty request or response.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Nothing {}
@@ -64,7 +64,7 @@ pub(super) async fn join(operator: Operator, request: Join) -> Result<Joined, St
     Ok(Joined { num: joined.contacted, failures })
 }
 
-/// Expressions that must match as a whole; empty ones match all.
+/// Anchored regular expressions; an empty one matches all members.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Members {
@@ -73,7 +73,7 @@ pub(super) struct Members {
     tags: BTreeMap<String, Expression>,
 }
 
-/// A regular expression. One that is none makes the request a wrong one.
+/// A regular expression, validated when the request is parsed.
 #[derive(Debug, Default, Deserialize)]
 #[serde(try_from = "String")]
 struct Expression(String);
@@ -141,7 +141,7 @@ pub(super) struct Node {
 
 #[derive(Debug, Serialize)]
 pub(super) struct Located {
-    /// `None`: nothing is known of it.
+    /// `None`: the member has no known coordinate.
     coord: Option<Coordinate>,
 }
 
@@ -188,7 +188,7 @@ pub(super) async fn reload(operator: Operator, _: Nothing) -> Result<Nothing, St
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Respond {
-    /// As a stream of events shows it.
+    /// The ID from an event stream.
     id: String,
     payload: String,
     payload_base64: String,
@@ -196,11 +196,11 @@ pub(super) struct Respond {
 
 pub(super) async fn respond(operator: Operator, request: Respond) -> Result<Nothing, String> {
     let payload = payload::read(request.payload, &request.payload_base64)?;
-    let id = parse_id(&request.id).ok_or("id is none of a query: a stream of events shows it")?;
+    let id = parse_id(&request.id).ok_or("invalid query id: use the one from an event stream")?;
     done(operator.control.node().respond(id, payload).await)
 }
 
-/// The name of a query, for who answers it on another connection than it was heard on.
+/// Formats a query's ID, so that a client can respond on another connection.
 pub(super) fn query_id(id: QueryId) -> String {
     format!("{}-{}", id.ltime.0, id.id)
 }

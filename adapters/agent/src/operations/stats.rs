@@ -25,7 +25,7 @@ pub(crate) fn response(control: &Control, scripts: &[EventScript], stats: &Stats
     ])
 }
 
-/// The original's names; what it counts as goroutines are tasks here.
+/// Uses Serf's names: `goroutines` counts tasks.
 fn runtime() -> BTreeMap<String, String> {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     let metrics = tokio::runtime::Handle::current().metrics();

@@ -1,4 +1,4 @@
-//! Answers that go on: events, the log, and what members answer to a query. Each record is a line of JSON.
+//! Streaming operations: events, the log, and query responses. Each record is a line of JSON.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::duration;
 use crate::handlers::EventFilter;
 use crate::log::{Level, Line, Subscription};
 
-/// Lines that wait for a client that does not read; then the queue of events, log or answers fills.
+/// Lines buffered for a slow client, before the source's own queue fills.
 const LINES_WAITING: usize = 64;
 
-/// Whom the log blames for lagging.
+/// The client's name in log messages about lagging.
 const CLIENT: &str = "a client of HTTP";
 
 #[derive(Debug, Default, Deserialize)]
@@ -118,7 +118,7 @@ pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, S
     Ok(lines)
 }
 
-/// What comes next; `None`: the client is gone.
+/// Awaits `next`; `None`: the client has disconnected.
 async fn unless_closed<T>(sender: &mpsc::Sender<Bytes>, next: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         next = next => Some(next),

@@ -1,4 +1,4 @@
-//! `traffic`: the agent's counters and queues as they are now, for who watches them.
+//! `traffic`: the agent's current counters and queue lengths.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::Operator;
 use crate::counters;
 
-/// Nothing is to be said.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Request {}
 
-/// What is answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Traffic {
@@ -23,7 +21,7 @@ pub(crate) struct Traffic {
     pub(crate) queues: BTreeMap<String, usize>,
     /// Messages that a queue holds at most.
     pub(crate) queue_max: usize,
-    /// What was counted since the start, under the names of the metrics.
+    /// Counters since start-up, by metric name.
     pub(crate) counters: BTreeMap<String, u64>,
     /// Bytes received and sent since the start, likewise.
     pub(crate) bytes: BTreeMap<String, u64>,

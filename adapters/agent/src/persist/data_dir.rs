@@ -22,10 +22,10 @@ use crate::store::local::Local;
 
 /// The file of prepared queries in a data directory.
 pub(crate) const QUERIES: &str = "queries.json";
-/// That of the apps.
+/// The file of Blued apps.
 pub(crate) const APPS: &str = "apps.json";
 
-/// A data directory that no other agent holds, as long as this lives.
+/// An exclusively locked data directory.
 #[derive(Debug)]
 pub(crate) struct DataDir {
     path: PathBuf,
@@ -33,10 +33,10 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Takes hold of a directory, which is made if it is not there.
+    /// Locks a directory, creating it if necessary.
     ///
     /// # Errors
-    /// It cannot be used, or another agent holds it.
+    /// It is inaccessible, or another agent has locked it.
     pub(crate) fn open(path: &Path) -> Result<DataDir, DataError> {
         DirBuilder::new()
             .recursive(true)
@@ -61,11 +61,11 @@ impl DataDir {
         self.id("node-id", false)
     }
 
-    /// An ID that is kept in a file, unless it is to be another one from now on.
-    fn id(&self, file: &str, another: bool) -> Result<String, DataError> {
+    /// Reads an ID from a file. Generates a new one if there is none, or with `regenerate`.
+    fn id(&self, file: &str, regenerate: bool) -> Result<String, DataError> {
         let path = self.path.join(file);
-        let kept = if another { Ok(String::new()) } else { fs::read_to_string(&path) };
-        match kept {
+        let saved = if regenerate { Ok(String::new()) } else { fs::read_to_string(&path) };
+        match saved {
             Ok(text) if text.trim().len() == 36 => Ok(text.trim().to_owned()),
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(FileError::new("open", path, error).into())
@@ -78,10 +78,10 @@ impl DataDir {
         }
     }
 
-    /// What an earlier run registered, and what is to be told about it.
+    /// The previous run's registrations, and a warning if their log was damaged.
     ///
     /// # Errors
-    /// The log cannot be read, or is none that this version can read: it is not to be overwritten.
+    /// The log is unreadable or has an unknown format, and must not be overwritten.
     pub(crate) fn registrations(&self) -> Result<(Bytes, Option<String>), DataError> {
         let path = self.log_path();
         let mut bytes = match fs::read(&path) {
@@ -91,7 +91,7 @@ impl DataDir {
         };
         let replay = log::replay(&bytes);
         let (good, fault) = (replay.good_len(), replay.fault());
-        let news = match fault {
+        let warning = match fault {
             None => None,
             Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
                 return Err(DataError::Unreadable { path, fault });
@@ -99,13 +99,13 @@ impl DataDir {
             Some(fault) => Some(back_up_damaged(&path, &bytes, good, fault)?.1),
         };
         bytes.truncate(good);
-        Ok((bytes.into(), news))
+        Ok((bytes.into(), warning))
     }
 
-    /// Sets a file of prepared queries aside that cannot be read: the next change would overwrite it. Says so.
+    /// Renames an invalid file of prepared queries, which the next change would overwrite. Returns a warning.
     ///
     /// # Errors
-    /// It can be neither opened nor set aside.
+    /// The file cannot be read or renamed.
     pub(crate) fn check_queries(&self) -> Result<Option<String>, DataError> {
         let path = self.path.join(QUERIES);
         let bytes = match fs::read(&path) {
@@ -118,12 +118,12 @@ impl DataDir {
             Ok(_) => "a query has no ID".to_owned(),
             Err(error) => error.to_string(),
         };
-        let kept = self.path.join("queries.damaged");
-        fs::rename(&path, &kept).map_err(|error| FileError::new("rename", &path, error))?;
+        let saved = self.path.join("queries.damaged");
+        fs::rename(&path, &saved).map_err(|error| FileError::new("rename", &path, error))?;
         Ok(Some(format!(
-            "{}: {reason}; the agent starts without prepared queries, and the file is kept as {}",
+            "{}: {reason}; the agent starts without prepared queries, and the file is saved as {}",
             path.display(),
-            kept.display()
+            saved.display()
         )))
     }
 
@@ -136,7 +136,7 @@ impl DataDir {
         let has_content = fs::metadata(&path).is_ok_and(|log| log.len() > 0);
         if !has_content && self.path.join("store-id").exists() {
             let path = path.display();
-            log.warn("store", format_args!("{path} is gone or empty: the store begins without keys"));
+            log.warn("store", format_args!("{path} is missing or empty: the store starts without keys"));
         }
         let id = self.id("store-id", !path.exists())?;
         Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, id))
@@ -151,14 +151,14 @@ impl DataDir {
     }
 }
 
-/// The log of registrations on disk. Nothing of what it reports as written is ever lost.
+/// The registration log. A successful write is durable.
 #[derive(Debug)]
 pub(crate) struct RegistrationLog {
     path: PathBuf,
     _lock: Arc<Flock<File>>,
-    /// Open once it was written afresh.
+    /// `None` until the first `replace`.
     file: Option<AppendFile>,
-    /// Why appending makes no sense until it is written afresh.
+    /// The error that blocks appends until the next `replace`.
     fault: Option<String>,
 }
 
@@ -166,14 +166,13 @@ impl RegistrationLog {
     /// Appends, and waits until it is on disk.
     ///
     /// # Errors
-    /// What failed. All that is appended later fails as well, until the log is replaced: what
-    /// follows a write of which a part may stand there could not be read.
+    /// The write failed. Later appends fail too until the log is replaced, because it now lacks a record.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<(), String> {
         if let Some(fault) = &self.fault {
             return Err(fault.clone());
         }
         let written = match &mut self.file {
-            // The node then has it written as a whole.
+            // The node then replaces the log.
             Some(_) if !self.path.exists() => Err(io::Error::other("the file was removed")),
             Some(file) => file.append(bytes, true).map_err(|error| error.source),
             None => Err(io::Error::other("the log was not begun")),
@@ -193,7 +192,7 @@ impl RegistrationLog {
     /// Writes the log again if it was removed. Returns whether it was.
     ///
     /// # Errors
-    /// What failed.
+    /// An I/O error.
     pub(crate) fn restore(&mut self) -> Result<bool, String> {
         let is_removed = self.fault.is_none() && !self.path.exists();
         let Some(file) = self.file.as_ref().filter(|_| is_removed) else { return Ok(false) };
@@ -201,13 +200,13 @@ impl RegistrationLog {
         self.replace(&bytes).map(|()| true)
     }
 
-    /// Writes it afresh, as a whole or not at all.
+    /// Replaces the log atomically.
     ///
     /// # Errors
-    /// What failed; the log is as it was.
+    /// An I/O error. The log is unchanged.
     pub(crate) fn replace(&mut self, bytes: &[u8]) -> Result<(), String> {
         files::replace_now(&self.path, bytes).map_err(|error| error.to_string())?;
-        // What is open is another file now: nothing may be written there and called kept.
+        // The open file is now unlinked: writes to it would be lost.
         self.file = None;
         self.file = Some(AppendFile::open(&self.path).map_err(|error| error.to_string())?);
         self.fault = None;
@@ -227,7 +226,7 @@ mod tests {
         bytes
     }
 
-    fn fresh() -> Vec<u8> {
+    fn empty_log() -> Vec<u8> {
         let mut bytes = Vec::new();
         log::start(&mut bytes);
         bytes
@@ -262,26 +261,26 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut log = DataDir::open(dir.path()).unwrap().log();
         assert!(log.append(&entry(b"a")).is_err(), "it was not begun");
-        log.replace(&fresh()).unwrap();
+        log.replace(&empty_log()).unwrap();
         log.append(&entry(b"a")).unwrap();
         log.append(&entry(b"b")[..5]).unwrap();
         drop(log);
-        let (bytes, news) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
-        assert_eq!(bytes, [fresh(), entry(b"a")].concat());
-        assert!(news.unwrap().contains("cut short"));
+        let (bytes, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
+        assert_eq!(bytes, [empty_log(), entry(b"a")].concat());
+        assert!(warning.unwrap().contains("cut short"));
     }
 
     #[test]
     fn a_damaged_log_is_kept_aside_and_a_foreign_one_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("registrations.log");
-        let mut bytes = [fresh(), entry(b"a"), entry(b"b")].concat();
+        let mut bytes = [empty_log(), entry(b"a"), entry(b"b")].concat();
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
         fs::write(&path, &bytes).unwrap();
-        let (good, news) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
-        assert_eq!(good, [fresh(), entry(b"a")].concat());
-        assert!(news.unwrap().contains("registrations.damaged"));
+        let (good, warning) = DataDir::open(dir.path()).unwrap().registrations().unwrap();
+        assert_eq!(good, [empty_log(), entry(b"a")].concat());
+        assert!(warning.unwrap().contains("registrations.damaged"));
         assert_eq!(fs::read(dir.path().join("registrations.damaged")).unwrap(), bytes);
         fs::write(&path, "hello, world").unwrap();
         let error = DataDir::open(dir.path()).unwrap().registrations().unwrap_err().to_string();
@@ -291,31 +290,31 @@ mod tests {
     #[test]
     fn prepared_queries_that_cannot_be_read_are_kept_aside() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, kept) = (dir.path().join("queries.json"), dir.path().join("queries.damaged"));
+        let (path, saved) = (dir.path().join("queries.json"), dir.path().join("queries.damaged"));
         let data = DataDir::open(dir.path()).unwrap();
         assert_eq!(data.check_queries().unwrap(), None, "there are none");
         fs::write(&path, r#"[{"ID":"a","Name":"web"}]"#).unwrap();
         assert_eq!(data.check_queries().unwrap(), None);
-        assert!(path.exists() && !kept.exists());
+        assert!(path.exists() && !saved.exists());
         for damaged in ["", r#"[{"ID":"a""#, r#"[{"Name":"web"}]"#] {
             fs::write(&path, damaged).unwrap();
-            let news = data.check_queries().unwrap().unwrap();
-            assert!(news.contains("queries.damaged"), "{news}");
-            assert!(!path.exists() && fs::read_to_string(&kept).unwrap() == damaged);
+            let warning = data.check_queries().unwrap().unwrap();
+            assert!(warning.contains("queries.damaged"), "{warning}");
+            assert!(!path.exists() && fs::read_to_string(&saved).unwrap() == damaged);
         }
     }
 
     #[test]
-    fn after_a_failed_write_only_a_fresh_log_will_do() {
+    fn after_a_failed_write_the_log_must_be_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let mut log = DataDir::open(dir.path()).unwrap().log();
-        log.replace(&fresh()).unwrap();
+        log.replace(&empty_log()).unwrap();
         // A device that is always full.
         log.file = Some(AppendFile::open(Path::new("/dev/full")).unwrap());
         let error = log.append(&entry(b"a")).unwrap_err();
         assert!(error.ends_with("no space left on device"), "{error}");
         assert_eq!(log.append(&entry(b"b")), Err(error));
-        log.replace(&fresh()).unwrap();
+        log.replace(&empty_log()).unwrap();
         assert_eq!(log.append(&entry(b"c")), Ok(()));
     }
 }

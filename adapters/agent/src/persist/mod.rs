@@ -51,9 +51,9 @@ pub(crate) fn restore(
     }
     let (mut snapshot, mut known) = (None, Vec::new());
     if let Some(path) = &config.snapshot {
-        let (file, restored, told) =
+        let (file, restored, delivered) =
             SnapshotFile::open(path, core.rejoin_after_leave, core.members.max, log)?;
-        core.events.told = Some(Arc::new(told));
+        core.events.told = Some(Arc::new(delivered));
         let registrations = std::mem::replace(&mut options.restored, restored).registrations;
         options.restored.registrations = registrations;
         snapshot = Some(file);
@@ -72,24 +72,24 @@ pub enum DataError {
     /// A file in it cannot be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// One agent at a time may have it.
+    /// Another agent has locked the directory.
     #[error("data directory {} is in use by another agent", .0.display())]
     InUse(PathBuf),
-    /// The log of registrations is of another version or none at all. It is not overwritten.
-    #[error("cannot read {}: {fault}; move it away to start without it", path.display())]
+    /// The registration log has an unknown version or format. It is not overwritten.
+    #[error("cannot read {}: {fault}; rename it to start without it", path.display())]
     Unreadable {
         /// The log.
         path: PathBuf,
         /// What is wrong with it.
         fault: Fault,
     },
-    /// The file for the snapshot is something else. It is not overwritten.
-    #[error("{} is no snapshot: name another file, or move it away", .0.display())]
+    /// The file at the snapshot path is not a snapshot. It is not overwritten.
+    #[error("{} is not a snapshot: name another file, or rename it", .0.display())]
     NoSnapshot(PathBuf),
     /// The log of keys and sessions cannot be used.
     #[error(transparent)]
     Store(#[from] LogError),
-    /// No ID could be drawn for the node.
+    /// No random ID could be generated.
     #[error(transparent)]
     NoId(#[from] NoRandomBytes),
 }

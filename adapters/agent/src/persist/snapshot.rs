@@ -1,7 +1,7 @@
-//! The snapshot: a file from which an agent that starts again learns whom it knew, in the format of Serf's.
+//! The snapshot file, in Serf's format, from which a restarted agent learns its previous members.
 //!
-//! What stands there is up to the node (`core/docs/serf.md#snapshot`). Here it is written as soon as the node says so: an
-//! agent that is killed in a quiet cluster finds its way back, too.
+//! The node produces the content (`core/docs/serf.md#snapshot`). It is written without buffering, so that an agent that is
+//! killed in a quiet cluster can rejoin too.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
@@ -19,18 +19,18 @@ use crate::errors::FileError;
 use crate::files;
 use crate::log::Log;
 
-/// A larger file is none: a million members take less.
+/// A larger file is not a snapshot: a million members take less.
 const SIZE_MAX: u64 = 256 << 20;
-/// Bytes that are kept for a disk that does not take them.
-const MISSED_MAX: usize = 1 << 20;
+/// Unwritten bytes above which the buffer is compacted.
+const UNWRITTEN_MAX: usize = 1 << 20;
 
-/// A file that is only appended to, and now and then written afresh.
+/// An append-only file that is occasionally compacted.
 pub(super) struct SnapshotFile {
     path: PathBuf,
-    /// `None`: it has to be written afresh.
+    /// `None`: the file must be rewritten.
     file: Option<AppendFile>,
-    /// What the disk did not take.
-    missed: Vec<u8>,
+    /// Lines that could not be written yet.
+    unwritten: Vec<u8>,
     rejoin: bool,
     members_max: usize,
     /// A file at the path is not the one that this run has read or written.
@@ -40,10 +40,10 @@ pub(super) struct SnapshotFile {
 }
 
 impl SnapshotFile {
-    /// Opens the file, which is made if it is not there, and reads what an earlier run left.
+    /// Opens or creates the file, and reads the previous run's state.
     ///
     /// # Errors
-    /// It cannot be used, or is another program's: it is not overwritten.
+    /// The file is unusable or is not a snapshot. It is not overwritten.
     pub(super) fn open(
         path: &Path,
         rejoin: bool,
@@ -53,8 +53,8 @@ impl SnapshotFile {
         let wrong = |error| FileError::new("open", path, error);
         let mut options = OpenOptions::new();
         let (mut file, is_writable) = match options.read(true).append(true).create(true).open(path) {
-            // The agent goes on without: the first write says so, and later ones are tried.
-            Err(error) if is_for_the_disk(&error) => (File::open(path).ok(), false),
+            // The agent starts anyway: the first write logs the error, and later writes retry.
+            Err(error) if is_temporary(&error) => (File::open(path).ok(), false),
             opened => (Some(opened.map_err(wrong)?), true),
         };
         let mut bytes = Vec::new();
@@ -66,16 +66,16 @@ impl SnapshotFile {
             return Err(DataError::NoSnapshot(path.to_owned()));
         }
         if restored.ignored > 0 || restored.torn {
-            let kept = match files::set_aside(path) {
-                Ok(kept) => format!("the file is kept as {}", kept.display()),
-                Err(error) => format!("the file cannot be kept: {error}"),
+            let backup = match files::set_aside(path) {
+                Ok(backup) => format!("the file is saved as {}", backup.display()),
+                Err(error) => format!("the backup failed: {error}"),
             };
             let lost = match restored.ignored {
-                0 => "its end is cut off and passed over".to_owned(),
-                ignored => format!("{ignored} lines mean nothing and are passed over"),
+                0 => "its truncated last line is ignored".to_owned(),
+                ignored => format!("{ignored} invalid lines are ignored"),
             };
-            log.warn("serf", format_args!("{}: {lost}; {kept}", path.display()));
-            // Written afresh before anything is appended.
+            log.warn("serf", format_args!("{}: {lost}; {backup}", path.display()));
+            // Forces a rewrite before the next append.
             restored.torn = true;
         }
         if restored.left && rejoin {
@@ -87,14 +87,14 @@ impl SnapshotFile {
                 format_args!("The snapshot is void, since this agent left its cluster: {advice}"),
             );
         }
-        let told = DeliveredEvents::read(&bytes, rejoin);
-        let (path, missed) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
+        let delivered = DeliveredEvents::read(&bytes, rejoin);
+        let (path, unwritten) = (path.to_owned(), if is_writable { Vec::new() } else { bytes });
         let (is_detached, log) = (file.is_none(), log.clone());
         let file = file.filter(|_| is_writable).map(AppendFile::new);
         Ok((
-            SnapshotFile { path, file, missed, rejoin, members_max, is_detached, late_members: None, log },
+            SnapshotFile { path, file, unwritten, rejoin, members_max, is_detached, late_members: None, log },
             restored,
-            told,
+            delivered,
         ))
     }
 
@@ -105,42 +105,42 @@ impl SnapshotFile {
         members
     }
 
-    /// Appends lines. With `flush` they outlive a loss of power, and not only the end of the process.
+    /// Appends lines. With `flush` they also survive a power loss.
     ///
     /// # Errors
-    /// What failed. The lines are tried again with the next ones.
+    /// An I/O error. The next append retries the lines.
     pub(super) fn append(&mut self, lines: &[u8], flush: bool) -> Result<(), FileError> {
-        self.missed.extend_from_slice(lines);
+        self.unwritten.extend_from_slice(lines);
         if let Some(file) = self.file.take_if(|file| !file.is_at(&self.path)) {
             let path = self.path.display();
             self.log
                 .warn("agent", format_args!("The snapshot {path} was removed or replaced: writing it again"));
-            self.missed.splice(..0, file.read().unwrap_or_default());
+            self.unwritten.splice(..0, file.read().unwrap_or_default());
             self.is_detached = true;
         }
         let Some(file) = &mut self.file else { return self.replace_all() };
-        if let Err(error) = file.append(&self.missed, flush) {
-            self.keep_short();
+        if let Err(error) = file.append(&self.unwritten, flush) {
+            self.compact_unwritten();
             return Err(FileError::new("write", &self.path, error.source));
         }
-        self.missed.clear();
+        self.unwritten.clear();
         Ok(())
     }
 
-    /// Writes the file afresh, as a whole or not at all.
+    /// Replaces the file atomically.
     ///
     /// # Errors
-    /// What failed. It is tried again with the next lines.
+    /// An I/O error. The next append retries.
     pub(super) fn replace(&mut self, content: &[u8]) -> Result<(), FileError> {
-        self.missed = content.to_vec();
+        self.unwritten = content.to_vec();
         self.file = None;
         self.replace_all()
     }
 
-    /// Takes over the members of a file that has appeared at the path, before it is overwritten.
+    /// Merges the members of a file that has appeared at the path, before it is overwritten.
     ///
     /// # Errors
-    /// It is another program's, or cannot be read.
+    /// The file is unreadable or is not a snapshot.
     fn adopt(&mut self) -> Result<(), FileError> {
         if !self.is_detached {
             return Ok(());
@@ -155,12 +155,12 @@ impl SnapshotFile {
             return Err(FileError::new(
                 "write",
                 &self.path,
-                io::Error::other("the file there is no snapshot"),
+                io::Error::other("the file there is not a snapshot"),
             ));
         }
         let lines =
             found.alive.iter().flat_map(|(name, addr)| format!("alive: {name} {addr}\n").into_bytes());
-        self.missed.splice(..0, lines);
+        self.unwritten.splice(..0, lines);
         self.is_detached = false;
         if let Some(sender) = self.late_members.take() {
             // The agent may be stopping.
@@ -170,40 +170,40 @@ impl SnapshotFile {
     }
 
     fn replace_all(&mut self) -> Result<(), FileError> {
-        if let Err(error) = self.adopt().and_then(|()| files::replace_now(&self.path, &self.missed)) {
-            self.keep_short();
+        if let Err(error) = self.adopt().and_then(|()| files::replace_now(&self.path, &self.unwritten)) {
+            self.compact_unwritten();
             return Err(error);
         }
-        (self.missed, self.is_detached) = (Vec::new(), false);
+        (self.unwritten, self.is_detached) = (Vec::new(), false);
         self.file = Some(AppendFile::open(&self.path)?);
         Ok(())
     }
 
-    /// A disk may be full for days: of what it has missed only the outcome counts.
-    fn keep_short(&mut self) {
-        if self.missed.len() > MISSED_MAX {
-            let mut whole =
+    /// Bounds the buffer of unwritten lines, because a disk may be full for days.
+    fn compact_unwritten(&mut self) {
+        if self.unwritten.len() > UNWRITTEN_MAX {
+            let mut content =
                 if self.file.is_some() { fs::read(&self.path).unwrap_or_default() } else { Vec::new() };
-            whole.append(&mut self.missed);
-            let restored = Restored::read(&whole, self.rejoin, self.members_max);
+            content.append(&mut self.unwritten);
+            let restored = Restored::read(&content, self.rejoin, self.members_max);
             let mut snapshot = Snapshot::new(&restored, self.rejoin, self.members_max, Time::ZERO);
-            snapshot.note_events(DeliveredEvents::read(&whole, self.rejoin));
-            self.missed = snapshot.compact().to_vec();
+            snapshot.note_events(DeliveredEvents::read(&content, self.rejoin));
+            self.unwritten = snapshot.compact().to_vec();
             self.file = None;
         }
     }
 }
 
-/// Whether a file is no snapshot, but another program's. One that a power cut has filled with zeros is.
+/// Whether a file belongs to another program. One that a power cut has zeroed counts as a snapshot.
 pub(crate) fn is_foreign(bytes: &[u8], restored: &Restored) -> bool {
     let clocks = [restored.clock, restored.event_clock, restored.query_clock];
-    let says_nothing = restored.alive.is_empty() && !restored.left && clocks.iter().all(|time| time.0 == 0);
+    let is_blank = restored.alive.is_empty() && !restored.left && clocks.iter().all(|time| time.0 == 0);
     let is_wiped = bytes.iter().all(|byte| *byte == 0);
-    bytes.len() as u64 > SIZE_MAX || restored.ignored > 0 && says_nothing && !is_wiped
+    bytes.len() as u64 > SIZE_MAX || restored.ignored > 0 && is_blank && !is_wiped
 }
 
-/// Whether a file cannot be written for a reason that may pass. A missing directory may be mounted later.
-fn is_for_the_disk(error: &io::Error) -> bool {
+/// Whether a write error may be temporary. A missing directory may be mounted later.
+fn is_temporary(error: &io::Error) -> bool {
     use io::ErrorKind::{NotFound, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
 
     matches!(error.kind(), NotFound | PermissionDenied | QuotaExceeded | ReadOnlyFilesystem | StorageFull)

@@ -1,4 +1,4 @@
-//! What the node wants on disk: its snapshot, its keyring and the log of its registrations.
+//! The task that writes the node's snapshot, keyring and registration log.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use crate::errors::FileError;
 use crate::files;
 use crate::log::Log;
 
-/// Writes that may wait for the disk; more fail.
+/// Capacity of the write queue; further writes fail.
 const WRITES: usize = 4096;
-/// Requests taken together: their appended records reach the disk by one write.
+/// Maximum requests in a batch, whose records are appended in one write.
 const BATCH: usize = 256;
 /// Time without requests after which removed files are restored and failed writes of the snapshot are retried.
 const RECHECK: Duration = Duration::from_secs(3);
@@ -67,9 +67,9 @@ impl Writer {
         }
     }
 
-    /// Writes a batch; what went wrong, if something did that nobody else is told of.
+    /// Writes a batch. Returns an error to log, if any.
     fn write(&mut self, batch: Vec<PersistRequest>) -> Option<String> {
-        let (mut pending, mut noted) = (WriteBatch::default(), WriteBatch::default());
+        let (mut pending, mut snapshot_batch) = (WriteBatch::default(), WriteBatch::default());
         let (mut failure, mut snapshot, mut flushes) = (None, Ok(()), false);
         match self.registrations.as_mut().map_or(Ok(false), RegistrationLog::restore) {
             Ok(true) => {
@@ -81,18 +81,18 @@ impl Writer {
         for PersistRequest { persist, reply, .. } in batch {
             match (persist, &mut self.registrations) {
                 (Persist::Append { lines, flush }, _) => {
-                    noted.bytes.extend_from_slice(&lines);
+                    snapshot_batch.bytes.extend_from_slice(&lines);
                     flushes |= flush;
                 }
                 (Persist::Events { lines, .. }, _) => {
-                    noted.bytes.extend_from_slice(&lines);
-                    noted.replies.extend(reply);
+                    snapshot_batch.bytes.extend_from_slice(&lines);
+                    snapshot_batch.replies.extend(reply);
                     flushes = true;
                 }
                 (Persist::Replace { lines }, _) => {
-                    // It holds what was to be appended before.
+                    // The new content includes the pending appends.
                     snapshot = self.snapshot.as_mut().map_or(Ok(()), |file| file.replace(&lines));
-                    std::mem::take(&mut noted).finish(&snapshot);
+                    std::mem::take(&mut snapshot_batch).finish(&snapshot);
                     flushes = false;
                 }
                 (Persist::Keyring { keys, .. }, _) => {
@@ -106,7 +106,7 @@ impl Writer {
                     pending.replies.extend(reply);
                 }
                 (Persist::Registry { bytes, replace: true, .. }, Some(log)) => {
-                    // The whole holds all that was to be appended before.
+                    // The new content includes the pending appends.
                     let result = log.replace(&bytes);
                     failure = result.clone().err().or(failure);
                     pending.bytes.clear();
@@ -116,17 +116,18 @@ impl Writer {
             }
         }
         // Also without new lines: the file may have been removed, or have missed earlier ones.
-        if snapshot.is_ok() || flushes || !noted.bytes.is_empty() {
-            snapshot = self.snapshot.as_mut().map_or(Ok(()), |file| file.append(&noted.bytes, flushes));
-            noted.finish(&snapshot);
+        if snapshot.is_ok() || flushes || !snapshot_batch.bytes.is_empty() {
+            snapshot =
+                self.snapshot.as_mut().map_or(Ok(()), |file| file.append(&snapshot_batch.bytes, flushes));
+            snapshot_batch.finish(&snapshot);
         }
         if let (Some(log), false) = (&mut self.registrations, pending.bytes.is_empty()) {
             let result = log.append(&pending.bytes);
             failure = result.clone().err().or(failure);
             pending.replies.into_iter().for_each(|reply| reply.done(result.clone()));
         }
-        let failure = failure.map(|error| format!("Cannot keep registrations: {error}"));
-        failure.or(snapshot.err().map(|error| format!("Cannot keep the snapshot: {error}")))
+        let failure = failure.map(|error| format!("Cannot write registrations: {error}"));
+        failure.or(snapshot.err().map(|error| format!("Cannot write the snapshot: {error}")))
     }
 }
 

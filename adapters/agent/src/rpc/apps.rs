@@ -5,12 +5,11 @@ use tidings_client::protocol::{Message as _, MicroApp, Request};
 use super::connection::Connection;
 use crate::blued::Blued;
 
-/// What a client is told of an agent that has neither.
+/// The error if the REST interface is off.
 const OFF: &str = "this agent serves no REST for apps; start it with -rest-addr";
 
 impl Connection<'_> {
-    /// Answers one of them. Lists follow their header also when there is nothing to list: clients
-    /// read them whatever it says.
+    /// Handles a command. Clients always read a list after the header, so one is sent even with an error.
     pub(super) fn discover(&mut self, seq: u64, request: Request) {
         let blued = self.shared.blued.clone();
         let mut body = Vec::new();

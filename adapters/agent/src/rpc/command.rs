@@ -11,7 +11,7 @@ use tidings_core::{CommandError, KeyCommand, KeyReport, QueryParams};
 use tidings_tokio::Error;
 
 use super::connection::{Close, Connection, Done};
-use super::feed::{FEEDS_MAX, RecordStream};
+use super::records::{RecordStream, STREAMS_MAX};
 use crate::config::decode_key;
 use crate::control::Control;
 use crate::handlers::EventFilter;
@@ -22,7 +22,7 @@ use crate::operations::{self, Operator};
 use crate::text::constant_time_eq;
 
 impl Connection<'_> {
-    /// Carries out a request, at once or by leaving it to be finished later.
+    /// Executes a request immediately, or starts it as the pending one.
     pub(super) fn execute(&mut self, seq: u64, request: Request) -> Result<(), Close> {
         match request {
             Request::Handshake(body) => self.handshake(seq, body.version),
@@ -32,7 +32,7 @@ impl Connection<'_> {
             Request::Stream(body) => self.stream(seq, &body.event_type),
             Request::Monitor(body) => self.monitor(seq, &body.log_level),
             Request::Stop(body) => {
-                self.feeds.stop(body.stop);
+                self.streams.stop(body.stop);
                 self.respond(seq, "");
             }
             Request::Respond(body) => self.answer(seq, body),
@@ -56,7 +56,7 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// The commands that are passed on to the agent and answered when it is done.
+    /// Starts the commands that complete asynchronously.
     fn operate(&mut self, seq: u64, request: Request) {
         let control = self.shared.control.clone();
         match request {
@@ -123,7 +123,7 @@ impl Connection<'_> {
 
     fn members_filtered(&mut self, seq: u64, request: &MembersFiltered) -> Result<(), Close> {
         let filter = Filter::new(request).map_err(|error| {
-            self.complain(format_args!("Failed to evaluate request: {error}"));
+            self.log_error(format_args!("Failed to evaluate request: {error}"));
             Close
         })?;
         if filter.is_empty() {
@@ -136,7 +136,7 @@ impl Connection<'_> {
     }
 
     fn stream(&mut self, seq: u64, filters: &str) {
-        if self.feeds.any(|feed| feed.is_stream() && feed.seq == seq) {
+        if self.streams.any(|stream| stream.is_stream() && stream.seq == seq) {
             return self.respond(seq, error_text::STREAM_EXISTS);
         }
         let Ok(filters) = EventFilter::parse_list(filters) else {
@@ -147,19 +147,19 @@ impl Connection<'_> {
         }
         let events = self.shared.hub.subscribe(filters, self.from.clone());
         self.respond(seq, "");
-        self.feeds.add(RecordStream::stream(seq, events));
+        self.streams.add(RecordStream::stream(seq, events));
     }
 
     fn monitor(&mut self, seq: u64, level: &str) {
         let Some(level) = Level::parse(level) else {
             return self.respond(seq, &format!("Unknown log level: {}", level.to_uppercase()));
         };
-        if self.feeds.any(RecordStream::is_monitor) {
+        if self.streams.any(RecordStream::is_monitor) {
             return self.respond(seq, error_text::MONITOR_EXISTS);
         }
         let subscription = self.shared.control.log().subscribe(level, self.from.clone());
         self.respond(seq, "");
-        self.feeds.add(RecordStream::monitor(seq, subscription));
+        self.streams.add(RecordStream::monitor(seq, subscription));
     }
 
     fn query(&mut self, seq: u64, request: protocol::Query) {
@@ -178,7 +178,7 @@ impl Connection<'_> {
         };
         self.later(seq, async move {
             match control.query(params).await {
-                Ok(query) => Done { feed: Some(RecordStream::query(seq, query)), ..Done::default() },
+                Ok(query) => Done { stream: Some(RecordStream::query(seq, query)), ..Done::default() },
                 Err(error) => failed(&error),
             }
         });
@@ -193,7 +193,7 @@ impl Connection<'_> {
         self.later(seq, async move {
             match control.node().respond(query, request.payload).await {
                 Ok(()) => Done::default(),
-                // The node has forgotten it, and so do we.
+                // The node has dropped the query, so the connection does too.
                 Err(Error::Command(CommandError::PastDeadline)) => Done {
                     error: error_text::NO_SUCH_QUERY.to_owned(),
                     answered: Some(request.id),
@@ -205,8 +205,8 @@ impl Connection<'_> {
     }
 
     fn too_many(&self) -> Option<String> {
-        (self.feeds.len() >= FEEDS_MAX)
-            .then(|| format!("{FEEDS_MAX} streams and queries are open on this connection; stop some"))
+        (self.streams.len() >= STREAMS_MAX)
+            .then(|| format!("{STREAMS_MAX} streams and queries are open on this connection; stop some"))
     }
 }
 

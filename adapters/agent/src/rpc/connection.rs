@@ -1,5 +1,4 @@
-//! One client: requests in their order, records in between, and bounds on all that it can make
-//! the agent hold.
+//! One RPC connection: executes requests in order, interleaves stream records, and bounds the client's memory use.
 
 use std::fmt::Arguments;
 use std::future::Future;
@@ -16,62 +15,59 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Shared;
-use super::feed::{self, PendingQueries, Record, RecordStream, RecordStreams};
+use super::records::{self, PendingQueries, Record, RecordStream, RecordStreams};
 use crate::clients::Client;
 use crate::log::Level;
 use crate::socket::Socket;
 
-/// Bytes of one request object: a table of all routers that an agent takes over, if their names are not
-/// among the longest.
+/// Maximum bytes of a request object: enough for a full table of routers with ordinary names.
 const OBJECT_BYTES_MAX: usize = 4 << 20;
-/// The same for a client that has not shaken hands and shown its key.
+/// The limit before the handshake and authentication.
 const UNAUTHENTICATED_BYTES_MAX: usize = 4 << 10;
 /// Bytes of requests read ahead of the one that is carried out, besides one object.
 const AHEAD_BYTES_MAX: usize = 32 << 10;
-/// While this much waits to be sent, no request is taken up and no record added.
+/// Backpressure: above this many unsent bytes, requests and streams pause.
 const UNSENT_BYTES_MAX: usize = 256 << 10;
-/// Room for answers that a connection keeps while it has none.
-const KEPT_BYTES_MAX: usize = 32 << 10;
-/// A client has this long to finish its handshake and to show its key.
+/// The capacity that an empty output buffer retains.
+const IDLE_CAPACITY: usize = 32 << 10;
+/// Time-out for the handshake and authentication.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
-/// Bytes of unfinished requests that all clients together may have sent. Who has sent more than it may read ahead is
-/// then cut off.
+/// Total bytes of all clients' incomplete requests. Above it, a client that exceeds its read-ahead is disconnected.
 const UNFINISHED_BYTES_MAX: usize = 64 << 20;
 /// A client that has begun a request has this long to finish it.
 const REQUEST_TIME: Duration = Duration::from_secs(60);
-/// A client that waits for answers of more than this many bytes has as long to take the next piece. Who takes less can
-/// be paused.
-const UNTAKEN_BYTES_MAX: usize = 1 << 20;
-/// A client that has finished sending has this long to take the rest of its answers, a piece each.
+/// Above this many unread bytes, a client must read within [`REQUEST_TIME`]. Below it, a client may pause indefinitely.
+const UNREAD_BYTES_MAX: usize = 1 << 20;
+/// Time-out for each write after the client has closed its sending side.
 const DRAIN_TIME: Duration = Duration::from_secs(10);
 const READ_BYTES: usize = 4096;
 
-/// A request that takes time; it goes on when the connection is closed meanwhile.
+/// A pending request. Its effect is not cancelled when the connection closes.
 pub(super) type RequestFuture = Pin<Box<dyn Future<Output = Done> + Send>>;
 
-/// What came of a request.
+/// The result of a request.
 #[derive(Default)]
 pub(super) struct Done {
     /// Empty: it succeeded.
     pub(super) error: String,
     /// The encoded body of the response; empty: none.
     pub(super) body: Vec<u8>,
-    pub(super) feed: Option<RecordStream>,
+    pub(super) stream: Option<RecordStream>,
     /// The query that need not be remembered any more.
     pub(super) answered: Option<u64>,
     /// The agent has left the cluster, and ends when this is dropped.
     pub(super) left: Option<oneshot::Sender<()>>,
 }
 
-/// Why a connection ends; the client is told nothing more.
+/// Closes the connection without a further response.
 pub(super) struct Close;
 
 /// The state of a client's connection apart from its socket.
 pub(super) struct Connection<'a> {
     pub(super) shared: &'a Arc<Shared>,
-    /// Who it is, for the log.
+    /// The client's address, for the log.
     pub(super) from: String,
-    pub(super) feeds: RecordStreams,
+    pub(super) streams: RecordStreams,
     pub(super) queries: PendingQueries,
     pub(super) handshake_done: bool,
     pub(super) authenticated: bool,
@@ -80,7 +76,7 @@ pub(super) struct Connection<'a> {
     out: Vec<u8>,
     /// Bytes at the start of `out` that are sent already.
     sent: usize,
-    /// The last header: one without command repeats it, as in the original.
+    /// The last header. As in Serf, a header without a command repeats it.
     header: RequestHeader,
     /// The command whose body comes next.
     awaiting: Option<Command>,
@@ -89,15 +85,15 @@ pub(super) struct Connection<'a> {
     ending: bool,
     /// The agent has left and waits for this to be dropped.
     left: Option<oneshot::Sender<()>>,
-    /// Bytes in `inbox`, as they are counted with those of all clients.
+    /// This connection's share of `Shared::unfinished`.
     counted: usize,
-    /// Since when the end of a request is awaited.
+    /// When the incomplete request began.
     begun: Option<Instant>,
-    /// When the client took something last, or had nothing to take.
-    took: Instant,
+    /// When the client last read, or had nothing to read.
+    last_read: Instant,
 }
 
-/// Serves a client until it goes or has to.
+/// Serves a client until it disconnects or is evicted.
 pub(super) async fn serve(socket: &Socket, client: &Client, shared: &Arc<Shared>) {
     let mut connection = Connection::new(client.from.clone(), shared);
     let mut closing = shared.closing.subscribe();
@@ -119,7 +115,7 @@ impl<'a> Connection<'a> {
         Connection {
             shared,
             from,
-            feeds: RecordStreams::default(),
+            streams: RecordStreams::default(),
             queries: PendingQueries::default(),
             handshake_done: false,
             authenticated: shared.auth_key.is_empty(),
@@ -134,7 +130,7 @@ impl<'a> Connection<'a> {
             left: None,
             counted: 0,
             begun: None,
-            took: Instant::now(),
+            last_read: Instant::now(),
         }
     }
 
@@ -142,12 +138,12 @@ impl<'a> Connection<'a> {
         let handshake_deadline = Instant::now() + HANDSHAKE_TIME;
         loop {
             if !self.has_unsent() {
-                self.took = Instant::now();
+                self.last_read = Instant::now();
             }
-            self.take_up_requests();
+            self.execute_requests();
             self.count()?;
             if self.has_unsent() {
-                // Most answers fit the socket's buffer: no need to ask whether it is ready.
+                // Most responses fit the socket's buffer, so try without waiting for readiness.
                 if let Ok(n) = socket.try_write(&self.out[self.sent..]) {
                     self.sent(n);
                     continue;
@@ -155,7 +151,7 @@ impl<'a> Connection<'a> {
             } else if self.pending.is_none() && (self.ending || self.left.is_some()) {
                 return Ok(());
             }
-            client.on_activity(self.has_unsent() || self.pending.is_some() || self.feeds.len() > 0);
+            client.on_activity(self.has_unsent() || self.pending.is_some() || self.streams.len() > 0);
             self.wait(socket, handshake_deadline).await?;
         }
     }
@@ -168,19 +164,19 @@ impl<'a> Connection<'a> {
         let others = all.fetch_add(bytes, Ordering::Relaxed).saturating_sub(before);
         all.fetch_sub(before, Ordering::Relaxed);
         if bytes > before && bytes > AHEAD_BYTES_MAX && others + bytes > UNFINISHED_BYTES_MAX {
-            self.complain(format_args!("no room for so many unfinished requests, closing"));
+            self.log_error(format_args!("no room for so many unfinished requests, closing"));
             return Err(Close);
         }
         Ok(())
     }
 
-    /// When the client has to have done something, and what is said of it if it has not.
+    /// The client's next deadline, and the message to log if it passes.
     fn deadline(&mut self, handshake: Instant) -> Option<(Instant, &'static str)> {
         if !(self.handshake_done && self.authenticated) {
             return Some((handshake, "No handshake or key in time, closing:"));
         }
-        if self.out.len() - self.sent > UNTAKEN_BYTES_MAX {
-            return Some((self.took + REQUEST_TIME, "An answer is not read, closing:"));
+        if self.out.len() - self.sent > UNREAD_BYTES_MAX {
+            return Some((self.last_read + REQUEST_TIME, "An answer is not read, closing:"));
         }
         let awaited = self.awaiting.is_some() || !self.inbox.is_empty();
         if self.ending || self.pending.is_some() || !self.has_room() || !awaited {
@@ -191,7 +187,7 @@ impl<'a> Connection<'a> {
         Some((begun + REQUEST_TIME, "A request is not finished in time, closing:"))
     }
 
-    /// Waits for one thing to happen and does it.
+    /// Waits for one I/O event, result, record or time-out, and handles it.
     async fn wait(&mut self, socket: &Socket, handshake_deadline: Instant) -> Result<(), Close> {
         let deadline = self.deadline(handshake_deadline);
         let unsent = self.has_unsent();
@@ -210,11 +206,11 @@ impl<'a> Connection<'a> {
                 self.pending = None;
                 self.finish(seq, done);
             }
-            (seq, record) = next_record(&mut self.feeds), if room => {
-                feed::encode(seq, record, &mut self.queries, &mut self.out);
+            (seq, record) = next_record(&mut self.streams), if room => {
+                records::encode(seq, record, &mut self.queries, &mut self.out);
             }
             text = passed(deadline) => {
-                self.shared.complaints.tell(Level::Warn, format_args!("{text} {}", self.from));
+                self.shared.client_log.write(Level::Warn, format_args!("{text} {}", self.from));
                 return Err(Close);
             }
             () = tokio::time::sleep(DRAIN_TIME), if must_drain => return Err(Close),
@@ -232,32 +228,31 @@ impl<'a> Connection<'a> {
 
     fn sent(&mut self, n: usize) {
         self.sent += n;
-        self.took = Instant::now();
+        self.last_read = Instant::now();
         if !self.has_unsent() {
             self.sent = 0;
             self.out.clear();
             // A single large answer must not keep its memory for ever.
-            self.out.shrink_to(KEPT_BYTES_MAX);
+            self.out.shrink_to(IDLE_CAPACITY);
         }
     }
 
-    /// Carries out complete requests, one after another, until one takes time or there is no room
-    /// for answers.
-    fn take_up_requests(&mut self) {
+    /// Executes complete requests in order, until one is pending or the output buffer is full.
+    fn execute_requests(&mut self) {
         while self.pending.is_none() && self.left.is_none() && self.has_room() {
             let end = match self.inbox.next_object() {
                 Ok(None) => return,
                 Ok(Some(object)) => self.on_object(&object),
                 Err(error) => {
-                    self.complain(format_args!("failed to decode request: {error}"));
+                    self.log_error(format_args!("failed to decode request: {error}"));
                     Err(Close)
                 }
             };
             if end.is_err() {
-                // What was said before is still sent; the rest of the input is not looked at.
+                // Earlier responses are still sent; the remaining input is discarded.
                 self.ending = true;
                 self.inbox = ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX);
-                self.feeds = RecordStreams::default();
+                self.streams = RecordStreams::default();
             }
         }
     }
@@ -268,7 +263,7 @@ impl<'a> Connection<'a> {
         match command.decode_request(object) {
             Ok(request) => self.execute(self.header.seq, request),
             Err(error) => {
-                self.complain(format_args!("decode of {} failed: {error}", command.as_str()));
+                self.log_error(format_args!("decode of {} failed: {error}", command.as_str()));
                 Err(Close)
             }
         }
@@ -278,7 +273,7 @@ impl<'a> Connection<'a> {
         let header = match RequestHeader::decode(object) {
             Ok(header) => header,
             Err(error) => {
-                self.complain(format_args!("failed to decode request header: {error}"));
+                self.log_error(format_args!("failed to decode request header: {error}"));
                 return Err(Close);
             }
         };
@@ -292,7 +287,7 @@ impl<'a> Connection<'a> {
             self.respond(seq, error_text::HANDSHAKE_REQUIRED);
             return Err(Close);
         }
-        // The body, if there is one, is taken for a header: clients know it that way.
+        // Any body is then parsed as a header, which Serf's clients expect.
         if !self.authenticated && !matches!(command, Some(Command::Auth | Command::Handshake)) {
             self.respond(seq, error_text::AUTHENTICATION_REQUIRED);
             return Ok(());
@@ -313,7 +308,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Takes larger requests from a client that is no stranger any more.
+    /// Allows larger requests once the client is authenticated.
     pub(super) fn raise_limits(&mut self) {
         if self.handshake_done && self.authenticated && self.object_bytes_max != OBJECT_BYTES_MAX {
             let mut inbox = ObjectBuffer::new(OBJECT_BYTES_MAX);
@@ -337,10 +332,10 @@ impl<'a> Connection<'a> {
         self.out.extend_from_slice(body);
     }
 
-    /// Begins what may be finished later; the next request waits.
+    /// Starts a request that may finish later. The next request waits for it.
     pub(super) fn later(&mut self, seq: u64, pending: impl Future<Output = Done> + Send + 'static) {
         let mut pending: RequestFuture = Box::pin(pending);
-        // At once: a client may be gone the next moment, and what it asked for is done all the same.
+        // Polls immediately, so that the request takes effect even if the client disconnects.
         match pending.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(done) => self.finish(seq, done),
             Poll::Pending => self.pending = Some((seq, pending)),
@@ -354,14 +349,14 @@ impl<'a> Connection<'a> {
         if let Some(id) = done.answered {
             self.queries.forget(id);
         }
-        if let Some(feed) = done.feed {
-            self.feeds.add(feed);
+        if let Some(stream) = done.stream {
+            self.streams.add(stream);
         }
         self.left = done.left;
     }
 
-    pub(super) fn complain(&self, problem: Arguments<'_>) {
-        self.shared.complaints.tell(Level::Err, format_args!("{problem} client={}", self.from));
+    pub(super) fn log_error(&self, problem: Arguments<'_>) {
+        self.shared.client_log.write(Level::Err, format_args!("{problem} client={}", self.from));
     }
 }
 
@@ -371,7 +366,7 @@ async fn read(socket: &Socket, inbox: &mut ObjectBuffer) -> std::io::Result<usiz
     socket.read(spare).await
 }
 
-/// Waits for a deadline, if there is one; what is said of it.
+/// Waits for the deadline, if any, and returns its message.
 async fn passed(deadline: Option<(Instant, &'static str)>) -> &'static str {
     match deadline {
         Some((deadline, text)) => {
@@ -390,6 +385,6 @@ async fn finished(pending: &mut Option<(u64, RequestFuture)>) -> (u64, Done) {
     }
 }
 
-async fn next_record(feeds: &mut RecordStreams) -> (u64, Record) {
-    std::future::poll_fn(|context| feeds.poll(context)).await
+async fn next_record(streams: &mut RecordStreams) -> (u64, Record) {
+    std::future::poll_fn(|context| streams.poll(context)).await
 }

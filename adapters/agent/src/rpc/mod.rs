@@ -3,8 +3,8 @@
 mod apps;
 mod command;
 mod connection;
-mod feed;
 mod rate_limited_log;
+mod records;
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,23 +28,23 @@ use crate::operations::members::MembersCache;
 use crate::operations::{Operator, Process};
 use crate::socket::Listener;
 
-/// Clients at the same time; then idle ones give way to further ones. With the streams of gossip this stays
-/// below the 1024 files that systems let a process open by default.
+/// Concurrent clients, above which idle ones are evicted. Together with gossip streams this stays below the default limit
+/// of 1024 file descriptors.
 const CLIENTS_MAX: usize = 512;
-/// How often it is looked whether the socket file is still there, while no client comes.
-const LOOK: Duration = Duration::from_secs(2);
-/// Pause after the system refused to accept, usually for want of file descriptors.
+/// How often an idle server checks that its socket file still exists.
+const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Pause after a failed accept, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What clients are given.
+/// The configuration and dependencies of a [`Server`].
 pub struct Setup {
     /// The agent's operations on its node.
     pub control: Control,
-    /// Where streams come from.
+    /// The source of event streams.
     pub hub: Hub,
     /// The key clients have to send; empty: none.
     pub auth_key: String,
-    /// The handlers of the start, for `stats`: they are shown until the end.
+    /// The handlers at start-up, which `stats` shows even after a reload.
     pub handlers: Arc<[EventScript]>,
     /// Apps and routers, if the agent has them.
     pub blued: Option<Blued>,
@@ -57,10 +57,10 @@ pub(crate) struct Shared {
     auth_key: String,
     handlers: Arc<[EventScript]>,
     blued: Option<Blued>,
-    /// What `call` works on, if there is an agent around the node.
+    /// For `call`. `None`: the server runs on a bare node, without an agent.
     operator: Option<Operator>,
     members: MembersCache,
-    complaints: RateLimitedLog,
+    client_log: RateLimitedLog,
     clients: Arc<Clients>,
     /// Bytes of unfinished requests of all clients.
     unfinished: AtomicUsize,
@@ -88,20 +88,20 @@ impl Server {
         Server::start_with(Some(RpcListener::Tcp(listener)), setup, None)
     }
 
-    /// As [`start`](Self::start), by any door or none, with the operations of an agent.
+    /// Like [`start`](Self::start), with an optional listener of any kind and the agent's operations.
     pub(crate) fn start_with(
-        door: Option<RpcListener>,
+        listener: Option<RpcListener>,
         setup: Setup,
         operator: Option<Operator>,
     ) -> io::Result<Server> {
         let Setup { control, hub, auth_key, handlers, blued } = setup;
-        let local_addr = door.as_ref().map_or(Ok(NOWHERE), RpcListener::local_addr)?;
-        let listener = door.map(Listener::new).transpose()?;
+        let local_addr = listener.as_ref().map_or(Ok(NOWHERE), RpcListener::local_addr)?;
+        let listener = listener.map(Listener::new).transpose()?;
         let process = match &operator {
             Some(operator) => operator.process.clone(),
             None => Process::new(mpsc::channel(1).0),
         };
-        let complaints = RateLimitedLog::new(control.log().clone());
+        let client_log = RateLimitedLog::new(control.log().clone());
         let shared = Arc::new(Shared {
             control,
             hub,
@@ -110,7 +110,7 @@ impl Server {
             blued,
             operator,
             members: MembersCache::default(),
-            complaints,
+            client_log,
             clients: Arc::default(),
             unfinished: AtomicUsize::new(0),
             accepted: AtomicU64::new(0),
@@ -122,13 +122,13 @@ impl Server {
         Ok(Server { shared, acceptor, local_addr })
     }
 
-    /// Where it listens, with the real port. The port 0 says that it has none: it has a socket file, or is off.
+    /// The bound address; port 0 for a Unix socket, or if RPC is off.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// Waits until a client made the agent leave and has been told so.
+    /// Waits until a client's leave request has been answered.
     pub async fn left(&self) {
         self.shared.process.left().await;
     }
@@ -149,7 +149,7 @@ impl Drop for Server {
 
 async fn accept(mut listener: Listener, shared: Arc<Shared>) {
     loop {
-        let accepted = match timeout(LOOK, listener.accept()).await {
+        let accepted = match timeout(SOCKET_CHECK_INTERVAL, listener.accept()).await {
             Ok(accepted) => accepted,
             Err(_) => {
                 match listener.restore() {
@@ -159,8 +159,8 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
                         .warn("agent.ipc", format_args!("The socket file was removed, and is there again")),
                     Ok(false) => {}
                     Err(error) => shared
-                        .complaints
-                        .tell(Level::Err, format_args!("The socket file was removed: {error}")),
+                        .client_log
+                        .write(Level::Err, format_args!("The socket file was removed: {error}")),
                 }
                 continue;
             }
@@ -168,7 +168,7 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
         let (socket, from) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                shared.complaints.tell(Level::Err, format_args!("Failed to accept client: {error}"));
+                shared.client_log.write(Level::Err, format_args!("Failed to accept client: {error}"));
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -177,13 +177,13 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
         if clients >= CLIENTS_MAX || !socket.leaves_files() {
             let what = if clients >= CLIENTS_MAX { "" } else { "few files are left: " };
             let idle = shared.clients.evict_idle(None, Duration::ZERO);
-            let (done, whom) = match &idle {
+            let (done, client) = match &idle {
                 Some(idle) => ("closing an idle one", &idle.from),
-                None => ("turning away", &from),
+                None => ("refusing", &from),
             };
             shared
-                .complaints
-                .tell(Level::Warn, format_args!("{what}{clients} clients are connected, {done}: {whom}"));
+                .client_log
+                .write(Level::Warn, format_args!("{what}{clients} clients are connected, {done}: {client}"));
             if idle.is_none() {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! What the log says of clients that misbehave: enough to find them, however many there are.
+//! A rate-limited log of misbehaving clients.
 
 use std::fmt::Arguments;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,35 +6,35 @@ use std::time::Duration;
 
 use crate::log::{Level, Log};
 
-/// Lines in a while; further ones are counted.
+/// Lines per window; further ones are only counted.
 const LINES_MAX: u64 = 10;
-const WHILE: Duration = Duration::from_secs(10);
+const WINDOW: Duration = Duration::from_secs(10);
 
-/// The log of complaints about clients. Clones share it.
+/// Clones share the limit.
 #[derive(Clone)]
 pub(super) struct RateLimitedLog {
     log: Log,
-    /// Complaints of this while; zero: none has begun.
-    said: Arc<Mutex<u64>>,
+    /// Lines in the current window; 0: no window is open.
+    count: Arc<Mutex<u64>>,
 }
 
 impl RateLimitedLog {
     pub(super) fn new(log: Log) -> Self {
-        RateLimitedLog { log, said: Arc::default() }
+        RateLimitedLog { log, count: Arc::default() }
     }
 
-    /// Writes a line, unless there were many already.
-    pub(super) fn tell(&self, level: Level, text: Arguments<'_>) {
+    /// Writes a line, unless the window's limit is reached.
+    pub(super) fn write(&self, level: Level, text: Arguments<'_>) {
         let number = {
-            let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-            *said += 1;
-            *said
+            let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+            *count += 1;
+            *count
         };
         if number == 1 {
-            let complaints = self.clone();
+            let client_log = self.clone();
             tokio::spawn(async move {
-                tokio::time::sleep(WHILE).await;
-                complaints.sum_up();
+                tokio::time::sleep(WINDOW).await;
+                client_log.sum_up();
             });
         }
         if number <= LINES_MAX {
@@ -42,11 +42,11 @@ impl RateLimitedLog {
         }
     }
 
-    /// Ends a while, and says how much was left out.
+    /// Closes the window, and logs the number of suppressed lines.
     fn sum_up(&self) {
-        let said = std::mem::take(&mut *self.said.lock().unwrap_or_else(PoisonError::into_inner));
-        if said > LINES_MAX {
-            let (more, seconds) = (said - LINES_MAX, WHILE.as_secs());
+        let count = std::mem::take(&mut *self.count.lock().unwrap_or_else(PoisonError::into_inner));
+        if count > LINES_MAX {
+            let (more, seconds) = (count - LINES_MAX, WINDOW.as_secs());
             self.log.warn("agent.ipc", format_args!("{more} more complaints about clients in {seconds} s"));
         }
     }
@@ -59,17 +59,17 @@ mod tests {
     #[tokio::test]
     async fn a_flood_of_complaints_is_counted() {
         let log = Log::new(Level::Info, None);
-        let complaints = RateLimitedLog::new(log.clone());
+        let client_log = RateLimitedLog::new(log.clone());
         let lines = || log.subscribe(Level::Warn, "test".into()).backlog;
         for client in 0..1000 {
-            complaints.tell(Level::Warn, format_args!("turning away {client}"));
+            client_log.write(Level::Warn, format_args!("refusing {client}"));
         }
         assert_eq!(lines().len(), 10);
-        complaints.sum_up();
+        client_log.sum_up();
         assert!(lines()[10].text.ends_with("990 more complaints about clients in 10 s"));
-        complaints.tell(Level::Warn, format_args!("turning away one more"));
+        client_log.write(Level::Warn, format_args!("refusing one more"));
         assert_eq!(lines().len(), 12);
-        complaints.sum_up();
+        client_log.sum_up();
         assert_eq!(lines().len(), 12, "a single one needs no sum");
     }
 }

@@ -1,5 +1,4 @@
-//! `-check-config`: all that is wrong with a configuration, as far as it can be found without binding, sending or
-//! changing anything.
+//! `-check-config`: reports every configuration problem that can be found without binding, sending or writing.
 
 use std::fmt::Display;
 use std::fs;
@@ -21,10 +20,10 @@ use crate::listen;
 use crate::log::{Console, Syslog};
 use crate::persist::snapshot::is_foreign;
 
-/// More than anybody mends at once, and all is resolved again after each.
+/// Bounds the work: the configuration is resolved again after each problem.
 const PROBLEMS_MAX: usize = 100;
 
-/// Tells what is wrong with the configuration and gives the exit status.
+/// Prints the problems, and returns the exit status.
 pub(super) fn run(flags: &Flags, out: &Console, errors: &Console) -> u8 {
     let Findings { warnings, problems } = examine(flags);
     for warning in &warnings {
@@ -44,12 +43,12 @@ pub(super) fn run(flags: &Flags, out: &Console, errors: &Console) -> u8 {
     u8::from(!problems.is_empty())
 }
 
-/// What was found, each thing once.
+/// Warnings and problems, without duplicates.
 #[derive(Debug, Default)]
 struct Findings {
-    /// What a start would say and go on.
+    /// These do not prevent a start.
     warnings: Vec<String>,
-    /// What would end a start, or be missing after it, and what mends it.
+    /// Errors that would prevent a start or lose data, each with its hint.
     problems: Vec<(String, Option<String>)>,
 }
 
@@ -90,7 +89,7 @@ fn examine(flags: &Flags) -> Findings {
     found
 }
 
-/// The configuration without what is wrong in it; `None`: what is wrong cannot be left out.
+/// Resolves the configuration without its invalid settings; `None`: one of them cannot be dropped.
 fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig> {
     loop {
         let resolved = resolve(&settings, &mut |warning| found.warn(warning));
@@ -110,7 +109,7 @@ fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig>
 }
 
 fn check_definitions(config: &AgentConfig, found: &mut Findings) {
-    // Its node, and the announcement of its store.
+    // The node's record, and the store's announcement.
     let own = 1 + usize::from(config.registry.store == Some(StoreConfig::Disk));
     // A check may be about an instance that a client registered in an earlier run.
     let restores =
@@ -131,7 +130,7 @@ fn check_snapshot(config: &AgentConfig, found: &mut Findings) {
                 found.add(&DataError::NoSnapshot(path.clone()), None);
             } else if restored.ignored > 0 {
                 let ignored = restored.ignored;
-                found.add(&format!("{}: it is damaged: {ignored} lines mean nothing", path.display()), None);
+                found.add(&format!("{}: it is damaged: {ignored} lines are invalid", path.display()), None);
             }
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -142,7 +141,7 @@ fn check_snapshot(config: &AgentConfig, found: &mut Findings) {
 
 fn check_data(config: &AgentConfig, found: &mut Findings) {
     let Some(dir) = &config.registry.data_dir else { return };
-    // It is made with all that lead to it.
+    // Missing parents are created with it.
     let there = dir.ancestors().find(|it| it.exists());
     check_writable(there.unwrap_or(Path::new(".")), found);
     let path = dir.join("registrations.log");
@@ -152,7 +151,7 @@ fn check_data(config: &AgentConfig, found: &mut Findings) {
     }
 }
 
-/// Whether a file or directory can be written, or made where its parent is.
+/// Checks that a path can be written or created.
 fn check_writable(path: &Path, found: &mut Findings) {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let there = if path.exists() { path } else { parent };
@@ -161,7 +160,7 @@ fn check_writable(path: &Path, found: &mut Findings) {
     }
 }
 
-/// What is served, but for whether the ports are free: another agent may have them, which this one is to follow.
+/// Checks the servers, but not that their ports are free: the agent being replaced may still hold them.
 fn check_served(config: &AgentConfig, found: &mut Findings) {
     let rpc = config.rpc_addr.as_str();
     if let Some(path) = socket_path(rpc) {
@@ -185,7 +184,7 @@ fn check_served(config: &AgentConfig, found: &mut Findings) {
     }
 }
 
-/// Whether others can be looked up by their names. Those that are asked again and again may come later.
+/// Resolves remote host names. Those that are retried only cause warnings.
 fn check_others(config: &AgentConfig, found: &mut Findings) {
     let port = config.bind.port();
     for member in &config.start_join {

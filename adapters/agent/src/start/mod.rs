@@ -22,7 +22,7 @@ pub use crate::persist::DataError;
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
 
-/// Runs `agent` with the words behind it and gives the exit status.
+/// Runs `tidings agent` with these arguments, and returns the exit status.
 #[must_use]
 pub fn run(words: &[OsString]) -> u8 {
     let outputs = Console::start(std::io::stdout())
@@ -53,7 +53,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     if flags.is_check() {
         return check::run(&flags, &outputs.out, &outputs.errors);
     }
-    // One thread does: the node is one task, and scripts are processes of their own.
+    // One thread suffices: the node is one task, and scripts are separate processes.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -68,7 +68,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
             1
         }
     };
-    // A name that is being looked up must not hold up the end.
+    // A pending DNS look-up must not delay the exit.
     runtime.shutdown_background();
     status
 }
@@ -91,7 +91,7 @@ fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
     }
 }
 
-/// Starts an agent, runs it to its end, and gives the exit status.
+/// Runs an agent until it stops, and returns the exit status.
 async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartError> {
     if std::process::id() == 1 {
         tokio::spawn(child_process::reap_orphans());
@@ -104,13 +104,13 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
         tokio::spawn(Syslog::new(facility).follow(log.clone()));
     }
     console.headline("Starting Serf agent...");
-    let mut tell = |level, line: String| log.write(level, "agent", format_args!("{line}"));
-    config.load_files_at(&mut tell).map_err(StartError::Files)?;
+    let mut write_log = |level, line: String| log.write(level, "agent", format_args!("{line}"));
+    config.load_files_at(&mut write_log).map_err(StartError::Files)?;
     let mut signals = Signals::listen().map_err(StartError::Signals)?;
     tokio::select! {
         biased;
         () = address::wait_for_network(&config, console) => {}
-        () = ending(&mut signals) => return Ok(1),
+        () = termination(&mut signals) => return Ok(1),
     }
     let agent = Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await?;
     console.headline("Starting Serf agent RPC...");
@@ -123,7 +123,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
         console.headline(&format!("Joining cluster...(replay: {replay})"));
         let joined = tokio::select! {
             joined = agent.control().join(config.start_join.clone(), replay) => joined,
-            () = ending(&mut signals) => {
+            () = termination(&mut signals) => {
                 agent.shutdown(false).await;
                 return Ok(1);
             }
@@ -132,7 +132,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
             Ok(joined) => {
                 console.detail(&format!("Join completed. Synced with {} initial agents", joined.contacted))
             }
-            // One list of all members serves the first of them, too.
+            // Lets all members, including the first, use the same seed list.
             Err(Error::Command(CommandError::OnlyItself(_))) => {
                 console.detail("No other agent is there yet: this one is the first");
             }
@@ -151,7 +151,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
 }
 
 /// Waits for a signal that ends the agent.
-async fn ending(signals: &mut Signals) {
+async fn termination(signals: &mut Signals) {
     while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
 }
 
@@ -194,7 +194,7 @@ fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
     }
 }
 
-/// An address at which this host reaches what listens there.
+/// Replaces a wildcard address with the loopback address.
 fn reachable(mut addr: SocketAddr) -> SocketAddr {
     if addr.ip().is_unspecified() {
         addr.set_ip(if addr.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });

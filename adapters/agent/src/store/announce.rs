@@ -1,7 +1,7 @@
-//! Which agent has the store: it says so itself, in the catalog, where all see it.
+//! The agent that hosts the store announces it as an instance in the catalog.
 //!
-//! The instance is one that only the agent itself can announce (`registry.reserved`), and that counts only where it is
-//! an agent's own record about itself. An agent that has failed still has its store; one that has left takes it along.
+//! The instance is reserved (`registry.reserved`), and counts only as an agent's record about itself. A failed agent still
+//! counts as the host; one that has left does not.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +13,14 @@ use crate::catalog::LiveCatalog;
 
 /// Name and ID of the instance.
 pub(crate) const SERVICE: &str = "tidings-store";
-/// The entry of its meta data that has the ID of the store.
+/// The metadata key of the store's ID.
 const ID: &str = "store";
 
-/// Tells all that this agent has the store with this ID, or none.
+/// Announces that this agent hosts the store with this ID, or none.
 ///
 /// # Errors
 /// It could not be registered.
-pub(crate) async fn tell(node: &Handle, store: Option<&str>) -> Result<(), Error> {
+pub(crate) async fn publish(node: &Handle, store: Option<&str>) -> Result<(), Error> {
     let service = store.map(|id| Service {
         name: SERVICE.into(),
         meta: [(ID.into(), id.into())].into(),
@@ -30,13 +30,13 @@ pub(crate) async fn tell(node: &Handle, store: Option<&str>) -> Result<(), Error
 }
 
 /// The agents that have a store, by name. This one is among them if it announces its own.
-pub(super) fn holders(directory: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
-    let view = directory.node().view();
-    let me = &*directory.node().config().name;
-    let catalog = directory.catalog();
+pub(super) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
+    let view = catalog.node().view();
+    let me = &*catalog.node().config().name;
+    let catalog = catalog.catalog();
     let others = catalog.service(SERVICE).filter_map(|instance| {
         let key = instance.shown.record().key();
-        // Older agents let anybody register anything, and answer no requests.
+        // Older agents do not reserve the name, and answer no forwarded requests.
         let counts = key.owner == key.node
             && *key.id == *SERVICE
             && *key.owner != *me

@@ -1,4 +1,4 @@
-//! The log of a store on disk (`store.log`): commits appended, and written afresh beside it when it has grown.
+//! The store's log (`store.log`). Commits are appended, and a grown log is compacted into a new file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -19,11 +19,11 @@ use crate::log::Level;
 
 /// The log in a data directory.
 pub(crate) const LOG: &str = "store.log";
-/// A log that is smaller than this is not written afresh.
+/// A smaller log is not compacted.
 const GROWTH_MIN: u64 = 4 << 20;
-/// What an entry takes besides its key and its value.
+/// The overhead of an entry besides its key and value.
 const ENTRY_BYTES: usize = 50;
-/// Changes that are encoded together when a log is written afresh.
+/// Changes per record in a compacted log.
 const PIECE: usize = 64;
 
 /// Why a log cannot be opened.
@@ -33,8 +33,8 @@ pub enum LogError {
     /// It cannot be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// It is of another version or none at all. It is not overwritten.
-    #[error("cannot read {}: {}; move it away to start without it", path.display(), unreadable(fault))]
+    /// The log has an unknown version or format. It is not overwritten.
+    #[error("cannot read {}: {}; rename it to start without it", path.display(), unreadable(fault))]
     Unreadable {
         /// The log.
         path: PathBuf,
@@ -43,49 +43,47 @@ pub enum LogError {
     },
 }
 
-/// A log that is open. Nothing of what it reports as written is ever lost.
+/// An open log. A successful write is durable.
 #[derive(Debug)]
 pub(super) struct Disk {
     path: PathBuf,
     file: AppendFile,
     /// Bytes that are on disk and can be read back.
     len: u64,
-    /// Bytes when it was written afresh last.
-    whole: u64,
+    /// The length after the last compaction.
+    compacted_len: u64,
     /// No other agent uses the directory meanwhile.
     _lock: Arc<Flock<File>>,
 }
 
-/// Why commits are not on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum WriteError {
-    /// Nothing of them is there.
+    /// Nothing was written.
     Refused(String),
-    /// They may turn up after a start.
+    /// The commits may appear after a restart.
     Unknown(String),
 }
 
-/// What a log held.
-pub(super) struct Opened {
+pub(super) struct OpenedLog {
     pub(super) disk: Disk,
     pub(super) store: Store,
-    /// What is to be told about it, as an error if something that was answered is gone.
-    pub(super) news: Option<(Level, String)>,
+    /// A message about damage: an error if acknowledged commits were lost.
+    pub(super) damage: Option<(Level, String)>,
 }
 
 impl Disk {
-    /// Opens the log in a directory, or begins one.
+    /// Opens or creates the log in a directory.
     ///
     /// # Errors
     /// It cannot be used.
-    pub(super) fn open(dir: &Path, lock: Arc<Flock<File>>, now: Time) -> Result<Opened, LogError> {
+    pub(super) fn open(dir: &Path, lock: Arc<Flock<File>>, now: Time) -> Result<OpenedLog, LogError> {
         let path = dir.join(LOG);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read.map_err(|error| FileError::new("open", &path, error))?,
         };
         let log::LogContents { mut store, good_len, fault } = log::read(&bytes, now);
-        let news = match fault {
+        let damage = match fault {
             Some(fault) if matches!(fault.defect, Defect::Foreign | Defect::Version(_)) => {
                 return Err(LogError::Unreadable { path, fault });
             }
@@ -96,9 +94,9 @@ impl Disk {
             store = super::empty();
         }
         if good_len == 0 {
-            let mut fresh = Vec::new();
-            log::start(&mut fresh, &store.to_commit(now));
-            files::replace_now(&path, &fresh)?;
+            let mut header = Vec::new();
+            log::start(&mut header, &store.to_commit(now));
+            files::replace_now(&path, &header)?;
         }
         let open = || -> io::Result<(File, u64)> {
             let file = OpenOptions::new().append(true).open(&path)?;
@@ -110,14 +108,18 @@ impl Disk {
             Ok((file, len))
         };
         let (file, len) = open().map_err(|error| FileError::new("write", &path, error))?;
-        let whole = length_of(&store);
-        Ok(Opened { disk: Disk { path, file: AppendFile::new(file), len, whole, _lock: lock }, store, news })
+        let compacted_len = length_of(&store);
+        Ok(OpenedLog {
+            disk: Disk { path, file: AppendFile::new(file), len, compacted_len, _lock: lock },
+            store,
+            damage,
+        })
     }
 
     /// Appends, and waits until it is on disk.
     ///
     /// # Errors
-    /// What failed. The next attempt begins where this one did.
+    /// The write failed. The next one starts at the same offset.
     pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
         self.file.append(bytes, true).map_err(|AppendError { source, is_torn }| {
             let reason = FileError::new("write", &self.path, source).to_string();
@@ -129,54 +131,53 @@ impl Disk {
 
     /// Whether most of it is probably outdated.
     pub(super) const fn has_grown(&self) -> bool {
-        self.len > GROWTH_MIN && self.len / 2 > self.whole
+        self.len > GROWTH_MIN && self.len / 2 > self.compacted_len
     }
 
-    /// Whether it would be much shorter with nothing but what a store holds now: then a full disk has room again.
+    /// Whether compaction would halve the log, and so free space on a full disk.
     pub(super) fn is_outdated(&mut self, store: &Store) -> bool {
-        self.whole = length_of(store);
-        self.len / 2 > self.whole
+        self.compacted_len = length_of(store);
+        self.len / 2 > self.compacted_len
     }
 
-    /// Begins a log that is to take the place of this one, with what a store holds that has taken in all of this one.
+    /// Begins a compaction. Fill it from a store that has applied this entire log.
     pub(super) fn begin_compaction(&mut self) -> Compaction {
-        // If nothing comes of it, the next attempt is as far away as this one was.
-        self.whole = self.len;
+        // If it fails, the log must double again before the next attempt.
+        self.compacted_len = self.len;
         let mut path = self.path.as_os_str().to_owned();
         path.push(".new");
         Compaction { old: self.path.clone(), path: path.into(), file: None, seen: self.len }
     }
 
-    /// How much was written since a fresh log has looked last.
-    pub(super) const fn unseen(&self, fresh: &Compaction) -> u64 {
-        self.len - fresh.seen
+    /// Bytes that the compaction has yet to copy.
+    pub(super) const fn unseen(&self, compaction: &Compaction) -> u64 {
+        self.len - compaction.seen
     }
 
     pub(super) const fn len(&self) -> u64 {
         self.len
     }
 
-    /// Goes on in a fresh log, which has seen everything.
+    /// Switches to a compacted log that has caught up.
     ///
     /// # Errors
-    /// What failed; this one is still in use.
-    pub(super) fn switch_to(&mut self, fresh: Compaction) -> Result<(), FileError> {
-        let Some(file) = fresh.file else { return Ok(()) };
+    /// An I/O error. The old log stays in use.
+    pub(super) fn switch_to(&mut self, compaction: Compaction) -> Result<(), FileError> {
+        let Some(file) = compaction.file else { return Ok(()) };
         let adopted =
-            file.metadata().and_then(|meta| fs::rename(&fresh.path, &self.path).map(|()| meta.len()));
-        let len = adopted.map_err(|error| FileError::new("rename", &fresh.path, error))?;
+            file.metadata().and_then(|meta| fs::rename(&compaction.path, &self.path).map(|()| meta.len()));
+        let len = adopted.map_err(|error| FileError::new("rename", &compaction.path, error))?;
         files::sync_directory(&self.path);
-        (self.file, self.len, self.whole) = (AppendFile::new(file), len, len);
+        (self.file, self.len, self.compacted_len) = (AppendFile::new(file), len, len);
         Ok(())
     }
 }
 
-/// How long a log would be, roughly, that were written afresh now.
+/// Estimates the length of the compacted log.
 fn length_of(store: &Store) -> u64 {
     store.with_prefix(b"").map(|it| (it.key.len() + it.value.len() + ENTRY_BYTES) as u64).sum()
 }
 
-/// What is wrong with a log that is left alone.
 fn unreadable(fault: &Fault) -> String {
     match fault.defect {
         Defect::Foreign => format!("byte {}: this is no log of keys and sessions", fault.at),
@@ -190,23 +191,23 @@ pub(super) struct Compaction {
     old: PathBuf,
     path: PathBuf,
     file: Option<File>,
-    /// Up to here it has all that stands in the old one.
+    /// The offset up to which the old log is included.
     seen: u64,
 }
 
 impl Compaction {
-    /// Writes all that a store holds.
+    /// Writes the store's contents.
     ///
     /// # Errors
-    /// What failed; nothing is left of it.
-    pub(super) fn fill(mut self, whole: Commit) -> Result<Compaction, FileError> {
+    /// An I/O error. The new file is removed.
+    pub(super) fn fill(mut self, contents: Commit) -> Result<Compaction, FileError> {
         let write = || -> io::Result<File> {
             match fs::remove_file(&self.path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
             let mut file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(&self.path)?;
-            let Commit { index, changes } = whole;
+            let Commit { index, changes } = contents;
             let mut bytes = Vec::new();
             log::start(&mut bytes, &Commit { index, changes: Vec::new() });
             let mut changes = changes.into_iter().peekable();
@@ -224,14 +225,14 @@ impl Compaction {
                 self.file = Some(file);
                 Ok(self)
             }
-            Err(error) => Err(self.given_up(error)),
+            Err(error) => Err(self.abandon(error)),
         }
     }
 
-    /// Copies what was written to the old one since, up to this length.
+    /// Copies the old log's new records, up to offset `len`.
     ///
     /// # Errors
-    /// What failed; nothing is left of it.
+    /// An I/O error. The new file is removed.
     pub(super) fn follow(mut self, len: u64) -> Result<Compaction, FileError> {
         let copy = |file: &mut File| -> io::Result<()> {
             let mut old = File::open(&self.old)?;
@@ -240,7 +241,7 @@ impl Compaction {
             file.sync_all()
         };
         match self.file.as_mut().map(copy) {
-            Some(Err(error)) => Err(self.given_up(error)),
+            Some(Err(error)) => Err(self.abandon(error)),
             _ => {
                 self.seen = len;
                 Ok(self)
@@ -248,8 +249,8 @@ impl Compaction {
         }
     }
 
-    fn given_up(&self, error: io::Error) -> FileError {
-        // What stays is replaced by the next attempt.
+    fn abandon(&self, error: io::Error) -> FileError {
+        // The next attempt replaces a leftover.
         let _ = fs::remove_file(&self.path);
         FileError::new("write", &self.path, error)
     }
@@ -262,13 +263,13 @@ mod tests {
     use super::*;
 
     /// Opens a log, also one that is open.
-    fn open(dir: &Path) -> Result<Opened, LogError> {
+    fn open(dir: &Path) -> Result<OpenedLog, LogError> {
         let lock = Flock::lock(tempfile::tempfile().unwrap(), nix::fcntl::FlockArg::LockExclusive).unwrap();
         Disk::open(dir, Arc::new(lock), Time::ZERO)
     }
 
-    /// Writes a value and has it on disk.
-    fn put(opened: &mut Opened, key: &str, value: &[u8]) {
+    /// Writes a value durably.
+    fn put(opened: &mut OpenedLog, key: &str, value: &[u8]) {
         let (key, value) = (key.to_owned().into(), value.to_vec().into());
         let put = Operation::Put { key, value, flags: 0, condition: Condition::Always };
         let commit = opened.store.transact(Time::ZERO, &[put]).1.unwrap();
@@ -277,7 +278,7 @@ mod tests {
         opened.disk.append(&bytes).unwrap();
     }
 
-    fn keys(opened: &Opened) -> Vec<String> {
+    fn keys(opened: &OpenedLog) -> Vec<String> {
         opened.store.with_prefix(b"").map(|entry| String::from_utf8_lossy(&entry.key).into_owned()).collect()
     }
 
@@ -292,11 +293,11 @@ mod tests {
         drop(opened);
         OpenOptions::new().write(true).open(&path).unwrap().set_len(len - 1).unwrap();
         let mut opened = open(dir.path()).unwrap();
-        assert!(opened.news.as_ref().unwrap().1.contains("cut short"), "{:?}", opened.news);
+        assert!(opened.damage.as_ref().unwrap().1.contains("cut short"), "{:?}", opened.damage);
         put(&mut opened, "c", b"3");
         drop(opened);
         let opened = open(dir.path()).unwrap();
-        assert_eq!((keys(&opened), opened.news), (vec!["a".to_owned(), "c".to_owned()], None));
+        assert_eq!((keys(&opened), opened.damage), (vec!["a".to_owned(), "c".to_owned()], None));
     }
 
     #[test]
@@ -308,11 +309,11 @@ mod tests {
         put(&mut opened, "b", b"2");
         drop(opened);
         let mut bytes = fs::read(&path).unwrap();
-        let place = bytes.len() - 30;
-        bytes[place] ^= 1;
+        let offset = bytes.len() - 30;
+        bytes[offset] ^= 1;
         fs::write(&path, &bytes).unwrap();
         let opened = open(dir.path()).unwrap();
-        assert!(opened.news.as_ref().unwrap().1.contains("store.damaged"), "{:?}", opened.news);
+        assert!(opened.damage.as_ref().unwrap().1.contains("store.damaged"), "{:?}", opened.damage);
         assert_eq!(keys(&opened), ["a"]);
         assert_eq!(fs::read(dir.path().join("store.damaged")).unwrap(), bytes);
         drop(opened);
@@ -325,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fresh_log_has_what_was_written_while_it_was_made() {
+    fn compaction_includes_concurrent_writes() {
         let dir = tempfile::tempdir().unwrap();
         let mut opened = open(dir.path()).unwrap();
         let large = vec![b'x'; 500_000];
@@ -335,21 +336,21 @@ mod tests {
             count += 1;
         }
         put(&mut opened, "b", b"before");
-        let fresh = opened.disk.begin_compaction();
+        let compaction = opened.disk.begin_compaction();
         assert!(!opened.disk.has_grown(), "one at a time");
-        let whole = opened.store.to_commit(Time::ZERO);
+        let contents = opened.store.to_commit(Time::ZERO);
         put(&mut opened, "c", b"meanwhile");
-        let fresh = fresh.fill(whole).unwrap();
+        let compaction = compaction.fill(contents).unwrap();
         put(&mut opened, "a", b"small");
-        let fresh = fresh.follow(opened.disk.len()).unwrap();
-        assert_eq!(opened.disk.unseen(&fresh), 0);
-        opened.disk.switch_to(fresh).unwrap();
+        let compaction = compaction.follow(opened.disk.len()).unwrap();
+        assert_eq!(opened.disk.unseen(&compaction), 0);
+        opened.disk.switch_to(compaction).unwrap();
         put(&mut opened, "d", b"after");
         let len = fs::metadata(dir.path().join("store.log")).unwrap().len();
-        assert!(len < 600_000 + 1000, "what is outdated is gone: {len}");
+        assert!(len < 600_000 + 1000, "outdated records are dropped: {len}");
         let (store, again) = (opened.store.clone(), open(dir.path()).unwrap());
         assert_eq!(again.store.to_commit(Time::ZERO), store.to_commit(Time::ZERO));
-        assert_eq!(again.news, None);
+        assert_eq!(again.damage, None);
     }
 
     #[test]
@@ -357,7 +358,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut opened = open(dir.path()).unwrap();
         put(&mut opened, "a", &[b'x'; 100_000]);
-        let Opened { disk, store, .. } = &mut opened;
+        let OpenedLog { disk, store, .. } = &mut opened;
         assert!(!disk.is_outdated(store));
         let delete = Operation::Delete { key: "a".into(), index: None };
         let commit = store.transact(Time::ZERO, &[delete]).1.unwrap();
@@ -372,7 +373,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut opened = open(dir.path()).unwrap();
         put(&mut opened, "a", b"1");
-        // A device that is always full, and cannot be cut, either.
+        // A device that is always full, and cannot be truncated.
         let full = AppendFile::open(Path::new("/dev/full")).unwrap();
         let file = std::mem::replace(&mut opened.disk.file, full);
         let Err(WriteError::Unknown(reason)) = opened.disk.append(b"lost") else { panic!("it is full") };

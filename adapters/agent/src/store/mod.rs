@@ -1,12 +1,13 @@
-//! Where keys and sessions are kept: on this machine, or in etcd. The rules are `tidings_core::store`'s.
+//! The backends of the key-value store: this host, or etcd. Both apply the rules of `tidings_core::store`. A new backend is
+//! a variant of `StoreBackend`.
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `local` | on this machine |
+//! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
-//! | `etcd` | in etcd |
-//! | `ends`, `nodes` | ends sessions with their checks and nodes |
-//! | `announce`, `elsewhere` | which agent has the store, and requests that it answers for another one |
+//! | `etcd` | the etcd backend |
+//! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
+//! | `announce`, `forward` | finds the agent that hosts the store, and forwards requests to it |
 
 pub(crate) mod announce;
 pub(crate) mod disk;
@@ -31,8 +32,8 @@ pub use self::etcd::{EtcdConfig, EtcdSettings};
 use self::local::Local;
 use crate::log::Log;
 
-/// The largest index that a store can be told to go on from. Above it there are as many again that clients read exactly for
-/// which all numbers are floating-point.
+/// The largest index that a store can be raised to. It leaves as many indexes again that clients with floating-point
+/// numbers read exactly.
 pub(crate) const INDEX_MAX: u64 = 1 << 52;
 
 /// Size at which a page of entries is full, as [`page_size`] counts. It holds several of the largest entries.
@@ -43,15 +44,14 @@ pub(crate) fn page_size(entry: &Entry) -> usize {
     entry.key.len() + entry.value.len() + 128
 }
 
-/// Where the indexes of a store begin: at the time in milliseconds, as those of the catalog. So they go on from those of a
-/// store that was lost, or from which this one was restored, unless it had more than a thousand changes a second all its
-/// life. Fencing tokens are indexes, and must never shrink.
+/// A store's first index: the Unix time in milliseconds, as in the catalog. Indexes are fencing tokens, and must never
+/// decrease. This one exceeds those of a lost or restored predecessor, unless that averaged over 1000 changes a second.
 fn first_index() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_millis()).unwrap_or(INDEX_MAX).clamp(1, INDEX_MAX)
 }
 
-/// A store in which nothing has happened. A client that has found nothing waits for an index above the first one.
+/// An empty store. A client that finds nothing blocks on the first index.
 fn empty() -> Store {
     let (mut store, index) = (Store::new(), first_index());
     let changes = vec![Change::Indexes { keys: index, sessions: index, forgotten: 0 }];
@@ -59,113 +59,111 @@ fn empty() -> Store {
     store
 }
 
-/// What an agent keeps of keys and sessions; by default nothing. Clones share it.
+/// A shared handle to an agent's store. The default has no store.
 #[derive(Clone, Default)]
 pub struct StoreHandle(pub(crate) Option<Arc<StoreBackend>>);
 
 #[doc(hidden)]
 pub use self::StoreHandle as Handle;
 
-/// Where keys and sessions are kept.
 pub(crate) enum StoreBackend {
     Local(Local),
     Etcd(Etcd),
 }
 
-/// What is read, and what a reader waits for a change of.
+/// The subject of a read or a blocking query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ReadTarget {
     /// The entry of this key.
     Key(Bytes),
-    /// All entries whose keys begin so.
+    /// All entries with this prefix.
     Prefix(Bytes),
-    /// The same, of which only the keys are needed.
+    /// Only the keys with this prefix.
     Names(Bytes),
     /// The entries below a prefix from a key on, until they have [`PAGE_BYTES`] or more.
-    Page { prefix: Bytes, from: Bytes },
-    /// One session.
+    Page {
+        prefix: Bytes,
+        from: Bytes,
+    },
     Session(SessionId),
-    /// All of them.
     Sessions,
 }
 
-/// What there is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReadResult {
-    /// Who waits for a change of it waits for an index above this one.
+    /// The index for the next blocking query.
     pub(crate) index: u64,
-    /// In the order of their keys; none if sessions were asked for.
+    /// Sorted by key; empty for a read of sessions.
     pub(crate) entries: Vec<Entry>,
-    /// None if keys were asked for.
+    /// Empty for a read of keys.
     pub(crate) sessions: Vec<Session>,
 }
 
-/// What a reader knows already.
+/// The parameters of a blocking query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WaitOptions {
-    /// The index it was told with that.
+    /// The index that the client has seen.
     pub(crate) index: u64,
-    /// Then it is answered, whether something has changed or not.
+    /// The deadline, at which the query returns even without a change.
     pub(crate) end: Instant,
 }
 
-/// Why a request cannot be carried out now. Shown as status 500, in these words.
+/// A failed request. Clients get the message with status 500.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum StoreError {
-    /// The store is out of reach. Clients know these words, and try again.
+    /// The store is unavailable. Consul's clients recognise this message, and retry.
     #[error("No cluster leader")]
     NoLeader,
-    /// The session is too large, or there is one of its name. Nothing has changed.
+    /// The session is too large, or its ID exists. Nothing has changed.
     #[error(transparent)]
     Refused(Failure),
-    /// Each of them would answer otherwise, and nobody can say which is right.
+    /// Several agents host a store, and none is authoritative.
     #[error(
-        "several agents have a store: {0}. Stop those whose keys are not wanted with a leave (a failed one is removed \
+        "several agents have a store: {0}. Stop those whose keys are not needed with a leave (a failed one is removed \
          by force-leave), or start them without -store"
     )]
     MultipleStores(String),
-    /// The agent that has the store did not take the request.
+    /// The agent that hosts the store refused the request.
     #[error("No cluster leader: {0}")]
     NotTaken(String),
-    /// It could not be written to disk. Nothing has changed.
+    /// The disk write failed. Nothing has changed.
     #[error("the store cannot be written, and nothing has changed: {0}")]
     Disk(String),
-    /// It is more than the store takes at once. Nothing has changed. Shown as status 413.
+    /// The request exceeds the size limit (status 413). Nothing has changed.
     #[error("{0}")]
     TooLarge(String),
-    /// Too many requests wait for changes. Shown as status 429.
+    /// There are too many blocking queries (status 429).
     #[error("{0}")]
     Busy(String),
-    /// etcd does not do it, or others were faster. Nothing has changed.
+    /// etcd refused the request, or contention was too high. Nothing has changed.
     #[error("{0}")]
     Etcd(String),
-    /// It was written, and nobody knows whether it is there.
+    /// The write may or may not have been committed.
     #[error("it is not known whether this was stored; read it again: {0}")]
     Unknown(String),
 }
 
 impl StoreBackend {
-    /// Reads; with `since`, once the index is above that one or its time is over. `stale`: what the nearest copy
-    /// knows will do.
+    /// Reads. With `since` it blocks until the index is higher or the deadline passes. With `stale` any replica may answer.
     ///
     /// # Errors
-    /// The store is out of reach.
+    /// The store is unavailable.
     pub(crate) async fn read(
         &self,
-        what: ReadTarget,
+        target: ReadTarget,
         since: Option<WaitOptions>,
         stale: bool,
     ) -> Result<ReadResult, StoreError> {
         match self {
-            StoreBackend::Local(it) => it.read(what, since).await,
-            StoreBackend::Etcd(it) => it.read(what, since, stale).await,
+            StoreBackend::Local(it) => it.read(target, since).await,
+            StoreBackend::Etcd(it) => it.read(target, since, stale).await,
         }
     }
 
-    /// Carries out all operations or none. What has changed is kept when this returns.
+    /// Applies all operations or none. The changes are committed when this returns.
     ///
     /// # Errors
-    /// The store is out of reach, or cannot be written.
+    /// The store is unavailable or read-only.
     pub(crate) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
         match self {
             StoreBackend::Local(it) => it.transact(operations).await,
@@ -173,11 +171,11 @@ impl StoreBackend {
         }
     }
 
-    /// Has all later changes get an index above this one, which is [`INDEX_MAX`] at most. Returns the index that the store
-    /// has reached: etcd counts by itself, and may be below.
+    /// Gives all later changes an index above this one, at most [`INDEX_MAX`]. Returns the store's index, which may be
+    /// lower with etcd, since etcd assigns its own.
     ///
     /// # Errors
-    /// The store is out of reach, or cannot be written.
+    /// The store is unavailable or read-only.
     pub(crate) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
         match self {
             StoreBackend::Local(it) => it.raise(index).await,
@@ -185,10 +183,10 @@ impl StoreBackend {
         }
     }
 
-    /// Makes a session, whose node and checks are there, and whose name is new.
+    /// Creates a session. Its node and checks must exist, and its ID must be new.
     ///
     /// # Errors
-    /// The store is out of reach, or cannot be written.
+    /// The store is unavailable or read-only.
     pub(crate) async fn begin(&self, session: Session) -> Result<(), StoreError> {
         match self {
             StoreBackend::Local(it) => it.begin(session).await,
@@ -196,10 +194,10 @@ impl StoreBackend {
         }
     }
 
-    /// Lets a session live for its time once more. `None`: there is no such session.
+    /// Restarts a session's TTL. `None`: there is no such session.
     ///
     /// # Errors
-    /// The store is out of reach.
+    /// The store is unavailable.
     pub(crate) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         match self {
             StoreBackend::Local(it) => it.renew(id).await,
@@ -207,10 +205,10 @@ impl StoreBackend {
         }
     }
 
-    /// Ends a session, if there is such a one, and frees or deletes its keys.
+    /// Destroys a session if it exists, and releases or deletes its keys.
     ///
     /// # Errors
-    /// The store is out of reach, or cannot be written.
+    /// The store is unavailable or read-only.
     pub(crate) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
         match self {
             StoreBackend::Local(it) => it.end(id).await,
@@ -218,22 +216,19 @@ impl StoreBackend {
         }
     }
 
-    /// The agent ends. What it keeps on this machine can be opened again when this returns.
+    /// Closes the store. Its local files can be reopened when this returns.
     pub(crate) async fn close(&self) {
         if let StoreBackend::Local(it) = self {
             it.close().await;
         }
     }
 
-    /// This node leaves the cluster, and its sessions end. With a store on this machine nobody is left to notice.
+    /// Destroys this node's sessions after a leave. A local store needs nothing, because it stops with the agent.
     pub(crate) async fn leave(&self, log: &Log) {
         if let StoreBackend::Etcd(it) = self
             && let Err(error) = it.leave().await
         {
-            log.warn(
-                "store",
-                format_args!("Sessions of this node live on until their time is over: {error}"),
-            );
+            log.warn("store", format_args!("Sessions of this node remain until they expire: {error}"));
         }
     }
 }

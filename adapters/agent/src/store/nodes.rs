@@ -1,4 +1,4 @@
-//! The sessions of each node, and of each check there.
+//! An index of sessions by node and check.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,8 +8,7 @@ use tidings_core::store::{Change, Commit, Session, SessionId, Store};
 
 use super::session_invalidation::SERF_HEALTH;
 
-/// Follows a store, so that a check that changes costs as much as there are checks that sessions name, not as there are
-/// sessions.
+/// Follows a store, so that the cost of a changed check depends on the number of referenced checks, not of sessions.
 #[derive(Default)]
 pub(super) struct Nodes {
     on: HashMap<String, OnNode>,
@@ -41,7 +40,7 @@ impl Nodes {
     }
 
     pub(super) fn begin(&mut self, session: &Session) {
-        // One that belongs to no node ends with none.
+        // A session without a node does not depend on the catalog.
         if session.node.is_empty() {
             return;
         }
@@ -71,18 +70,18 @@ impl Nodes {
         }
     }
 
-    /// All that have sessions.
+    /// The nodes that have sessions.
     pub(super) fn all(&self) -> impl Iterator<Item = &String> {
         self.on.keys()
     }
 
-    /// The sessions of a node that must end, each once, and why.
+    /// A node's invalid sessions, each once and with the reason.
     pub(super) fn invalid_sessions(&self, catalog: &Catalog, name: &str) -> Vec<(SessionId, String)> {
         let Some(on) = self.on.get(name) else { return Vec::new() };
         let Some(node) = catalog.node(name) else {
-            return on.all.iter().map(|id| (*id, format!("node {name} is no more"))).collect();
+            return on.all.iter().map(|id| (*id, format!("node {name} is deregistered"))).collect();
         };
-        // The catalog finds no check by its ID: one pass serves all, and ends when they are found.
+        // The catalog has no index by check ID: one pass finds all referenced checks, and stops early.
         let membership = node.membership().map(|health| (SERF_HEALTH, health));
         let checks = node.checks().filter_map(|it| Some((&**it.id(), it.record().check()?.status)));
         let all = membership.into_iter().chain(checks.filter(|(id, _)| *id != SERF_HEALTH));
@@ -91,7 +90,7 @@ impl Nodes {
         let mut invalid = BTreeMap::new();
         for (check, sessions) in &on.by_check {
             let state = match health.get(&**check) {
-                None => "no more",
+                None => "deregistered",
                 Some(Health::Critical) => "critical",
                 Some(_) => continue,
             };

@@ -1,4 +1,4 @@
-//! Ends sessions with their checks and their nodes, as these change in the catalog.
+//! Invalidates a session when one of its checks turns critical, or when its node fails or leaves. Follows the catalog.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,13 +15,12 @@ use crate::log::Log;
 
 /// The check that every member has.
 pub(crate) const SERF_HEALTH: &str = "serfHealth";
-/// An agent that has just started does not know all members: sessions on those that it does not know live on for so
-/// long.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Time between attempts to end a session that cannot be ended now.
+/// How long sessions of unknown nodes survive after start-up, while the agent learns the members.
+const STARTUP_GRACE: Duration = Duration::from_secs(60);
+/// Pause before a failed invalidation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How a check fares; `None`: the node has no such check.
+/// A check's status; `None`: the node has no such check.
 pub(crate) fn health(node: &Node, check: &str) -> Option<Health> {
     if check == SERF_HEALTH {
         return node.membership();
@@ -29,15 +28,15 @@ pub(crate) fn health(node: &Node, check: &str) -> Option<Health> {
     node.checks().find(|shown| **shown.id() == *check)?.record().check().map(|check| check.status)
 }
 
-/// Ends sessions until it is aborted.
-pub(crate) async fn run(directory: LiveCatalog, keeper: Arc<StoreBackend>, log: Log) {
-    let local = match &*keeper {
+/// Runs until it is aborted.
+pub(crate) async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: Log) {
+    let local = match &*backend {
         StoreBackend::Local(local) => local,
-        StoreBackend::Etcd(etcd) => return etcd.end_with_checks(&directory).await,
+        StoreBackend::Etcd(etcd) => return etcd.end_with_checks(&catalog).await,
     };
-    let touched = directory.touched();
-    directory.settled().await;
-    let all_known = tokio::time::sleep(PATIENCE);
+    let touched = catalog.touched();
+    catalog.settled().await;
+    let all_known = tokio::time::sleep(STARTUP_GRACE);
     tokio::pin!(all_known);
     let mut left_over = BTreeSet::new();
     let mut is_complete = false;
@@ -58,16 +57,16 @@ pub(crate) async fn run(directory: LiveCatalog, keeper: Arc<StoreBackend>, log: 
         };
         nodes.append(&mut left_over);
         for node in nodes {
-            if !end_on(&directory, local, &node, &log).await {
+            if !end_on(&catalog, local, &node, &log).await {
                 left_over.insert(node);
             }
         }
     }
 }
 
-/// Ends the sessions on a node that must end. Returns whether that was possible.
-async fn end_on(directory: &LiveCatalog, local: &Local, node: &Text, log: &Log) -> bool {
-    let invalid = local.invalid_sessions(&directory.catalog(), node);
+/// Destroys a node's invalid sessions. Returns whether that succeeded.
+async fn end_on(catalog: &LiveCatalog, local: &Local, node: &Text, log: &Log) -> bool {
+    let invalid = local.invalid_sessions(&catalog.catalog(), node);
     for (id, reason) in invalid {
         if local.end(id).await.is_err() {
             return false;

@@ -210,7 +210,12 @@ async fn a_full_disk_stores_nothing_by_half_and_is_over_when_there_is_room() {
     }
     assert_eq!(get(http, "/v1/kv/a?raw").await.text(), "old", "what is there can be read");
     assert_eq!(get(http, "/v1/kv/?keys").await.json(), json!(["a"]));
-    assert_eq!(agent.said().matches("cannot be written").count(), 1, "it is said once:\n{}", agent.said());
+    assert_eq!(
+        agent.said().matches("The store is read-only").count(),
+        1,
+        "it is said once:\n{}",
+        agent.said()
+    );
     limit(&agent, "unlimited");
     assert_eq!(put(http, &format!("/v1/kv/b?acquire={session}"), &large).await.json(), json!(true));
     agent.signal("KILL");

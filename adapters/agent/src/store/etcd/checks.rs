@@ -1,4 +1,4 @@
-//! Ends sessions whose checks fail, as the catalog shows them.
+//! Invalidates sessions in etcd whose checks fail in the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,20 +8,20 @@ use tidings_net::etcd::EtcdError;
 use super::Etcd;
 use crate::catalog::LiveCatalog;
 
-/// Time between attempts to end a session that cannot be ended now.
+/// Pause before a failed invalidation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Etcd {
-    /// Goes on until it is dropped.
-    pub(in crate::store) async fn end_with_checks(&self, directory: &LiveCatalog) {
-        let touched = directory.touched();
-        directory.settled().await;
-        // Nodes with sessions that must end and have not, and whether the catalog has changed there.
+    /// Runs until it is dropped.
+    pub(in crate::store) async fn end_with_checks(&self, catalog: &LiveCatalog) {
+        let touched = catalog.touched();
+        catalog.settled().await;
+        // Nodes to retry, and whether their catalog entry has changed.
         let mut left_over: BTreeMap<String, bool> = BTreeMap::new();
         loop {
             let (nodes, has_changed): (BTreeSet<String>, bool) = tokio::select! {
                 nodes = touched.next() => (nodes.iter().map(|node| node.to_string()).collect(), true),
-                nodes = self.backend.known.fresh() => (nodes, false),
+                nodes = self.backend.cache.unchecked() => (nodes, false),
                 () = tokio::time::sleep(PAUSE), if !left_over.is_empty() => (BTreeSet::new(), false),
             };
             let mut all = std::mem::take(&mut left_over);
@@ -29,7 +29,7 @@ impl Etcd {
                 *all.entry(node).or_default() |= has_changed;
             }
             for (node, has_changed) in all {
-                if let Err(error) = self.end_on(directory, &node, has_changed).await {
+                if let Err(error) = self.end_on(catalog, &node, has_changed).await {
                     let log = &self.backend.log;
                     log.debug("store", format_args!("sessions of {node} cannot be ended now: {error}"));
                     left_over.insert(node, has_changed);
@@ -38,11 +38,11 @@ impl Etcd {
         }
     }
 
-    async fn end_on(&self, directory: &LiveCatalog, node: &str, has_changed: bool) -> Result<(), EtcdError> {
-        let ends = match directory.catalog() {
-            // It was never there as far as this agent knows, which may just know little.
+    async fn end_on(&self, catalog: &LiveCatalog, node: &str, has_changed: bool) -> Result<(), EtcdError> {
+        let ends = match catalog.catalog() {
+            // This agent has never seen the node, but its catalog may be incomplete.
             catalog if !has_changed && catalog.node(node).is_none() => Vec::new(),
-            catalog => self.backend.known.invalid_sessions(&catalog, &self.backend.node, node),
+            catalog => self.backend.cache.invalid_sessions(&catalog, &self.backend.node, node),
         };
         let mut done = Ok(());
         for (id, reason) in ends {

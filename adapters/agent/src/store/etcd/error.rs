@@ -1,4 +1,4 @@
-//! What clients of the store are told of etcd's errors.
+//! Maps etcd's errors to the store's.
 
 use tidings_net::etcd::EtcdError;
 
@@ -8,7 +8,7 @@ impl From<EtcdError> for StoreError {
     fn from(error: EtcdError) -> Self {
         let words = error.to_string();
         match error {
-            // The log says why.
+            // The cause is in the log.
             EtcdError::Away(_) => StoreError::NoLeader,
             EtcdError::Unknown(why) => StoreError::Unknown(why),
             EtcdError::TooLarge(_) => StoreError::TooLarge(words),

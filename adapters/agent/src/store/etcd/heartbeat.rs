@@ -1,5 +1,4 @@
-//! What goes on beside all requests: the sign that this agent lives, and clearing up behind sessions and nodes that
-//! are gone.
+//! Background tasks: this agent's heartbeat, and the watch that cleans up after deleted sessions and nodes.
 
 use std::time::Duration;
 
@@ -12,44 +11,43 @@ use super::Backend;
 use super::records::{read_session, write_mark};
 use crate::log::{Level, Log};
 
-/// An agent that is not heard of for so many seconds is dead, and so are the sessions that name `serfHealth`.
+/// Seconds without a heartbeat after which an agent counts as dead, which invalidates its `serfHealth` sessions.
 const NODE_TTL: i64 = 15;
-/// So often it is heard of.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-/// Before anything is tried again that has failed.
+/// Pause before a retry.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Time between attempts to clear up what could not be cleared up.
+/// Interval between retries of failed clean-ups.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Goes on until it is dropped.
+/// Runs until it is dropped.
 pub(super) async fn run(backend: Backend) {
     tokio::join!(
         async {
-            let mut trouble = Trouble::new("keys and sessions cannot be kept");
+            let mut failures = FailureLog::new("Heartbeat to etcd failed");
             loop {
-                trouble.log(&backend.log, backend.keep_node_alive().await);
+                failures.log(&backend.log, backend.keep_node_alive().await);
                 sleep(PAUSE).await;
             }
         },
         async {
-            let mut trouble = Trouble::new("ends of sessions are not seen, and their keys may stay locked");
+            let mut failures = FailureLog::new("Watch on etcd sessions failed, their keys may stay locked");
             loop {
-                trouble.log(&backend.log, backend.follow().await);
+                failures.log(&backend.log, backend.follow().await);
                 sleep(PAUSE).await;
             }
         }
     );
 }
 
-/// What goes wrong again and again is an error once.
-struct Trouble {
+/// Logs a recurring failure as an error only once.
+struct FailureLog {
     what: &'static str,
     logged: String,
 }
 
-impl Trouble {
-    const fn new(what: &'static str) -> Trouble {
-        Trouble { what, logged: String::new() }
+impl FailureLog {
+    const fn new(what: &'static str) -> FailureLog {
+        FailureLog { what, logged: String::new() }
     }
 
     fn log(&mut self, log: &Log, done: Result<(), EtcdError>) {
@@ -58,7 +56,7 @@ impl Trouble {
             return;
         };
         let (what, reason) = (self.what, error.to_string());
-        // That etcd is away is logged by its client.
+        // The etcd client logs outages itself.
         let level = if matches!(error, EtcdError::Away(_)) || self.logged == reason {
             Level::Debug
         } else {
@@ -70,29 +68,29 @@ impl Trouble {
 }
 
 impl Backend {
-    /// Keeps the record of this agent as long as its lease can be kept. If it was started again soon enough, the record
-    /// is that of its life before.
+    /// Writes this agent's node record, and renews its lease until that is lost. After a quick restart the previous run's
+    /// record continues.
     async fn keep_node_alive(&self) -> Result<(), EtcdError> {
         let lease = self.client.grant(NODE_TTL).await?;
-        let sign = txn(Vec::new(), vec![put(self.places.node(&self.node), write_mark(), lease)]);
-        self.client.txn(&sign, RetryPolicy::Repeatable).await?;
+        let heartbeat = txn(Vec::new(), vec![put(self.layout.node(&self.node), write_mark(), lease)]);
+        self.client.txn(&heartbeat, RetryPolicy::Repeatable).await?;
         while self.client.keep_alive(lease).await? {
             sleep(HEARTBEAT_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Sees sessions and nodes go, and clears up behind them.
+    /// Watches sessions and nodes, and cleans up after deleted ones.
     async fn follow(&self) -> Result<(), EtcdError> {
-        let (key, range_end) = (self.places.nodes(), end_of(&self.places.sessions()));
+        let (key, range_end) = (self.layout.nodes(), end_of(&self.layout.sessions()));
         let create = WatchCreate { key, range_end, start_revision: 0 };
         let (mut response, mut answers) = self.client.watch(create).await?;
-        // What has gone before is found now.
+        // Catches up on deletions before the watch.
         self.sweep().await?;
         while !response.canceled {
             for event in &response.events {
                 if let Some(kv) = &event.kv {
-                    self.see(kv, event.kind == DELETED).await?;
+                    self.on_change(kv, event.kind == DELETED).await?;
                 }
             }
             response = tokio::select! {
@@ -100,7 +98,7 @@ impl Backend {
                     Ok(Some(next)) => next,
                     Ok(None) | Err(_) => break,
                 },
-                () = sleep(SWEEP_INTERVAL), if self.known.has_left_over() => {
+                () = sleep(SWEEP_INTERVAL), if self.cache.has_left_over() => {
                     self.sweep().await?;
                     WatchResponse::default()
                 }
@@ -109,18 +107,17 @@ impl Backend {
         Ok(())
     }
 
-    /// A session or a node has come or gone.
-    async fn see(&self, kv: &KeyValue, is_gone: bool) -> Result<(), EtcdError> {
-        if let Some(session) = self.places.session_at(&kv.key) {
-            if is_gone {
-                self.known.end(session);
-                self.clear_up_or_log(session).await?;
-            } else if let Ok(kept) = read_session(&self.places, kv) {
-                self.known.begin(kept.session);
+    async fn on_change(&self, kv: &KeyValue, is_deleted: bool) -> Result<(), EtcdError> {
+        if let Some(session) = self.layout.session_at(&kv.key) {
+            if is_deleted {
+                self.cache.end(session);
+                self.clean_up_or_log(session).await?;
+            } else if let Ok(stored) = read_session(&self.layout, kv) {
+                self.cache.begin(stored.session);
             }
-        } else if let Some(node) = self.places.name(b"n/", &kv.key) {
-            self.known.node(&String::from_utf8_lossy(node), !is_gone);
-            if is_gone {
+        } else if let Some(node) = self.layout.name(b"n/", &kv.key) {
+            self.cache.node(&String::from_utf8_lossy(node), !is_deleted);
+            if is_deleted {
                 self.sweep().await?;
             }
         }

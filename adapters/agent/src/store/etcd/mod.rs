@@ -1,29 +1,29 @@
-//! Keys and sessions in etcd, shared by all agents that speak to it.
+//! Keys and sessions in etcd, shared by all agents that use it.
 //!
-//! The rules are those of [`tidings_core::store`]: what a request names is read, the rules decide on that alone, and
-//! etcd takes the outcome in one transaction if nothing that was read has changed; else it begins again. Indexes are
-//! etcd's revisions, times are its leases.
+//! Transactions are optimistic: the agent reads the records that a request names, applies the rules of
+//! [`tidings_core::store`], and commits if none of them has changed; otherwise it retries. Indexes are etcd's revisions,
+//! and TTLs are its leases.
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `records` | where each record is, and what it holds |
-//! | `gather`, `transact`, `turns` | operations on keys |
-//! | `read` | reading, and waiting for changes |
-//! | `sessions`, `clear` | sessions, and clearing up behind them |
-//! | `guard`, `known` | the sign that this agent lives; seeing sessions and others come and go |
-//! | `checks` | ends sessions with their checks |
+//! | `records` | key layout and record formats |
+//! | `read_set`, `transact`, `key_locks` | transactions on keys |
+//! | `read` | reads and blocking queries |
+//! | `sessions`, `cleanup` | sessions, and the release of their keys |
+//! | `heartbeat`, `session_cache` | this agent's heartbeat; the watch on sessions and nodes |
+//! | `checks` | invalidates sessions whose checks fail |
 
 mod checks;
 mod cleanup;
 mod error;
 mod heartbeat;
-mod known;
+mod key_locks;
 mod read;
 mod read_set;
 mod records;
+mod session_cache;
 mod sessions;
 mod transact;
-mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,78 +34,76 @@ pub use tidings_net::etcd::{EtcdConfig, EtcdSettings};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use self::known::SessionCache;
+use self::key_locks::KeyLocks;
 use self::records::KeyLayout;
-use self::turns::KeyLocks;
+use self::session_cache::SessionCache;
 use super::{ReadResult, ReadTarget, StoreError, WaitOptions};
 use crate::log::Log;
 use crate::rng::SharedRng;
 
-/// How long an agent that ends may take to end its sessions.
+/// Time-out for destroying this node's sessions at a leave.
 const LEAVE_TIME: Duration = Duration::from_secs(3);
 
-/// The keeper whose records are in etcd.
 pub(crate) struct Etcd {
     backend: Backend,
-    guard: JoinHandle<()>,
+    heartbeat: JoinHandle<()>,
 }
 
-/// What all parts of the keeper use.
+/// State shared by requests and background tasks.
 #[derive(Clone)]
 struct Backend {
     client: Client,
     log: Log,
     /// The node of this agent.
     node: Arc<str>,
-    places: KeyLayout,
-    dice: Arc<SharedRng>,
-    known: Arc<SessionCache>,
-    turns: Arc<KeyLocks>,
+    layout: KeyLayout,
+    rng: Arc<SharedRng>,
+    cache: Arc<SessionCache>,
+    key_locks: Arc<KeyLocks>,
 }
 
 impl Etcd {
-    /// Begins to speak to etcd as the agent of this node. Whether it answers turns out later, and is told in the log.
+    /// Connects to etcd in the background, and logs the outcome.
     pub(crate) fn start(config: EtcdConfig, node: String, log: Log) -> Etcd {
-        let places = KeyLayout::new(config.prefix());
-        // Only pauses depend on it.
-        let dice = Arc::new(SharedRng::seeded().unwrap_or(SharedRng::new(1)));
-        let told = log.clone();
-        let client = Client::new(config, move |news| match news {
+        let layout = KeyLayout::new(config.prefix());
+        // Only jitter depends on it.
+        let rng = Arc::new(SharedRng::seeded().unwrap_or(SharedRng::new(1)));
+        let client_log = log.clone();
+        let client = Client::new(config, move |event| match event {
             ConnectionEvent::Found { version, endpoint } => {
-                told.info("store", format_args!("etcd {version} at {endpoint} keeps the keys"));
+                client_log.info("store", format_args!("etcd {version} at {endpoint} stores the keys"));
             }
             ConnectionEvent::Away(error) => {
-                told.error("store", format_args!("keys and sessions are out of reach: {error}"));
+                client_log.error("store", format_args!("keys and sessions are unavailable: {error}"));
             }
         });
         let backend = Backend {
             client,
             log,
             node: node.into(),
-            places,
-            dice,
-            known: Arc::default(),
-            turns: Arc::default(),
+            layout,
+            rng,
+            cache: Arc::default(),
+            key_locks: Arc::default(),
         };
-        let guard = tokio::spawn(heartbeat::run(backend.clone()));
-        Etcd { backend, guard }
+        let heartbeat = tokio::spawn(heartbeat::run(backend.clone()));
+        Etcd { backend, heartbeat }
     }
 
-    /// Reads. With `since` it waits until the index is above that one, or its time is over. `stale`: a member may answer
-    /// that knows no leader.
+    /// Reads, or blocks with `since`. With `stale`, an etcd member without a leader may answer.
     ///
     /// # Errors
-    /// Nothing can be said.
+    /// The read failed.
     pub(crate) async fn read(
         &self,
-        what: ReadTarget,
+        target: ReadTarget,
         since: Option<WaitOptions>,
         stale: bool,
     ) -> Result<ReadResult, StoreError> {
-        Ok(self.backend.read(&what, since, stale).await?)
+        Ok(self.backend.read(&target, since, stale).await?)
     }
 
-    /// Carries out all operations or none.
+    /// Applies all operations or none.
     ///
     /// # Errors
     /// Only [`StoreError::Unknown`] may have changed something.
@@ -116,41 +114,41 @@ impl Etcd {
     /// The revision that etcd has reached.
     ///
     /// # Errors
-    /// Nothing can be said.
+    /// The read failed.
     pub(crate) async fn index(&self) -> Result<u64, StoreError> {
         Ok(self.backend.revision().await?.unsigned_abs())
     }
 
-    /// Makes a session, whose name must be new.
+    /// Creates a session, whose ID must be new.
     ///
     /// # Errors
-    /// It may be there nevertheless, but nobody knows its name.
+    /// The session may exist anyway, but no client knows its ID.
     pub(crate) async fn begin(&self, session: Session) -> Result<(), StoreError> {
         Ok(self.backend.begin(&session).await?)
     }
 
-    /// A session lives for its time once more. `None`: there is no such session.
+    /// Restarts a session's TTL. `None`: there is no such session.
     ///
     /// # Errors
-    /// It may live on nevertheless.
+    /// The session may have been renewed anyway.
     pub(crate) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         Ok(self.backend.renew(id).await?)
     }
 
-    /// Ends a session, and frees or deletes its keys.
+    /// Destroys a session, and releases or deletes its keys.
     ///
     /// # Errors
-    /// It may have ended nevertheless.
+    /// The session may have been destroyed anyway.
     pub(crate) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
         Ok(self.backend.end(id).await?)
     }
 
-    /// This node leaves the cluster: all its sessions end.
+    /// Destroys this node's sessions after a leave.
     ///
     /// # Errors
-    /// Some may live on until their time is over.
+    /// Some sessions may remain until they expire.
     pub(crate) async fn leave(&self) -> Result<(), StoreError> {
-        self.guard.abort();
+        self.heartbeat.abort();
         let ended = timeout(LEAVE_TIME, self.backend.end_all_of(&self.backend.node)).await;
         Ok(ended.unwrap_or(Err(EtcdError::Away("no answer in time".to_owned())))?)
     }
@@ -158,6 +156,6 @@ impl Etcd {
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        self.guard.abort();
+        self.heartbeat.abort();
     }
 }

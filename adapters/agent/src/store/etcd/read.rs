@@ -1,4 +1,4 @@
-//! Reading, and waiting for changes.
+//! Reads and blocking queries.
 
 use std::time::Duration;
 
@@ -11,46 +11,42 @@ use super::Backend;
 use super::records::{read_entry, read_name, read_session};
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, WaitOptions, page_size};
 
-/// The longest pause before a watch that broke off is taken up again.
+/// Maximum pause before a broken watch is reopened.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Values of a page that are read at once. etcd limits a response by count alone, and each may be large.
 const VALUES_AT_ONCE: usize = 64;
 
-/// How a wait came to its end.
 enum Wait {
-    /// Something has changed.
     Changed,
-    /// etcd cannot say what has changed since: it has forgotten it, or has lost it in a restore.
+    /// etcd no longer has the history: it was compacted, or lost in a restore.
     Unknown,
-    /// The time is over.
     Over,
 }
 
-/// What was read, and when.
 struct IndexedRead {
     reading: ReadResult,
     revision: i64,
-    /// The index is that of a record: as long as it stays, nothing has changed.
+    /// The index belongs to a single record, and changes only with it.
     is_exact: bool,
 }
 
 impl Backend {
-    /// Reads, after it has waited for an index above that of `since` if it is given.
+    /// Reads. With `since` it first waits for a higher index.
     pub(super) async fn read(
         &self,
-        what: &ReadTarget,
+        target: &ReadTarget,
         since: Option<WaitOptions>,
         stale: bool,
     ) -> Result<ReadResult, EtcdError> {
-        let manner = if stale { RetryPolicy::Stale } else { RetryPolicy::Repeatable };
-        let range = self.range(what);
+        let policy = if stale { RetryPolicy::Stale } else { RetryPolicy::Repeatable };
+        let range = self.range(target);
         let Some(WaitOptions { index, end }) = since else {
-            return self.look(what, &range, manner).await.map(|seen| seen.reading);
+            return self.read_now(target, &range, policy).await.map(|seen| seen.reading);
         };
         let mut from = i64::try_from(index).unwrap_or(i64::MAX - 1) + 1;
-        // Of a single record its index tells what of a range only a watch does.
-        if matches!(what, ReadTarget::Key(_) | ReadTarget::Session(_)) {
-            let seen = self.look(what, &range, manner).await?;
+        // A single record's index reveals a change; a range needs a watch.
+        if matches!(target, ReadTarget::Key(_) | ReadTarget::Session(_)) {
+            let seen = self.read_now(target, &range, policy).await?;
             if seen.is_exact {
                 if seen.reading.index > index {
                     return Ok(seen.reading);
@@ -60,14 +56,14 @@ impl Backend {
         }
         loop {
             let wait = self.wait(&range, from, end).await?;
-            let mut seen = self.look(what, &range, manner).await?;
+            let mut seen = self.read_now(target, &range, policy).await?;
             match wait {
-                // A member that lags may not know of it yet: then it is seen once more.
+                // A lagging etcd member may not have the change yet: watch for it again.
                 Wait::Changed if seen.reading.index <= index => from = from.max(seen.revision + 1),
                 Wait::Changed | Wait::Unknown => return Ok(seen.reading),
                 Wait::Over => {
                     if !seen.is_exact {
-                        // Nothing has changed, whatever was written elsewhere.
+                        // Writes outside the range must not advance the index.
                         seen.reading.index = seen.reading.index.min(index);
                     }
                     return Ok(seen.reading);
@@ -76,42 +72,42 @@ impl Backend {
         }
     }
 
-    fn range(&self, what: &ReadTarget) -> RangeRequest {
-        match what {
-            ReadTarget::Key(key) => one(self.places.key(key)),
-            ReadTarget::Prefix(start) => prefix(self.places.key(start)),
-            ReadTarget::Names(start) => RangeRequest { keys_only: true, ..prefix(self.places.key(start)) },
+    fn range(&self, target: &ReadTarget) -> RangeRequest {
+        match target {
+            ReadTarget::Key(key) => one(self.layout.key(key)),
+            ReadTarget::Prefix(start) => prefix(self.layout.key(start)),
+            ReadTarget::Names(start) => RangeRequest { keys_only: true, ..prefix(self.layout.key(start)) },
             ReadTarget::Page { prefix: start, from } => {
-                RangeRequest { key: self.places.key(start.max(from)), ..prefix(self.places.key(start)) }
+                RangeRequest { key: self.layout.key(start.max(from)), ..prefix(self.layout.key(start)) }
             }
-            ReadTarget::Session(id) => one(self.places.session(*id)),
-            ReadTarget::Sessions => prefix(self.places.sessions()),
+            ReadTarget::Session(id) => one(self.layout.session(*id)),
+            ReadTarget::Sessions => prefix(self.layout.sessions()),
         }
     }
 
-    async fn look(
+    async fn read_now(
         &self,
-        what: &ReadTarget,
+        target: &ReadTarget,
         range: &RangeRequest,
-        manner: RetryPolicy,
+        policy: RetryPolicy,
     ) -> Result<IndexedRead, EtcdError> {
-        if matches!(what, ReadTarget::Page { .. }) {
-            return self.read_page(range.clone(), manner).await;
+        if matches!(target, ReadTarget::Page { .. }) {
+            return self.read_page(range.clone(), policy).await;
         }
-        let found = self.client.ranges(vec![range.clone()], manner).await?;
+        let found = self.client.ranges(vec![range.clone()], policy).await?;
         let (mut entries, mut sessions) = (Vec::new(), Vec::new());
         for kv in found.ranges.iter().flatten() {
-            match what {
-                ReadTarget::Names(_) => entries.push(read_name(&self.places, kv)),
+            match target {
+                ReadTarget::Names(_) => entries.push(read_name(&self.layout, kv)),
                 ReadTarget::Key(_) | ReadTarget::Prefix(_) | ReadTarget::Page { .. } => {
-                    entries.push(read_entry(&self.places, kv)?)
+                    entries.push(read_entry(&self.layout, kv)?)
                 }
                 ReadTarget::Session(_) | ReadTarget::Sessions => {
-                    sessions.push(read_session(&self.places, kv)?.session)
+                    sessions.push(read_session(&self.layout, kv)?.session)
                 }
             }
         }
-        let own = match what {
+        let own = match target {
             ReadTarget::Key(_) => entries.first().map(|entry| entry.modify_index),
             ReadTarget::Session(_) => sessions.first().map(|session| session.modify_index),
             _ => None,
@@ -126,11 +122,11 @@ impl Backend {
 
     /// Reads the first page of a range, at one revision. etcd walks the whole range for each request, whatever its limit: so
     /// keys are listed in few, growing steps, and values are read by short ranges.
-    async fn read_page(&self, mut rest: RangeRequest, manner: RetryPolicy) -> Result<IndexedRead, EtcdError> {
+    async fn read_page(&self, mut rest: RangeRequest, policy: RetryPolicy) -> Result<IndexedRead, EtcdError> {
         let (mut entries, mut size, mut limit) = (Vec::new(), 0, VALUES_AT_ONCE as i64);
         'page: loop {
             let keys = RangeRequest { keys_only: true, limit, ..rest.clone() };
-            let listed = self.client.ranges(vec![keys], manner).await?;
+            let listed = self.client.ranges(vec![keys], policy).await?;
             if rest.revision == 0 {
                 rest.revision = listed.revision;
             }
@@ -138,8 +134,8 @@ impl Backend {
                 let range_end = [&keys[keys.len() - 1].key[..], &[0]].concat().into();
                 let values = RangeRequest { range_end, ..rest.clone() };
                 rest.key = values.range_end.clone();
-                for kv in &self.client.ranges(vec![values], manner).await?.ranges[0] {
-                    let entry = read_entry(&self.places, kv)?;
+                for kv in &self.client.ranges(vec![values], policy).await?.ranges[0] {
+                    let entry = read_entry(&self.layout, kv)?;
                     size += page_size(&entry);
                     entries.push(entry);
                 }
@@ -168,7 +164,7 @@ impl Backend {
             let (mut response, mut answers) = opened?;
             if outcome(&response).is_none() {
                 let Ok(revision) = timeout_at(end, self.revision()).await else { break };
-                // It was restored from a backup, or is another one, and would be silent until it has come so far again.
+                // etcd was restored or replaced: the watch would be silent until the revision catches up.
                 if revision? < from - 1 {
                     return Ok(Wait::Unknown);
                 }
@@ -179,19 +175,19 @@ impl Backend {
                 }
                 match timeout_at(end, answers.next()).await {
                     Ok(Ok(Some(next))) => response = next,
-                    // The connection is lost: another one takes over where it was.
+                    // The connection is lost: resume on a new one.
                     Ok(Ok(None) | Err(_)) => break,
                     Err(_) => return Ok(Wait::Over),
                 }
             }
-            sleep(self.dice.jitter(PAUSE)).await;
+            sleep(self.rng.jitter(PAUSE)).await;
         }
         Ok(Wait::Over)
     }
 
-    /// The newest revision. What a watch says of it may be that of a member that lags, and a proxy makes it up.
+    /// The latest revision. The one in a watch response may come from a lagging member, or be invented by a proxy.
     pub(super) async fn revision(&self) -> Result<i64, EtcdError> {
-        let own = RangeRequest { keys_only: true, ..one(self.places.node(&self.node)) };
+        let own = RangeRequest { keys_only: true, ..one(self.layout.node(&self.node)) };
         Ok(self.client.ranges(vec![own], RetryPolicy::Repeatable).await?.revision)
     }
 }

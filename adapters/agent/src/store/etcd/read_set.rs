@@ -1,4 +1,4 @@
-//! Reads what operations name, as it stood at one moment, and makes a store of just that.
+//! Reads the records that a transaction depends on at one revision, and builds a temporary store from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,34 +13,34 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 use super::Backend;
 use super::records::{KeyLayout, read_entry, read_session};
 
-/// How long lock-delays last in the store that decides, where no time goes by.
+/// The lock delay in the temporary store, whose clock never advances.
 const DELAYED: Duration = Duration::from_secs(1);
 
 /// Records that an operation depends on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
+pub(super) enum Dependency {
     Key(Bytes),
-    Below(Bytes),
+    Prefix(Bytes),
     Delay(Bytes),
     Session(SessionId),
 }
 
-impl Need {
+impl Dependency {
     /// What these operations depend on, each once.
-    fn of(operations: &[Operation]) -> BTreeSet<Need> {
-        let mut needs = BTreeSet::new();
+    fn of(operations: &[Operation]) -> BTreeSet<Dependency> {
+        let mut dependencies = BTreeSet::new();
         for operation in operations {
             match operation {
-                // Nobody has such keys: the operation fails, or finds nothing.
+                // No key matches: the operation fails, or finds nothing.
                 Operation::GetTree { prefix: empty } if empty.is_empty() => {}
                 Operation::GetTree { prefix } | Operation::DeleteTree { prefix } => {
-                    needs.insert(Need::Below(prefix.clone()));
+                    dependencies.insert(Dependency::Prefix(prefix.clone()));
                 }
                 Operation::Put { key, condition, .. } => {
-                    needs.insert(Need::Key(key.clone()));
+                    dependencies.insert(Dependency::Key(key.clone()));
                     if let Condition::Lock(session) = condition {
-                        needs.insert(Need::Delay(key.clone()));
-                        needs.insert(Need::Session(*session));
+                        dependencies.insert(Dependency::Delay(key.clone()));
+                        dependencies.insert(Dependency::Session(*session));
                     }
                 }
                 Operation::Delete { key, .. }
@@ -48,28 +48,27 @@ impl Need {
                 | Operation::CheckIndex { key, .. }
                 | Operation::CheckSession { key, .. }
                 | Operation::CheckNotExists { key } => {
-                    needs.insert(Need::Key(key.clone()));
+                    dependencies.insert(Dependency::Key(key.clone()));
                 }
                 Operation::Invalid(_) => {}
             }
         }
-        needs
+        dependencies
     }
 
-    fn range(&self, places: &KeyLayout) -> RangeRequest {
+    fn range(&self, layout: &KeyLayout) -> RangeRequest {
         match self {
-            Need::Key(key) => one(places.key(key)),
-            Need::Below(start) => prefix(places.key(start)),
-            Need::Delay(key) => one(places.delay(key)),
-            Need::Session(id) => one(places.session(*id)),
+            Dependency::Key(key) => one(layout.key(key)),
+            Dependency::Prefix(start) => prefix(layout.key(start)),
+            Dependency::Delay(key) => one(layout.delay(key)),
+            Dependency::Session(id) => one(layout.session(*id)),
         }
     }
 }
 
-/// What was found of it.
 pub(super) struct ReadSet {
-    pub(super) needs: BTreeSet<Need>,
-    /// Of all of it.
+    pub(super) dependencies: BTreeSet<Dependency>,
+    /// The revision at which all records were read.
     pub(super) revision: i64,
     pub(super) entries: BTreeMap<Bytes, Entry>,
     sessions: BTreeMap<SessionId, Session>,
@@ -77,7 +76,7 @@ pub(super) struct ReadSet {
 }
 
 impl ReadSet {
-    /// A store that knows this and nothing else. Its next index is one above the revision.
+    /// A store with only these records. Its next index is one above the revision.
     pub(super) fn store(&self) -> Store {
         let delays = self.delays.iter().map(|key| Change::Delay { key: key.clone(), time: DELAYED });
         let changes = delays.chain(self.sessions.values().cloned().map(Change::Begin));
@@ -87,7 +86,7 @@ impl ReadSet {
         store
     }
 
-    /// Who holds the keys that operations write, or look at for their holders.
+    /// The sessions that hold the keys which the operations write or check.
     pub(super) fn holders(&self, operations: &[Operation]) -> BTreeSet<SessionId> {
         let holder = |key: &Bytes| self.entries.get(key).and_then(|entry| entry.session);
         let mut holders = BTreeSet::new();
@@ -115,25 +114,25 @@ impl ReadSet {
 }
 
 impl Backend {
-    pub(super) async fn gather(&self, operations: &[Operation]) -> Result<ReadSet, EtcdError> {
-        let needs = Need::of(operations);
-        let ranges = needs.iter().map(|need| need.range(&self.places)).collect();
+    pub(super) async fn read_set(&self, operations: &[Operation]) -> Result<ReadSet, EtcdError> {
+        let dependencies = Dependency::of(operations);
+        let ranges = dependencies.iter().map(|dependency| dependency.range(&self.layout)).collect();
         let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
         let (mut entries, mut sessions, mut delays) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        for (need, kvs) in needs.iter().zip(&found.ranges) {
+        for (dependency, kvs) in dependencies.iter().zip(&found.ranges) {
             for kv in kvs {
-                match need {
-                    Need::Key(_) | Need::Below(_) => {
-                        let entry = read_entry(&self.places, kv)?;
+                match dependency {
+                    Dependency::Key(_) | Dependency::Prefix(_) => {
+                        let entry = read_entry(&self.layout, kv)?;
                         entries.insert(entry.key.clone(), entry);
                     }
-                    Need::Delay(key) => delays.push(key.clone()),
-                    Need::Session(id) => {
-                        sessions.insert(*id, read_session(&self.places, kv)?.session);
+                    Dependency::Delay(key) => delays.push(key.clone()),
+                    Dependency::Session(id) => {
+                        sessions.insert(*id, read_session(&self.layout, kv)?.session);
                     }
                 }
             }
         }
-        Ok(ReadSet { needs, revision: found.revision, entries, sessions, delays })
+        Ok(ReadSet { dependencies, revision: found.revision, entries, sessions, delays })
     }
 }

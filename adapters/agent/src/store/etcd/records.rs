@@ -1,16 +1,16 @@
-//! What lies in etcd: where each record is, and what it holds.
+//! The key layout and the record formats in etcd.
 //!
-//! Below the prefix and `/v1/`, which is the number of this layout:
+//! Keys begin with the configured prefix and the layout version, `/v1/`:
 //!
 //! | record | holds |
 //! |---|---|
 //! | `k/<key>` | an entry |
 //! | `s/<session>` | a session, on a lease of twice its TTL if it has one |
-//! | `h/<session>/<key>` | the session holds this key; what becomes of that when `s/` is gone |
-//! | `d/<key>` | nobody gets this key: there as long as its lease |
-//! | `n/<node>` | the node's agent lives: there as long as its lease |
+//! | `h/<session>/<key>` | the session holds this key; what to do with it when `s/` is deleted |
+//! | `d/<key>` | a lock delay, for the duration of its lease |
+//! | `n/<node>` | the node's agent is alive, for the duration of its lease |
 //!
-//! A value is a byte with the number of its format and a message of protobuf, to which later versions may add fields.
+//! A value is a format version byte and a protobuf message, to which later versions may add fields.
 
 use std::time::Duration;
 
@@ -20,13 +20,12 @@ use tidings_core::store::{Behavior, Entry, LOCK_DELAY_MAX, Session, SessionId};
 use tidings_net::etcd::EtcdError;
 use tidings_net::etcd::messages::KeyValue;
 
-/// The number of the format that is written. All up to it can be read.
+/// The format version that is written. Earlier ones can be read too.
 const FORMAT: u8 = 1;
 const LAYOUT: &str = "/v1/";
-/// Letters of a session's name.
+/// Characters of a session ID.
 const ID_LEN: usize = 36;
 
-/// Where the records of each kind are.
 #[derive(Clone, Debug)]
 pub(super) struct KeyLayout {
     root: Bytes,
@@ -38,16 +37,16 @@ impl KeyLayout {
     }
 
     fn at(&self, parts: &[&[u8]]) -> Bytes {
-        let mut place = BytesMut::from(&self.root[..]);
-        parts.iter().for_each(|part| place.put_slice(part));
-        place.freeze()
+        let mut etcd_key = BytesMut::from(&self.root[..]);
+        parts.iter().for_each(|part| etcd_key.put_slice(part));
+        etcd_key.freeze()
     }
 
     pub(super) fn key(&self, key: &[u8]) -> Bytes {
         self.at(&[b"k/", key])
     }
 
-    /// An empty key: of all.
+    /// An empty key gives the prefix of all lock delays.
     pub(super) fn delay(&self, key: &[u8]) -> Bytes {
         self.at(&[b"d/", key])
     }
@@ -68,7 +67,7 @@ impl KeyLayout {
         self.at(&[b"n/"])
     }
 
-    /// An empty key: of all that this session holds.
+    /// An empty key gives the prefix of all locks of the session.
     pub(super) fn hold(&self, session: SessionId, key: &[u8]) -> Bytes {
         self.at(&[b"h/", session.to_string().as_bytes(), b"/", key])
     }
@@ -77,22 +76,22 @@ impl KeyLayout {
         self.at(&[b"h/"])
     }
 
-    /// What stands in a place behind that of its kind.
-    pub(super) fn name<'a>(&self, kind: &[u8; 2], place: &'a [u8]) -> Option<&'a [u8]> {
-        place.strip_prefix(&self.root[..])?.strip_prefix(kind)
+    /// Strips the root and the kind from an etcd key.
+    pub(super) fn name<'a>(&self, kind: &[u8; 2], etcd_key: &'a [u8]) -> Option<&'a [u8]> {
+        etcd_key.strip_prefix(&self.root[..])?.strip_prefix(kind)
     }
 
     /// The session whose record this is.
-    pub(super) fn session_at(&self, place: &[u8]) -> Option<SessionId> {
-        str::from_utf8(self.name(b"s/", place)?).ok()?.parse().ok()
+    pub(super) fn session_at(&self, etcd_key: &[u8]) -> Option<SessionId> {
+        str::from_utf8(self.name(b"s/", etcd_key)?).ok()?.parse().ok()
     }
 
-    /// Who holds which key.
-    pub(super) fn hold_at(&self, place: &Bytes) -> Option<(SessionId, Bytes)> {
-        let name = self.name(b"h/", place)?;
+    /// Parses an `h/` key into its session and key.
+    pub(super) fn hold_at(&self, etcd_key: &Bytes) -> Option<(SessionId, Bytes)> {
+        let name = self.name(b"h/", etcd_key)?;
         let (id, key) = name.split_at_checked(ID_LEN)?;
         let key = key.strip_prefix(b"/")?;
-        Some((str::from_utf8(id).ok()?.parse().ok()?, place.slice_ref(key)))
+        Some((str::from_utf8(id).ok()?.parse().ok()?, etcd_key.slice_ref(key)))
     }
 }
 
@@ -133,7 +132,7 @@ struct SessionRecord {
     service_checks: Vec<String>,
     #[prost(string, repeated, tag = "9")]
     checks: Vec<String>,
-    /// The session ends with the record of its node that was made at this revision; 0: with none.
+    /// The create revision of the node record that the session depends on; 0: none.
     #[prost(int64, tag = "10")]
     node_revision: i64,
 }
@@ -146,14 +145,14 @@ struct HoldRecord {
     deletes: bool,
 }
 
-/// What becomes of a key when its holder is gone.
+/// What happens to a key when its session is destroyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct HeldKey {
     pub(super) lock_delay: Duration,
     pub(super) behavior: Behavior,
 }
 
-/// A session, and what only etcd's keeper needs to know.
+/// A session with its etcd metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StoredSession {
     pub(super) session: Session,
@@ -171,8 +170,8 @@ fn written(record: &impl Message) -> Bytes {
 
 fn read<R: Message + Default>(kv: &KeyValue) -> Result<R, EtcdError> {
     let wrong = |what: String| {
-        let place = String::from_utf8_lossy(&kv.key);
-        EtcdError::Record(format!("the record {place:?} in etcd {what}"))
+        let etcd_key = String::from_utf8_lossy(&kv.key);
+        EtcdError::Record(format!("the record {etcd_key:?} in etcd {what}"))
     };
     match kv.value.first() {
         Some(1..=FORMAT) => {
@@ -199,15 +198,15 @@ pub(super) fn write_entry(entry: &Entry) -> Bytes {
     written(&KeyRecord { flags, lock_index, session, value, create_index })
 }
 
-pub(super) fn read_entry(places: &KeyLayout, kv: &KeyValue) -> Result<Entry, EtcdError> {
+pub(super) fn read_entry(layout: &KeyLayout, kv: &KeyValue) -> Result<Entry, EtcdError> {
     let KeyRecord { flags, lock_index, session, value, create_index } = read(kv)?;
-    let key = places.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
+    let key = layout.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
     let session = match (<[u8; 16]>::try_from(&session[..]), session.len()) {
         (Ok(id), _) => Some(SessionId::from_bytes(id)),
         (Err(_), 0) => None,
         (Err(_), len) => {
-            let place = String::from_utf8_lossy(&kv.key);
-            let what = format!("the record {place:?} in etcd is damaged: a session's name of {len} bytes");
+            let etcd_key = String::from_utf8_lossy(&kv.key);
+            let what = format!("the record {etcd_key:?} in etcd is damaged: a session's name of {len} bytes");
             return Err(EtcdError::Record(what));
         }
     };
@@ -223,8 +222,8 @@ pub(super) fn read_entry(places: &KeyLayout, kv: &KeyValue) -> Result<Entry, Etc
 }
 
 /// An entry that was read without its value: only the key is set.
-pub(super) fn read_name(places: &KeyLayout, kv: &KeyValue) -> Entry {
-    let key = places.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
+pub(super) fn read_name(layout: &KeyLayout, kv: &KeyValue) -> Entry {
+    let key = layout.name(b"k/", &kv.key).map_or(Bytes::new(), |key| kv.key.slice_ref(key));
     Entry {
         key,
         value: Bytes::new(),
@@ -251,12 +250,12 @@ pub(super) fn write_session(session: &Session, node_revision: i64) -> Bytes {
     })
 }
 
-pub(super) fn read_session(places: &KeyLayout, kv: &KeyValue) -> Result<StoredSession, EtcdError> {
+pub(super) fn read_session(layout: &KeyLayout, kv: &KeyValue) -> Result<StoredSession, EtcdError> {
     let record: SessionRecord = read(kv)?;
     let no_id =
         || EtcdError::Record(format!("{:?} in etcd names no session", String::from_utf8_lossy(&kv.key)));
     let session = Session {
-        id: places.session_at(&kv.key).ok_or_else(no_id)?,
+        id: layout.session_at(&kv.key).ok_or_else(no_id)?,
         name: record.name,
         node: record.node,
         lock_delay: Duration::from_nanos(record.lock_delay_ns),
@@ -277,7 +276,7 @@ pub(super) fn write_hold(session: &Session) -> Bytes {
     written(&HoldRecord { lock_delay_ns, deletes: session.behavior == Behavior::Delete })
 }
 
-/// A record that says all by being there.
+/// An empty record: only its existence matters.
 pub(super) fn write_mark() -> Bytes {
     written(&())
 }
@@ -299,29 +298,29 @@ mod tests {
 
     quickcheck! {
         fn what_is_written_is_read(key: Vec<u8>, value: Vec<u8>, flags: u64, held: Option<u64>) -> bool {
-            let places = KeyLayout::new("a/b");
+            let layout = KeyLayout::new("a/b");
             let id = SessionId::from_bytes([7; 16]);
             let session = held.map(|_| id);
             let (key, value) = (Bytes::from(key), Bytes::from(value));
             let entry = Entry {
                 key: key.clone(), value, flags, lock_index: held.unwrap_or(0), session, create_index: 3, modify_index: 4,
             };
-            let hold = places.hold(id, &key);
-            read_entry(&places, &kv(places.key(&key), write_entry(&entry))).unwrap() == entry
-                && places.hold_at(&hold) == Some((id, key))
+            let hold = layout.hold(id, &key);
+            read_entry(&layout, &kv(layout.key(&key), write_entry(&entry))).unwrap() == entry
+                && layout.hold_at(&hold) == Some((id, key))
         }
 
         fn bytes_that_are_no_record_are_refused_or_read(bytes: Vec<u8>) -> bool {
-            let places = KeyLayout::new("a");
-            let kv = kv(places.session(SessionId::from_bytes([1; 16])), bytes.into());
-            let _ = (read_entry(&places, &kv), read_session(&places, &kv), read_hold(&kv), places.hold_at(&kv.key));
+            let layout = KeyLayout::new("a");
+            let kv = kv(layout.session(SessionId::from_bytes([1; 16])), bytes.into());
+            let _ = (read_entry(&layout, &kv), read_session(&layout, &kv), read_hold(&kv), layout.hold_at(&kv.key));
             true
         }
     }
 
     #[test]
     fn a_session_is_read_as_it_was_written() {
-        let places = KeyLayout::new("a");
+        let layout = KeyLayout::new("a");
         let session = Session {
             id: SessionId::from_bytes([9; 16]),
             name: "n".into(),
@@ -336,7 +335,7 @@ mod tests {
             create_index: 3,
             modify_index: 4,
         };
-        let read = read_session(&places, &kv(places.session(session.id), write_session(&session, 8)));
+        let read = read_session(&layout, &kv(layout.session(session.id), write_session(&session, 8)));
         assert_eq!(read.unwrap(), StoredSession { session: session.clone(), node_revision: 8, lease: 5 });
         let hold = read_hold(&kv(Bytes::new(), write_hold(&session))).unwrap();
         assert_eq!(hold, HeldKey { lock_delay: LOCK_DELAY_MAX, behavior: Behavior::Delete });
@@ -344,8 +343,8 @@ mod tests {
 
     #[test]
     fn records_of_a_later_version_are_refused_by_name() {
-        let places = KeyLayout::new("a");
-        let error = read_entry(&places, &kv(places.key(b"x"), Bytes::from_static(&[2, 0])));
+        let layout = KeyLayout::new("a");
+        let error = read_entry(&layout, &kv(layout.key(b"x"), Bytes::from_static(&[2, 0])));
         assert_eq!(
             error.unwrap_err().to_string(),
             r#"the record "a/v1/k/x" in etcd has format 2, which only a later version can read"#

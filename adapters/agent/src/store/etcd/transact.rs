@@ -1,4 +1,4 @@
-//! Operations on keys: the rules decide on what was read, and etcd takes the outcome if that still holds.
+//! Optimistic transactions: the core's rules run on a read set, and etcd commits the result if that set is unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,31 +14,31 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Backend;
-use super::read_set::{Need, ReadSet};
+use super::read_set::{Dependency, ReadSet};
 use super::records::{write_entry, write_hold};
 
-/// How long it is tried to be faster than others who change the same.
-const PATIENCE: Duration = Duration::from_secs(7);
+/// How long a transaction is retried under contention.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(7);
 /// The longest pause between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 impl Backend {
-    /// Carries out all operations or none.
+    /// Applies all operations or none.
     ///
     /// # Errors
     /// Only [`EtcdError::Unknown`] may have changed something.
     pub(super) async fn transact(&self, operations: &[Operation]) -> Result<Outcome, EtcdError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         let mut pause = Duration::from_millis(1);
-        let mut turn = self.turns.next(operations, false, deadline).await;
+        let mut key_lock = self.key_locks.next(operations, false, deadline).await;
         let mut left_over = None;
         loop {
-            let found = self.gather(operations).await?;
-            let gone = self.gone(&found, operations).await?;
-            if let (false, Some(error)) = (gone.is_empty(), left_over.take()) {
+            let found = self.read_set(operations).await?;
+            let destroyed = self.destroyed(&found, operations).await?;
+            if let (false, Some(error)) = (destroyed.is_empty(), left_over.take()) {
                 return Err(error);
             }
-            if gone.is_empty() {
+            if destroyed.is_empty() {
                 let mut store = found.store();
                 let (outcome, commit) = store.transact(Time::ZERO, operations);
                 let Some(commit) = commit else { return Ok(outcome) };
@@ -48,25 +48,28 @@ impl Backend {
                     return Ok(outcome.map(|results| settled(results, &commit, answer.revision())));
                 }
             }
-            // Their keys are free before anything is decided: else one of them could change hands without the
-            // lock-delay.
-            for session in gone {
+            // Cleans up destroyed sessions first, or one of their keys could be locked again without the lock delay.
+            for session in destroyed {
                 // It may be another key that stays locked.
-                left_over = self.clear_up(session).await.err().or(left_over);
+                left_over = self.clean_up(session).await.err().or(left_over);
             }
             if Instant::now() >= deadline {
                 return Err(EtcdError::Contended);
             }
-            if turn.is_none() {
-                turn = self.turns.next(operations, true, deadline).await;
+            if key_lock.is_none() {
+                key_lock = self.key_locks.next(operations, true, deadline).await;
             }
-            sleep(self.dice.jitter(pause)).await;
+            sleep(self.rng.jitter(pause)).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
-    /// Holders whose sessions are no more.
-    async fn gone(&self, found: &ReadSet, operations: &[Operation]) -> Result<Vec<SessionId>, EtcdError> {
+    /// Lock holders whose sessions no longer exist.
+    async fn destroyed(
+        &self,
+        found: &ReadSet,
+        operations: &[Operation],
+    ) -> Result<Vec<SessionId>, EtcdError> {
         if !operations.iter().any(|it| it.writes() || matches!(it, Operation::CheckSession { .. })) {
             return Ok(Vec::new());
         }
@@ -75,14 +78,14 @@ impl Backend {
         if unsure.is_empty() {
             return Ok(unsure);
         }
-        // A session that is there now was there then.
-        let asked = |id: &SessionId| RangeRequest { keys_only: true, ..one(self.places.session(*id)) };
-        let answers = self.client.ranges(unsure.iter().map(asked).collect(), RetryPolicy::Repeatable).await?;
+        // A session that exists now also existed at the read.
+        let range = |id: &SessionId| RangeRequest { keys_only: true, ..one(self.layout.session(*id)) };
+        let answers = self.client.ranges(unsure.iter().map(range).collect(), RetryPolicy::Repeatable).await?;
         let answers = unsure.into_iter().zip(answers.ranges);
         Ok(answers.filter(|(_, kvs)| kvs.is_empty()).map(|(id, _)| id).collect())
     }
 
-    /// A commit as etcd takes it: only if nothing that it depends on has changed.
+    /// Builds the etcd transaction for a commit, conditional on its read set.
     fn change(
         &self,
         operations: &[Operation],
@@ -90,19 +93,21 @@ impl Backend {
         store: &Store,
         commit: &Commit,
     ) -> TxnRequest {
-        let places = &self.places;
+        let layout = &self.layout;
         let mut keys: BTreeMap<&Bytes, i64> = BTreeMap::new();
         let revision = |entry: &Entry| i64::try_from(entry.modify_index).unwrap_or(i64::MAX);
         let (mut conditions, mut delays) = (Vec::new(), Vec::new());
         let mut sessions = found.holders(operations);
-        for need in &found.needs {
-            match need {
-                Need::Key(key) => {
+        for dependency in &found.dependencies {
+            match dependency {
+                Dependency::Key(key) => {
                     keys.insert(key, found.entries.get(key).map_or(0, revision));
                 }
-                Need::Below(prefix) => conditions.push(nothing_newer(places.key(prefix), found.revision)),
-                Need::Delay(key) => delays.push(unchanged(places.delay(key), 0)),
-                Need::Session(id) => {
+                Dependency::Prefix(prefix) => {
+                    conditions.push(nothing_newer(layout.key(prefix), found.revision))
+                }
+                Dependency::Delay(key) => delays.push(unchanged(layout.delay(key), 0)),
+                Dependency::Session(id) => {
                     sessions.insert(*id);
                 }
             }
@@ -113,11 +118,11 @@ impl Backend {
                 keys.extend(read.map(|(key, entry)| (key, revision(entry))));
             }
         }
-        conditions.extend(keys.into_iter().map(|(key, revision)| unchanged(places.key(key), revision)));
-        conditions.extend(sessions.into_iter().map(|id| there(places.session(id))));
+        conditions.extend(keys.into_iter().map(|(key, revision)| unchanged(layout.key(key), revision)));
+        conditions.extend(sessions.into_iter().map(|id| there(layout.session(id))));
         if conditions.len() + delays.len() > TXN_MAX {
-            // There were none when it was read.
-            delays = vec![nothing_newer(places.delay(b""), found.revision)];
+            // No lock delay existed at the read.
+            delays = vec![nothing_newer(layout.delay(b""), found.revision)];
         }
         conditions.extend(delays);
         txn(conditions, self.writes(operations, found, store, commit))
@@ -130,32 +135,32 @@ impl Backend {
         store: &Store,
         commit: &Commit,
     ) -> Vec<Request> {
-        let places = &self.places;
+        let layout = &self.layout;
         let written = |prefix: &Bytes| {
             commit
                 .changes
                 .iter()
                 .any(|change| matches!(change, Change::Put(it) if it.key.starts_with(prefix)))
         };
-        // Trees that are gone as a whole go in one piece.
+        // A prefix without new keys is deleted in one operation.
         let trees: BTreeSet<&Bytes> = operations
             .iter()
             .filter_map(|it| if let Operation::DeleteTree { prefix } = it { Some(prefix) } else { None })
             .filter(|prefix| !written(prefix))
             .collect();
-        let mut writes: Vec<Request> = trees.iter().map(|prefix| delete_below(places.key(prefix))).collect();
+        let mut writes: Vec<Request> = trees.iter().map(|prefix| delete_below(layout.key(prefix))).collect();
         for change in &commit.changes {
             let (key, holder) = match change {
                 Change::Put(entry) => {
                     let create_index =
                         if entry.create_index == commit.index { 0 } else { entry.create_index };
                     let record = write_entry(&Entry { create_index, ..entry.clone() });
-                    writes.push(put(places.key(&entry.key), record, 0));
+                    writes.push(put(layout.key(&entry.key), record, 0));
                     (&entry.key, entry.session)
                 }
                 Change::Delete { key, .. } => {
                     if !trees.iter().any(|prefix| key.starts_with(prefix)) {
-                        writes.push(delete(places.key(key)));
+                        writes.push(delete(layout.key(key)));
                     }
                     (key, None)
                 }
@@ -164,16 +169,16 @@ impl Backend {
             };
             let before = found.entries.get(key).and_then(|entry| entry.session);
             if before != holder {
-                writes.extend(before.map(|id| delete(places.hold(id, key))));
+                writes.extend(before.map(|id| delete(layout.hold(id, key))));
                 let session = holder.and_then(|id| store.session(id));
-                writes.extend(session.map(|it| put(places.hold(it.id, key), write_hold(it), 0)));
+                writes.extend(session.map(|it| put(layout.hold(it.id, key), write_hold(it), 0)));
             }
         }
         writes
     }
 }
 
-/// Results with the revision that etcd gave to the commit, in place of the index that it had here.
+/// Replaces the commit's provisional index in the results with etcd's revision.
 fn settled(mut results: Vec<Entry>, commit: &Commit, revision: i64) -> Vec<Entry> {
     let revision = revision.unsigned_abs();
     for entry in &mut results {

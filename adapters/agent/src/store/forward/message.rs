@@ -1,4 +1,4 @@
-//! Requests and answers on their way between two agents: MessagePack maps, whose unknown fields are skipped.
+//! The wire format of forwarded requests and their responses: MessagePack maps, whose unknown fields are skipped.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
@@ -13,12 +13,12 @@ use crate::web::request::Request;
 const REQUEST: &[&str] = &["Body", "Method", "Path", "Query", "Text"];
 const ANSWER: &[&str] = &["Body", "Headers", "Kind", "Status"];
 
-/// Kinds of bodies that are no types of contents.
+/// Body kinds that are not content types.
 const EMPTY: &str = "";
 const JSON: &str = "json";
 const TEXT: &str = "text";
 
-/// A request as it is passed on, with these parameters. The token stays here: it has done its part.
+/// Encodes a request with these parameters. The token is already checked, and is not forwarded.
 pub(super) fn write_request(request: &Request, params: &Params) -> Bytes {
     let query = params.name("", &["token"]);
     let mut out = Vec::with_capacity(request.body.len() + request.path.len() + query.len() + 64);
@@ -29,10 +29,10 @@ pub(super) fn write_request(request: &Request, params: &Params) -> Bytes {
     out.into()
 }
 
-/// Reads a request that the agent of this node has passed on.
+/// Decodes a request that the member `from` has forwarded.
 ///
 /// # Errors
-/// What is malformed.
+/// The request is malformed.
 pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malformed> {
     let mut request = Request {
         method: Method::GET,
@@ -57,7 +57,6 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
     Ok(request)
 }
 
-/// An answer as it travels back.
 pub(crate) fn write_answer(answer: Answer) -> Bytes {
     let (kind, body) = match answer.body {
         Body::Empty | Body::Lines(_) | Body::Log { .. } => (EMPTY, Bytes::new()),
@@ -76,7 +75,7 @@ pub(crate) fn write_answer(answer: Answer) -> Bytes {
     out.into()
 }
 
-/// Whether an answer shows what is stored, or that there is nothing.
+/// Whether a response is a successful read: 200 or 404.
 pub(super) fn is_reading(bytes: &Bytes) -> bool {
     read_answer(bytes).is_ok_and(|answer| matches!(answer.status, StatusCode::OK | StatusCode::NOT_FOUND))
 }
@@ -118,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_arrives_as_it_was_asked_but_for_the_token() {
+    fn a_request_arrives_unchanged_except_for_the_token() {
         let request = Request {
             method: Method::PUT,
             path: "/v1/kv/a%2Fb+c".into(),
@@ -151,8 +150,8 @@ mod tests {
             let read = read_answer(&write_answer(answer)).unwrap();
             assert_eq!(read.status, StatusCode::CONFLICT);
             assert_eq!(read.headers, [("x-consul-index".parse().unwrap(), "7".parse().unwrap())]);
-            // What was written first and what was not are the same on the way.
-            let json = r#"Written(Written { plain: b"[1,\"a\"]""#;
+            // JSON always arrives in encoded form.
+            let json = r#"Written(EncodedJson { plain: b"[1,\"a\"]""#;
             let expected = if shown.starts_with("Json") { json } else { &*shown };
             assert!(format!("{:?}", read.body).starts_with(expected), "{:?} for {shown}", read.body);
         }

@@ -1,8 +1,7 @@
-//! Requests about the store that another agent answers, since it has the store.
+//! Forwards requests to the agent that hosts the store.
 //!
-//! How many requests two agents may have under way is bounded. Reads that wait for a change, other reads and writes each
-//! have a part of that for themselves, so that writes and renewals of sessions never queue behind readers. Clients that
-//! wait for the same thing share one request.
+//! The number of concurrent requests between two agents is bounded. Blocking queries, other reads and writes each have
+//! their own share, so that writes and session renewals never queue behind readers. Identical reads share one request.
 
 mod message;
 mod shared;
@@ -21,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use self::message::{is_reading, read_answer, write_request};
 pub(crate) use self::message::{read_request, write_answer};
-use self::shared::{Joinable, Joined, SharedReads};
+use self::shared::{JoinWindow, ReadHandle, SharedReads};
 use super::StoreError;
 use super::announce::{SERVICE, holders};
 use crate::catalog::{LiveCatalog, Watch};
@@ -30,26 +29,25 @@ use crate::web::answer::Answer;
 use crate::web::params::{BlockingQuery, Since};
 use crate::web::request::Request;
 
-/// So long an agent that has the store may take to take a request. It may be starting again.
-const PATIENCE: Duration = Duration::from_millis(6500);
+/// Time for the store's host to accept a request. It may be restarting.
+const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
 /// Time between attempts.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How long a read that clients share waits for a change: as long as any of them may.
+/// The wait time of a shared blocking query: the maximum that a client may request.
 const WAIT: &str = "10m";
 
-/// Who answers a request about the store.
 pub(crate) enum ForwardResult {
-    /// This agent.
+    /// This agent hosts the store.
     Here,
-    /// Nobody has a store.
+    /// No agent hosts a store.
     Nobody,
-    /// Another agent, which has done so; or nobody can, and this is what the client is told.
+    /// The other agent's response, or the error for the client.
     Elsewhere(Answer),
 }
 
 /// Why another agent has not answered a request.
 #[derive(Clone, Debug)]
-enum Unanswered {
+enum ForwardError {
     /// This agent has the store.
     Here,
     /// No agent has one.
@@ -57,29 +55,28 @@ enum Unanswered {
     Failed(StoreError),
 }
 
-type Reply = Result<Bytes, Unanswered>;
+type Reply = Result<Bytes, ForwardError>;
 
-/// How a request is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// It changes nothing, and is repeated if its answer is lost.
+    /// Retried if its response is lost.
     Read,
-    /// The same, and the answer may take long: time counts from the moment at which it was lost.
+    /// A blocking query: a lost response also restarts the time-out.
     WaitingRead,
     Write,
 }
 
-/// How many of the requests that two agents may have under way wait for a change at most.
+/// The share of `requests_max` for blocking queries.
 pub(crate) fn waiting_max(requests_max: u16) -> usize {
     (usize::from(requests_max) * 3 / 4).max(1)
 }
 
-/// Passes requests on to the agent that has the store. Clones share its bounds.
+/// Clones share the limits.
 #[derive(Clone)]
 pub(crate) struct Forwarder(Arc<Inner>);
 
 struct Inner {
-    directory: LiveCatalog,
+    catalog: LiveCatalog,
     waiting_max: usize,
     waiting_permits: Arc<Semaphore>,
     read_permits: Arc<Semaphore>,
@@ -90,8 +87,8 @@ struct Inner {
 }
 
 impl Forwarder {
-    pub(crate) fn new(directory: LiveCatalog, log: Log) -> Self {
-        let bounds = &directory.node().config().requests;
+    pub(crate) fn new(catalog: LiveCatalog, log: Log) -> Self {
+        let bounds = &catalog.node().config().requests;
         let requests_max = bounds.per_member_max.min(bounds.open_max);
         let waiting_max = waiting_max(requests_max);
         let others_max = usize::from(requests_max).saturating_sub(waiting_max);
@@ -104,11 +101,11 @@ impl Forwarder {
             waiting_reads: SharedReads::default(),
             reads: SharedReads::default(),
             conditions: ConditionLog::new(log, "store"),
-            directory,
+            catalog,
         }))
     }
 
-    /// Has a request answered by the agent that has the store. `announces`: this one has a store for all.
+    /// Forwards a request if another agent hosts the store. `announces`: this agent hosts one.
     pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
         let reply = match self.holder(announces).await {
             Ok(_) if request.method == Method::GET => self.read(request).await,
@@ -120,32 +117,32 @@ impl Forwarder {
                 let reason = format!("the answer of the agent that has the store cannot be read: {error}");
                 StoreError::Unknown(reason).into()
             })),
-            Err(Unanswered::Here) => ForwardResult::Here,
-            Err(Unanswered::NoStore) => ForwardResult::Nobody,
-            Err(Unanswered::Failed(error)) => ForwardResult::Elsewhere(error.into()),
+            Err(ForwardError::Here) => ForwardResult::Here,
+            Err(ForwardError::NoStore) => ForwardResult::Nobody,
+            Err(ForwardError::Failed(error)) => ForwardResult::Elsewhere(error.into()),
         }
     }
 
     /// The agent that has the store, if it is another one.
-    async fn holder(&self, announces: bool) -> Result<Text, Unanswered> {
-        let directory = &self.0.directory;
-        directory.settled().await;
-        let mut holders = holders(directory, announces);
+    async fn holder(&self, announces: bool) -> Result<Text, ForwardError> {
+        let catalog = &self.0.catalog;
+        catalog.settled().await;
+        let mut holders = holders(catalog, announces);
         if holders.is_empty() {
-            let mut changed = directory.watch(Watch::Service(SERVICE.into()));
+            let mut changed = catalog.watch(Watch::Service(SERVICE.into()));
             while holders.is_empty() {
-                if directory.is_complete() {
-                    return Err(Unanswered::NoStore);
+                if catalog.is_complete() {
+                    return Err(ForwardError::NoStore);
                 }
                 let _ = timeout(PAUSE, changed.changed()).await;
-                holders = self::holders(directory, announces);
+                holders = self::holders(catalog, announces);
             }
         }
         if holders.len() > 1 {
             let names = holders.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>();
-            return Err(Unanswered::Failed(StoreError::MultipleStores(names.join(" and "))));
+            return Err(ForwardError::Failed(StoreError::MultipleStores(names.join(" and "))));
         }
-        holders.into_iter().next().filter(|_| !announces).ok_or(Unanswered::Here)
+        holders.into_iter().next().filter(|_| !announces).ok_or(ForwardError::Here)
     }
 
     async fn read(&self, request: &Request) -> Reply {
@@ -173,11 +170,11 @@ impl Forwarder {
         self.read_now(now).await
     }
 
-    /// Begins a read that waits for a change.
+    /// Starts a shared blocking query.
     ///
     /// # Errors
     /// There are too many.
-    fn begin_waiting(&self, request: Bytes) -> Result<Joined<Reply>, Unanswered> {
+    fn begin_waiting(&self, request: Bytes) -> Result<ReadHandle<Reply>, ForwardError> {
         let Ok(permit) = Arc::clone(&self.0.waiting_permits).try_acquire_owned() else {
             let reason = format!(
                 "clients of this agent wait for changes of {} different keys or sessions, and may wait for no more \
@@ -185,17 +182,18 @@ impl Forwarder {
                 self.0.waiting_max
             );
             self.0.conditions.on_refusal(&reason);
-            return Err(Unanswered::Failed(StoreError::Busy(reason)));
+            return Err(ForwardError::Failed(StoreError::Busy(reason)));
         };
         let (forwarder, body) = (self.clone(), request.clone());
         Ok(self.0.waiting_reads.begin(request, |joinable| async move {
-            let reply = forwarder.send_permitted(body, Kind::WaitingRead, Instant::now() + PATIENCE).await;
+            let reply =
+                forwarder.send_permitted(body, Kind::WaitingRead, Instant::now() + ACCEPT_TIMEOUT).await;
             drop((joinable, permit));
             reply
         }))
     }
 
-    /// Reads the present state, together with the clients that ask for the same before the request is sent.
+    /// Reads without blocking. Identical reads share the request until it is sent.
     async fn read_now(&self, request: Bytes) -> Reply {
         let joined = self.0.reads.join(&request).unwrap_or_else(|| {
             let (forwarder, body) = (self.clone(), request.clone());
@@ -206,25 +204,25 @@ impl Forwarder {
         result(&joined).await
     }
 
-    /// Sends a request once others of its kind leave room for it. No further client can join it then.
-    async fn send(&self, body: Bytes, kind: Kind, joinable: Option<Joinable<Reply>>) -> Reply {
-        let until = Instant::now() + PATIENCE;
+    /// Waits for a permit, closes the request to further clients, and sends it.
+    async fn send(&self, body: Bytes, kind: Kind, joinable: Option<JoinWindow<Reply>>) -> Reply {
+        let until = Instant::now() + ACCEPT_TIMEOUT;
         let permits = if kind == Kind::Write { &self.0.write_permits } else { &self.0.read_permits };
         let permit: Option<OwnedSemaphorePermit> =
             timeout_at(until, Arc::clone(permits).acquire_owned()).await.ok().and_then(Result::ok);
         drop(joinable);
         if permit.is_none() {
-            return Err(Unanswered::Failed(StoreError::NoLeader));
+            return Err(ForwardError::Failed(StoreError::NoLeader));
         }
         self.send_permitted(body, kind, until).await
     }
 
-    /// Sends a request until the agent that has the store takes it.
+    /// Sends a request, with retries until the store's host accepts it.
     async fn send_permitted(&self, body: Bytes, kind: Kind, mut until: Instant) -> Reply {
         loop {
             let holder = self.holder(false).await?;
             let left = until.saturating_duration_since(Instant::now());
-            let error = match self.ask(holder, body.clone(), left).await {
+            let error = match self.send_once(holder, body.clone(), left).await {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => error,
             };
@@ -234,31 +232,31 @@ impl Forwarder {
                 _ => false,
             };
             if kind == Kind::WaitingRead && matches!(error, RequestError::AnswerLost { .. }) {
-                until = Instant::now() + PATIENCE;
+                until = Instant::now() + ACCEPT_TIMEOUT;
             }
             if !is_repeatable || Instant::now() + PAUSE >= until {
-                return Err(Unanswered::Failed(reason(error, kind)));
+                return Err(ForwardError::Failed(reason(error, kind)));
             }
             sleep(PAUSE).await;
         }
     }
 
-    async fn ask(&self, holder: Text, body: Bytes, within: Duration) -> Result<Bytes, RequestError> {
-        let node = self.0.directory.node();
+    async fn send_once(&self, holder: Text, body: Bytes, within: Duration) -> Result<Bytes, RequestError> {
+        let node = self.0.catalog.node();
         let answer = async { node.ask_member(&*holder, body, within).await?.whole().await };
         answer.await.map_err(|error| match error {
             Error::Command(CommandError::Request(error)) => error,
-            // The node of this agent ends, and nobody knows how far the request came.
+            // This node is stopping, and the request may or may not have arrived.
             other => RequestError::AnswerLost { member: holder.to_string(), reason: other.to_string() },
         })
     }
 }
 
-async fn result(joined: &Joined<Reply>) -> Reply {
-    joined.result().await.unwrap_or(Err(Unanswered::Failed(StoreError::NoLeader)))
+async fn result(joined: &ReadHandle<Reply>) -> Reply {
+    joined.result().await.unwrap_or(Err(ForwardError::Failed(StoreError::NoLeader)))
 }
 
-/// What a client is told that gets no answer.
+/// The client's error for a request without a response.
 fn reason(error: RequestError, kind: Kind) -> StoreError {
     match error {
         RequestError::NotReached { .. } => StoreError::NoLeader,

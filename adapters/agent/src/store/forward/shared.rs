@@ -1,4 +1,4 @@
-//! Reads that several clients make at the same time, and that are sent once.
+//! Merges identical concurrent reads into one request.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -8,29 +8,29 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 /// Reads that further clients can join, by request. Clones share them.
-pub(super) struct SharedReads<T>(Arc<Mutex<Open<T>>>);
+pub(super) struct SharedReads<T>(Arc<Mutex<OpenReads<T>>>);
 
-struct Open<T> {
+struct OpenReads<T> {
     /// The number of the next read.
     next: u64,
     reads: HashMap<Bytes, (u64, Weak<SharedRead<T>>)>,
 }
 
-/// A read for one or more clients. It ends when the last of them has gone.
+/// A read for one or more clients. It is cancelled when the last one drops it.
 struct SharedRead<T> {
     result: watch::Receiver<Option<T>>,
     task: AbortHandle,
 }
 
-/// A client's part in a read.
-pub(super) struct Joined<T> {
+/// A client's handle to a read.
+pub(super) struct ReadHandle<T> {
     read: Arc<SharedRead<T>>,
     /// The read was begun for this client. For others the result may be older than their request.
     pub(super) is_first: bool,
 }
 
 /// While this exists, further clients can join a read.
-pub(super) struct Joinable<T> {
+pub(super) struct JoinWindow<T> {
     reads: SharedReads<T>,
     request: Bytes,
     number: u64,
@@ -44,45 +44,45 @@ impl<T> Clone for SharedReads<T> {
 
 impl<T> Default for SharedReads<T> {
     fn default() -> Self {
-        SharedReads(Arc::new(Mutex::new(Open { next: 0, reads: HashMap::new() })))
+        SharedReads(Arc::new(Mutex::new(OpenReads { next: 0, reads: HashMap::new() })))
     }
 }
 
 impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
     /// Joins the read that is under way for this request, if there is one.
-    pub(super) fn join(&self, request: &Bytes) -> Option<Joined<T>> {
+    pub(super) fn join(&self, request: &Bytes) -> Option<ReadHandle<T>> {
         let read = self.open().reads.get(request).and_then(|(_, read)| read.upgrade())?;
-        Some(Joined { read, is_first: false })
+        Some(ReadHandle { read, is_first: false })
     }
 
-    /// Begins a read, which others can join until `read` has dropped what it is given.
-    pub(super) fn begin<F>(&self, request: Bytes, read: impl FnOnce(Joinable<T>) -> F) -> Joined<T>
+    /// Starts a read, which other clients can join until `read` drops its argument.
+    pub(super) fn begin<F>(&self, request: Bytes, read: impl FnOnce(JoinWindow<T>) -> F) -> ReadHandle<T>
     where
         F: Future<Output = T> + Send + 'static,
     {
         let mut open = self.open();
         let number = open.next;
         open.next += 1;
-        let reading = read(Joinable { reads: self.clone(), request: request.clone(), number });
+        let reading = read(JoinWindow { reads: self.clone(), request: request.clone(), number });
         let (sender, result) = watch::channel(None);
         let task = tokio::spawn(async move {
             let result = reading.await;
-            // The last client may have gone.
+            // The last client may have disconnected.
             let _ = sender.send(Some(result));
         });
         let read = Arc::new(SharedRead { result, task: task.abort_handle() });
         open.reads.insert(request, (number, Arc::downgrade(&read)));
-        Joined { read, is_first: true }
+        ReadHandle { read, is_first: true }
     }
 }
 
 impl<T> SharedReads<T> {
-    fn open(&self) -> MutexGuard<'_, Open<T>> {
+    fn open(&self) -> MutexGuard<'_, OpenReads<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<T: Clone> Joined<T> {
+impl<T: Clone> ReadHandle<T> {
     /// Waits for the result; `None`: the runtime ends.
     pub(super) async fn result(&self) -> Option<T> {
         let mut result = self.read.result.clone();
@@ -91,7 +91,7 @@ impl<T: Clone> Joined<T> {
     }
 }
 
-impl<T> Drop for Joinable<T> {
+impl<T> Drop for JoinWindow<T> {
     fn drop(&mut self) {
         let mut open = self.reads.open();
         if open.reads.get(&self.request).is_some_and(|(number, _)| *number == self.number) {
@@ -131,7 +131,7 @@ mod tests {
         while reads.join(&request).is_some() {
             tokio::task::yield_now().await;
         }
-        // One that began later does not suffer from the end of the first.
+        // The end of the first read does not affect a later one.
         let third = reads.begin(request.clone(), |joinable| async move {
             std::future::pending::<()>().await;
             drop(joinable);

@@ -1,11 +1,10 @@
 //! Keys and sessions on this machine.
 //!
-//! With a disk there are two copies of the store. Requests are decided by the one that is `ahead`, and answered when
-//! what they changed is on disk; readers see the other one, which has nothing but that. If the disk refuses a write,
-//! the first becomes like the second again. Without a disk there is one.
+//! With a disk there are two copies of the store. Writes go to the `working` copy, and are answered once they are on disk;
+//! readers see the `durable` copy. A failed write rolls the working copy back. Without a disk there is one copy.
 
 mod pending;
-mod waiting;
+mod watchers;
 mod writer;
 
 use std::fs::File;
@@ -23,20 +22,19 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::pending::{CommitWait, NextWrite};
-use self::waiting::Watchers;
-use super::disk::{Disk, LogError, Opened};
+use self::watchers::Watchers;
+use super::disk::{Disk, LogError, OpenedLog};
 use super::nodes::Nodes;
 use super::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, empty, first_index, page_size};
 use crate::log::Log;
 
-/// Time between attempts to end sessions while the disk refuses writes.
+/// Pause between attempts to expire sessions while writes fail.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The store of this machine.
 pub(crate) struct Local {
     shared: Arc<Shared>,
     timer: JoinHandle<()>,
-    /// With a disk. Taken by who waits for its end.
+    /// `None` without a disk, or once closed.
     writer: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -44,41 +42,38 @@ struct Shared {
     /// Zero on the store's clock.
     origin: Instant,
     state: Mutex<State>,
-    /// A session may end earlier than the timer knows.
+    /// Wakes the timer: a session may expire earlier.
     sooner: Notify,
-    /// Something is to be written.
+    /// Wakes the writer.
     work: Notify,
 }
 
 struct State {
     working: Store,
-    /// What is on disk; `None`: nothing ever is.
+    /// The state on disk; `None` without a disk.
     durable: Option<Store>,
-    /// Indexes that no change has got, below others.
+    /// Indexes that were skipped at start-up or by `raise`.
     skipped: RangeInclusive<u64>,
-    /// What is on its way there.
     pending: NextWrite,
-    waiting: Watchers,
+    watchers: Watchers,
     nodes: Nodes,
 }
 
 impl Local {
-    /// An empty one in memory.
     pub(crate) fn in_memory() -> Local {
         Local::start(Instant::now(), empty(), None)
     }
 
-    /// One that outlives the process, in a directory that is this agent's while the lock lives. Also returns what is
-    /// to be told about its log.
+    /// Opens a persistent store in a locked data directory.
     ///
     /// # Errors
     /// The log cannot be used.
     pub(crate) fn open(dir: &Path, lock: Arc<Flock<File>>, log: Log) -> Result<Local, LogError> {
-        let Opened { disk, mut store, news } = Disk::open(dir, lock, Time::ZERO)?;
-        if let Some((level, message)) = news {
+        let OpenedLog { disk, mut store, damage } = Disk::open(dir, lock, Time::ZERO)?;
+        if let Some((level, message)) = damage {
             log.write(level, "store", format_args!("{message}"));
         }
-        // It may be an old copy of another one, whose clients know later indexes.
+        // The log may be a restored backup, whose clients have seen later indexes.
         let (last, first) = (store.index(), first_index());
         store.apply(Time::ZERO, Commit { index: first, changes: Vec::new() });
         let mut local = Local::start(Instant::now(), store.clone(), Some(store));
@@ -88,51 +83,51 @@ impl Local {
         Ok(local)
     }
 
-    fn start(origin: Instant, ahead: Store, kept: Option<Store>) -> Local {
-        let (nodes, pending, waiting) = (Nodes::of(&ahead), NextWrite::default(), Watchers::default());
-        // Nobody waits for an index above 0.
-        let state = State { working: ahead, durable: kept, skipped: 0..=0, pending, waiting, nodes };
+    fn start(origin: Instant, working: Store, durable: Option<Store>) -> Local {
+        let (nodes, pending, watchers) = (Nodes::of(&working), NextWrite::default(), Watchers::default());
+        // No blocking query uses index 0.
+        let state = State { working, durable, skipped: 0..=0, pending, watchers, nodes };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
-        let timer = tokio::spawn(end_in_time(Arc::clone(&shared)));
+        let timer = tokio::spawn(expire_sessions(Arc::clone(&shared)));
         Local { shared, timer, writer: Mutex::new(None) }
     }
 
     pub(super) async fn read(
         &self,
-        what: ReadTarget,
+        target: ReadTarget,
         since: Option<WaitOptions>,
     ) -> Result<ReadResult, StoreError> {
-        let Some(since) = since else { return Ok(self.shared.lock().read(&what)) };
+        let Some(since) = since else { return Ok(self.shared.lock().read(&target)) };
         loop {
-            let (listener, changed) = {
+            let (guard, changed) = {
                 let mut state = self.shared.lock();
-                let is_over = since.end <= Instant::now() || state.is_from_elsewhere(since.index);
-                if is_over || state.index(&what) > since.index {
-                    return Ok(state.read(&what));
+                let is_over = since.end <= Instant::now() || state.is_foreign_index(since.index);
+                if is_over || state.index(&target) > since.index {
+                    return Ok(state.read(&target));
                 }
-                let bell = state.waiting.watch(&what);
-                // It hears from now on, not from when it is asked first.
-                (Listener { shared: &self.shared, what: &what }, bell.notified_owned())
+                let notifier = state.watchers.watch(&target);
+                // The future receives notifications from now on, not only once it is polled.
+                (WatchGuard { shared: &self.shared, target: &target }, notifier.notified_owned())
             };
             let _ = tokio::time::timeout_at(since.end, changed).await;
-            drop(listener);
+            drop(guard);
         }
     }
 
     pub(super) async fn transact(&self, operations: Vec<Operation>) -> Result<Outcome, StoreError> {
-        let (outcome, ticket) = {
+        let (outcome, wait) = {
             let mut state = self.shared.lock();
             let (outcome, commit) = state.working.transact(self.shared.now(), &operations);
             (outcome, self.shared.settle(&mut state, commit))
         };
-        ticket.kept().await?;
+        wait.durable().await?;
         Ok(outcome)
     }
 
-    /// Goes on from this index, if it has not reached it. Returns the one that it has reached.
+    /// Raises the store's index to at least `index`, and returns it.
     pub(super) async fn raise(&self, index: u64) -> Result<u64, StoreError> {
-        let (last, ticket) = {
+        let (last, wait) = {
             let mut state = self.shared.lock();
             let last = state.working.index();
             if index <= last {
@@ -142,39 +137,39 @@ impl Local {
             state.working.apply(self.shared.now(), commit.clone());
             (last, self.shared.settle(&mut state, Some(commit)))
         };
-        ticket.kept().await?;
+        wait.durable().await?;
         self.shared.lock().skipped = last + 1..=index;
         Ok(index)
     }
 
     pub(super) async fn begin(&self, session: Session) -> Result<(), StoreError> {
-        let ticket = {
+        let wait = {
             let mut state = self.shared.lock();
             let commit =
                 state.working.create_session(self.shared.now(), session).map_err(StoreError::Refused)?;
             self.shared.settle(&mut state, Some(commit))
         };
         self.shared.sooner.notify_one();
-        ticket.kept().await
+        wait.durable().await
     }
 
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, StoreError> {
         let now = self.shared.now();
         let state = &mut *self.shared.lock();
         let renewed = state.working.renew_session(now, id).cloned();
-        if let (Some(_), Some(kept)) = (&renewed, &mut state.durable) {
-            kept.renew_session(now, id);
+        if let (Some(_), Some(durable)) = (&renewed, &mut state.durable) {
+            durable.renew_session(now, id);
         }
         Ok(renewed)
     }
 
     pub(super) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
-        let ticket = {
+        let wait = {
             let mut state = self.shared.lock();
             let commit = state.working.destroy_session(self.shared.now(), id);
             self.shared.settle(&mut state, commit)
         };
-        ticket.kept().await
+        wait.durable().await
     }
 
     /// The nodes that have sessions.
@@ -182,18 +177,18 @@ impl Local {
         self.shared.lock().nodes.all().cloned().collect()
     }
 
-    /// The sessions of a node that must end, and why.
+    /// A node's invalid sessions, each with the reason.
     pub(super) fn invalid_sessions(&self, catalog: &Catalog, node: &str) -> Vec<(SessionId, String)> {
         self.shared.lock().nodes.invalid_sessions(catalog, node)
     }
 
-    /// Writes what has come, takes nothing more, and gives the directory free.
+    /// Flushes pending commits, refuses further ones, and releases the directory.
     pub(super) async fn close(&self) {
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(writer) = writer {
             self.shared.lock().pending.close();
             self.shared.work.notify_one();
-            // It ends by a panic or by itself: in both cases the log is closed.
+            // The log is closed even if the task panicked.
             let _ = writer.await;
         }
     }
@@ -207,15 +202,15 @@ impl Drop for Local {
     }
 }
 
-/// Somebody who waits, and may give up at any moment.
-struct Listener<'a> {
+/// Unregisters a blocking query when it finishes or is cancelled.
+struct WatchGuard<'a> {
     shared: &'a Shared,
-    what: &'a ReadTarget,
+    target: &'a ReadTarget,
 }
 
-impl Drop for Listener<'_> {
+impl Drop for WatchGuard<'_> {
     fn drop(&mut self) {
-        self.shared.lock().waiting.leave(self.what);
+        self.shared.lock().watchers.leave(self.target);
     }
 }
 
@@ -228,13 +223,13 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has what a request changed written. Also who changed nothing must wait for what it has seen.
+    /// Queues a commit for the disk. A request without changes also waits until the state that it read is durable.
     fn settle(&self, state: &mut State, commit: Option<Commit>) -> CommitWait {
-        let Some(kept) = &state.durable else {
-            commit.iter().for_each(|commit| state.show(commit));
+        let Some(durable) = &state.durable else {
+            commit.iter().for_each(|commit| state.on_visible(commit));
             return CommitWait::default();
         };
-        if commit.is_none() && kept.index() == state.working.index() {
+        if commit.is_none() && durable.index() == state.working.index() {
             return CommitWait::default();
         }
         self.work.notify_one();
@@ -242,17 +237,16 @@ impl Shared {
     }
 }
 
-/// Ends sessions whose time is over.
-async fn end_in_time(shared: Arc<Shared>) {
+async fn expire_sessions(shared: Arc<Shared>) {
     loop {
-        // Those that the disk would not let end are tried again.
+        // Expiries that were rolled back are retried after a pause.
         if shared.lock().pending.is_failing() {
             tokio::time::sleep(PAUSE).await;
         }
         let next = {
             let mut state = shared.lock();
             while let Some(commit) = state.working.expire(shared.now()) {
-                // Nobody waits for it.
+                // No client waits for this commit.
                 drop(shared.settle(&mut state, Some(commit)));
             }
             state.working.next_expiry().map(|end| shared.origin + end.since(Time::ZERO))
@@ -271,36 +265,35 @@ async fn end_in_time(shared: Arc<Shared>) {
 }
 
 impl State {
-    /// What readers may see.
-    fn shown(&self) -> &Store {
+    /// The copy that readers see.
+    fn visible(&self) -> &Store {
         self.durable.as_ref().unwrap_or(&self.working)
     }
 
-    /// Takes note of what readers see from now on.
-    fn show(&mut self, commit: &Commit) {
-        self.waiting.wake(commit);
+    /// Wakes watchers and updates the session index for a commit that becomes visible.
+    fn on_visible(&mut self, commit: &Commit) {
+        self.watchers.wake(commit);
         self.nodes.follow(commit);
     }
 
-    /// Whether a client has this index from another store, or from a later state of one that was restored: what it knows
-    /// is not what stands here.
-    fn is_from_elsewhere(&self, index: u64) -> bool {
-        index > self.shown().index() || self.skipped.contains(&index)
+    /// Whether a client's index comes from another store, or from a state that was lost in a restore.
+    fn is_foreign_index(&self, index: u64) -> bool {
+        index > self.visible().index() || self.skipped.contains(&index)
     }
 
-    fn index(&self, what: &ReadTarget) -> u64 {
-        match what {
-            ReadTarget::Key(key) => self.shown().index_of(key),
+    fn index(&self, target: &ReadTarget) -> u64 {
+        match target {
+            ReadTarget::Key(key) => self.visible().index_of(key),
             ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
-                self.shown().prefix_index(prefix)
+                self.visible().prefix_index(prefix)
             }
-            ReadTarget::Session(_) | ReadTarget::Sessions => self.shown().sessions_index(),
+            ReadTarget::Session(_) | ReadTarget::Sessions => self.visible().sessions_index(),
         }
     }
 
-    fn read(&self, what: &ReadTarget) -> ReadResult {
-        let (store, mut entries, mut sessions) = (self.shown(), Vec::new(), Vec::new());
-        match what {
+    fn read(&self, target: &ReadTarget) -> ReadResult {
+        let (store, mut entries, mut sessions) = (self.visible(), Vec::new(), Vec::new());
+        match target {
             ReadTarget::Key(key) => entries.extend(store.get(key).cloned()),
             ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) => {
                 entries.extend(store.with_prefix(prefix).cloned())
@@ -318,6 +311,6 @@ impl State {
             ReadTarget::Session(id) => sessions.extend(store.session(*id).cloned()),
             ReadTarget::Sessions => sessions.extend(store.sessions().cloned()),
         }
-        ReadResult { index: self.index(what), entries, sessions }
+        ReadResult { index: self.index(target), entries, sessions }
     }
 }

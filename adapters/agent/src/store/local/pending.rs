@@ -1,4 +1,4 @@
-//! What is to be written, and who waits for it.
+//! Commits that wait for the disk, and the requests that wait for them.
 
 use tidings_core::store::{Commit, log};
 use tokio::sync::oneshot;
@@ -16,31 +16,29 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Tells all who wait what came of it.
-    pub(super) fn notify_all(self, kept: &CommitResult) {
+    pub(super) fn notify_all(self, result: &CommitResult) {
         for waiting in self.waiting {
-            // Whoever has given up need not know.
-            let _ = waiting.send(kept.clone());
+            // The request may have been cancelled.
+            let _ = waiting.send(result.clone());
         }
     }
 }
 
-/// What the next write takes.
 #[derive(Default)]
 pub(super) struct NextWrite {
     next: Batch,
     /// The last write failed.
     failing: bool,
-    /// Nothing more is taken.
+    /// Further commits are refused.
     closed: bool,
 }
 
 impl NextWrite {
-    /// Adds a commit, or only somebody who waits for those before.
+    /// Adds a commit. Without one, the result only waits for earlier commits.
     pub(super) fn add(&mut self, commit: Option<Commit>) -> CommitWait {
         let (sender, receiver) = oneshot::channel();
         if self.closed {
-            // Without its sender it tells so.
+            // The dropped sender makes the wait fail.
             return CommitWait(Some(receiver));
         }
         if let Some(commit) = commit {
@@ -55,12 +53,11 @@ impl NextWrite {
         std::mem::take(&mut self.next)
     }
 
-    /// Takes nothing more.
     pub(super) const fn close(&mut self) {
         self.closed = true;
     }
 
-    /// Whether nothing more will come.
+    /// Whether the queue is closed and drained.
     pub(super) const fn is_over(&self) -> bool {
         self.closed && self.next.waiting.is_empty()
     }
@@ -69,22 +66,22 @@ impl NextWrite {
         self.failing
     }
 
-    /// Notes how a write went. Returns whether it went otherwise than the one before.
+    /// Records whether a write failed. Returns whether that differs from the previous write.
     pub(super) fn note(&mut self, failing: bool) -> bool {
         std::mem::replace(&mut self.failing, failing) != failing
     }
 }
 
-/// For who waits until something is on disk; nothing if there is nothing to wait for.
+/// Completes when a commit is durable; the default completes immediately.
 #[derive(Default)]
 pub(super) struct CommitWait(Option<oneshot::Receiver<CommitResult>>);
 
 impl CommitWait {
-    /// Waits.
+    /// Waits for the disk.
     ///
     /// # Errors
-    /// It could not be written, or the store has ended.
-    pub(super) async fn kept(self) -> CommitResult {
+    /// The write failed, or the store is closed.
+    pub(super) async fn durable(self) -> CommitResult {
         match self.0 {
             Some(receiver) => receiver.await.unwrap_or(Err(StoreError::NoLeader)),
             None => Ok(()),

@@ -1,4 +1,4 @@
-//! The task that writes: all commits that have come while it was writing, at once.
+//! The writer task. Commits that arrive during one write are grouped into the next.
 
 use std::sync::Arc;
 
@@ -11,15 +11,15 @@ use crate::log::Log;
 use crate::store::StoreError;
 use crate::store::disk::{Compaction, Disk, WriteError};
 
-/// Bytes that may be copied to a fresh log while writers wait.
+/// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;
 
-type Rewriting = JoinHandle<Result<Compaction, FileError>>;
+type CompactionTask = JoinHandle<Result<Compaction, FileError>>;
 
 /// Writes until the store is closed.
 pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
-    let mut rewriting: Option<Rewriting> = None;
-    // Since a write failed: what was deleted meanwhile makes room only in a fresh log.
+    let mut compacting: Option<CompactionTask> = None;
+    // Set after a failed write: deletions free space only through compaction.
     let mut is_full = false;
     loop {
         let mut is_outdated = false;
@@ -30,31 +30,32 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
                 is_full |= !is_written;
                 is_outdated = is_full && shared.lock().durable.as_ref().is_some_and(|it| disk.is_outdated(it));
             }
-            Some(done) = async { Some(rewriting.as_mut()?.await) } => {
+            Some(done) = async { Some(compacting.as_mut()?.await) } => {
                 let Ok(done) = done else { return };
                 let Some((returned, next)) = switch_log(disk, done).await else { return };
                 disk = returned;
                 is_full &= !matches!(next, Ok(None));
                 if let Err(error) = &next {
-                    log.warn("store", format_args!("The log is not written afresh, and grows on: {error}"));
+                    log.warn("store", format_args!("Log compaction failed, the log keeps growing: {error}"));
                 }
-                rewriting = next.unwrap_or_default();
+                compacting = next.unwrap_or_default();
             }
         }
         if shared.lock().pending.is_over() {
             return;
         }
-        if rewriting.is_none() && (is_outdated || disk.has_grown()) {
-            let fresh = disk.begin_compaction();
-            // Nobody else changes what is kept: it is just what the log holds.
-            let kept = shared.lock().durable.clone();
+        if compacting.is_none() && (is_outdated || disk.has_grown()) {
+            let compaction = disk.begin_compaction();
+            // Only this task changes the durable copy, so it matches the log.
+            let durable = shared.lock().durable.clone();
             let now = shared.now();
-            rewriting = kept.map(|kept| spawn_blocking(move || fresh.fill(kept.to_commit(now))));
+            compacting =
+                durable.map(|durable| spawn_blocking(move || compaction.fill(durable.to_commit(now))));
         }
     }
 }
 
-/// Writes what has come so far; whether that succeeded. `None`: the runtime ends.
+/// Writes the pending batch, and returns whether that succeeded. `None`: the runtime is shutting down.
 async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool)> {
     let mut batch = shared.lock().pending.take();
     let bytes = std::mem::take(&mut batch.bytes);
@@ -72,14 +73,14 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
     };
     let is_written = written.is_ok();
     match written {
-        Ok(()) => keep(shared, batch, log),
-        Err(lost) => roll_back(shared, batch, lost, log),
+        Ok(()) => publish(shared, batch, log),
+        Err(error) => roll_back(shared, batch, error, log),
     }
     Some((disk, is_written))
 }
 
-/// Shows what is on disk now.
-fn keep(shared: &Shared, mut batch: Batch, log: &Log) {
+/// Makes a written batch visible to readers.
+fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
     let now = shared.now();
     let mut state = shared.lock();
     let commits = std::mem::take(&mut batch.commits);
@@ -88,54 +89,51 @@ fn keep(shared: &Shared, mut batch: Batch, log: &Log) {
     }
     let state = &mut *state;
     for commit in commits {
-        state.show(&commit);
-        if let Some(kept) = &mut state.durable {
-            kept.apply(now, commit);
+        state.on_visible(&commit);
+        if let Some(durable) = &mut state.durable {
+            durable.apply(now, commit);
         }
     }
     batch.notify_all(&Ok(()));
 }
 
-/// Undoes what is not on disk, and what was built on it since.
-fn roll_back(shared: &Shared, batch: Batch, lost: WriteError, log: &Log) {
+/// Undoes a failed batch, and the commits that were built on it.
+fn roll_back(shared: &Shared, batch: Batch, error: WriteError, log: &Log) {
     let mut state = shared.lock();
     let later = state.pending.take();
     let state = &mut *state;
-    if let Some(kept) = &state.durable {
+    if let Some(durable) = &state.durable {
         let commits: Vec<_> = batch.commits.iter().chain(&later.commits).cloned().collect();
-        state.working.roll_back(kept, &commits);
+        state.working.roll_back(durable, &commits);
     }
-    let (reason, error) = match lost {
+    let (reason, error) = match error {
         WriteError::Refused(reason) => (reason.clone(), StoreError::Disk(reason)),
         WriteError::Unknown(reason) => (reason.clone(), StoreError::Unknown(reason)),
     };
     if state.pending.note(true) {
-        log.error(
-            "store",
-            format_args!("Keys and sessions cannot be written, requests that change them fail: {reason}"),
-        );
+        log.error("store", format_args!("The store is read-only, writes fail: {reason}"));
     }
     batch.notify_all(&Err(error.clone()));
     later.notify_all(&Err(error));
-    // Sessions whose time was over are there again.
+    // The rollback may have restored expired sessions.
     shared.sooner.notify_one();
 }
 
-/// Goes on in a fresh log that has everything; one that lacks much is first sent after it.
+/// Switches to the compacted log. If that is far behind, returns a task that catches up first.
 async fn switch_log(
     mut disk: Disk,
     done: Result<Compaction, FileError>,
-) -> Option<(Disk, Result<Option<Rewriting>, FileError>)> {
-    let fresh = match done {
-        Ok(fresh) => fresh,
+) -> Option<(Disk, Result<Option<CompactionTask>, FileError>)> {
+    let compaction = match done {
+        Ok(compaction) => compaction,
         Err(error) => return Some((disk, Err(error))),
     };
     let len = disk.len();
-    if disk.unseen(&fresh) > COPY_MAX {
-        return Some((disk, Ok(Some(spawn_blocking(move || fresh.follow(len))))));
+    if disk.unseen(&compaction) > COPY_MAX {
+        return Some((disk, Ok(Some(spawn_blocking(move || compaction.follow(len))))));
     }
     let task = spawn_blocking(move || {
-        let adopted = fresh.follow(len).and_then(|fresh| disk.switch_to(fresh));
+        let adopted = compaction.follow(len).and_then(|compaction| disk.switch_to(compaction));
         (disk, adopted.map(|()| None))
     });
     task.await.ok()

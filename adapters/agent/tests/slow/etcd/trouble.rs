@@ -34,7 +34,7 @@ async fn while_it_is_away_nothing_is_there_nor_missing() {
         assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
     }
     let said = log(&agent);
-    assert!(said.contains("keys and sessions are out of reach"), "{said}");
+    assert!(said.contains("keys and sessions are unavailable"), "{said}");
     assert!(said.contains("connection refused"), "{said}");
     etcd.start();
     etcd.wait_until_ready();

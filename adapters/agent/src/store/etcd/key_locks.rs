@@ -1,11 +1,11 @@
-//! Who writes what others write just now waits for its turn: of many who would all begin again and again, some would never
-//! come to an end. This is for the requests of one agent; agents are few.
+//! Queues this agent's writers of a contended key, because with retries alone some would starve. Agents are few, and do not
+//! coordinate.
 
 use tidings_core::store::Operation;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 
-/// Keys that may be fought for side by side.
+/// Number of locks that keys are hashed to.
 const QUEUES: usize = 64;
 
 pub(super) struct KeyLocks([Mutex<()>; QUEUES]);
@@ -17,14 +17,14 @@ impl Default for KeyLocks {
 }
 
 impl KeyLocks {
-    /// Waits if somebody has a turn already, or if the first attempt has failed. `None`: there is no need, or no time.
+    /// Acquires the key's lock if it is held, or after a failed attempt. `None`: not needed, or timed out.
     pub(super) async fn next(
         &self,
         operations: &[Operation],
         has_failed: bool,
         deadline: Instant,
     ) -> Option<MutexGuard<'_, ()>> {
-        let queue = &self.0[operations.first().map_or(0, place)];
+        let queue = &self.0[operations.first().map_or(0, lock_index)];
         if !has_failed && queue.try_lock().is_ok() {
             return None;
         }
@@ -32,7 +32,7 @@ impl KeyLocks {
     }
 }
 
-fn place(operation: &Operation) -> usize {
+fn lock_index(operation: &Operation) -> usize {
     let key: &[u8] = match operation {
         Operation::Put { key, .. }
         | Operation::Delete { key, .. }

@@ -1,4 +1,4 @@
-//! What a connection sends on its own: events of streams, lines of a monitor, answers to queries.
+//! The records that a connection streams: events, log lines and query responses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -16,13 +16,12 @@ use crate::log::{Line, Subscription};
 use crate::operations::members;
 
 /// Streams, monitors and queries of one connection at the same time.
-pub(super) const FEEDS_MAX: usize = 256;
+pub(super) const STREAMS_MAX: usize = 256;
 /// Queries of one connection that may still be answered; the oldest are forgotten first.
 const QUERIES_MAX: usize = 1024;
-/// Answers that wait for a connection that does not read; then the query's own queue fills.
+/// Responses buffered for a slow client, before the query's own queue fills.
 const ANSWERS_WAITING: usize = 64;
 
-/// Something the connection sends records of.
 pub(super) struct RecordStream {
     /// The number of the request that started it.
     pub(super) seq: u64,
@@ -96,17 +95,17 @@ fn query_record(item: QueryItem) -> Option<QueryRecord> {
     }
 }
 
-/// All feeds of a connection; each gets its turn.
+/// A connection's streams, polled round-robin.
 #[derive(Default)]
 pub(super) struct RecordStreams {
     list: Vec<RecordStream>,
-    /// The feed that is looked at first next time, so that each has its turn.
-    turn: usize,
+    /// The index of the stream to poll first.
+    next: usize,
 }
 
 impl RecordStreams {
-    pub(super) fn add(&mut self, feed: RecordStream) {
-        self.list.push(feed);
+    pub(super) fn add(&mut self, stream: RecordStream) {
+        self.list.push(stream);
     }
 
     pub(super) fn len(&self) -> usize {
@@ -119,25 +118,25 @@ impl RecordStreams {
 
     /// Ends the stream or monitor of this number.
     pub(super) fn stop(&mut self, seq: u64) {
-        self.list.retain(|feed| feed.seq != seq || !(feed.is_stream() || feed.is_monitor()));
+        self.list.retain(|stream| stream.seq != seq || !(stream.is_stream() || stream.is_monitor()));
     }
 
-    /// The next record of any feed, with the number it goes under.
+    /// The next record of any stream, with its sequence number.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<(u64, Record)> {
-        let mut looked = 0;
-        while looked < self.list.len() {
-            let index = self.turn % self.list.len();
+        let mut polled = 0;
+        while polled < self.list.len() {
+            let index = self.next % self.list.len();
             match self.list[index].poll(context) {
                 Poll::Ready(Some(record)) => {
-                    self.turn = index + 1;
+                    self.next = index + 1;
                     return Poll::Ready((self.list[index].seq, record));
                 }
                 Poll::Ready(None) => {
                     self.list.swap_remove(index);
                 }
                 Poll::Pending => {
-                    self.turn = index + 1;
-                    looked += 1;
+                    self.next = index + 1;
+                    polled += 1;
                 }
             }
         }
@@ -145,7 +144,7 @@ impl RecordStreams {
     }
 }
 
-/// The queries a connection has been told of and may answer.
+/// The queries that were delivered to a connection and may be answered.
 #[derive(Default)]
 pub(super) struct PendingQueries {
     last_id: u64,

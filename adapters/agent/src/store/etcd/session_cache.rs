@@ -1,5 +1,5 @@
-//! The sessions and nodes in etcd, as the guard sees them come and go: a check that fails is to end sessions at once,
-//! without reading all of them.
+//! A cache of the sessions and nodes in etcd, fed by the watch, so that a failed check invalidates its sessions without a
+//! scan.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::store::nodes::Nodes;
 
-/// For one reader.
+/// Supports one waiting consumer.
 #[derive(Default)]
 pub(super) struct SessionCache {
     state: Mutex<State>,
@@ -20,11 +20,11 @@ pub(super) struct SessionCache {
 #[derive(Default)]
 struct State {
     sessions: Nodes,
-    /// Nodes whose agents speak to etcd.
+    /// Nodes whose agents use etcd.
     nodes: BTreeSet<String>,
-    /// Nodes that have got sessions which nobody has looked at yet.
-    fresh: BTreeSet<String>,
-    /// Sessions that are over, and could not be cleared up.
+    /// Nodes with new sessions that are not validated yet.
+    unchecked: BTreeSet<String>,
+    /// Destroyed sessions whose clean-up failed.
     left_over: BTreeSet<SessionId>,
 }
 
@@ -33,12 +33,11 @@ impl SessionCache {
         change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// All that there is.
     pub(super) fn replace(&self, sessions: &[Session], nodes: BTreeSet<String>) {
         self.with(|state| {
             state.sessions = Nodes::default();
             sessions.iter().for_each(|session| state.sessions.begin(session));
-            state.fresh.extend(state.sessions.all().cloned());
+            state.unchecked.extend(state.sessions.all().cloned());
             state.nodes = nodes;
         });
         self.more.notify_one();
@@ -50,7 +49,7 @@ impl SessionCache {
         }
         self.with(|state| {
             state.sessions.begin(&session);
-            state.fresh.insert(session.node);
+            state.unchecked.insert(session.node);
         });
         self.more.notify_one();
     }
@@ -63,12 +62,12 @@ impl SessionCache {
         self.with(|state| if lives { state.nodes.insert(node.to_owned()) } else { state.nodes.remove(node) });
     }
 
-    /// A session that is over could not be cleared up.
+    /// Records a failed clean-up.
     pub(super) fn leave_over(&self, id: SessionId) {
         self.with(|state| state.left_over.insert(id));
     }
 
-    /// All that could not be cleared up. Returns those of which that was not known.
+    /// Replaces the set of failed clean-ups. Returns the new ones.
     pub(super) fn replace_left_over(&self, all: BTreeSet<SessionId>) -> BTreeSet<SessionId> {
         self.with(|state| {
             let new = &all - &state.left_over;
@@ -77,24 +76,23 @@ impl SessionCache {
         })
     }
 
-    /// Whether some session could not be cleared up.
     pub(super) fn has_left_over(&self) -> bool {
         self.with(|state| !state.left_over.is_empty())
     }
 
-    /// Waits until nodes have got sessions.
-    pub(super) async fn fresh(&self) -> BTreeSet<String> {
+    /// Waits for nodes with new sessions.
+    pub(super) async fn unchecked(&self) -> BTreeSet<String> {
         loop {
-            let fresh = self.with(|state| std::mem::take(&mut state.fresh));
-            if !fresh.is_empty() {
-                return fresh;
+            let unchecked = self.with(|state| std::mem::take(&mut state.unchecked));
+            if !unchecked.is_empty() {
+                return unchecked;
             }
             self.more.notified().await;
         }
     }
 
-    /// The sessions of a node that this agent has to end, and why. It looks after its own, and those of nodes whose agents
-    /// do not use etcd.
+    /// A node's sessions that this agent must invalidate, with the reasons. It is responsible for its own node, and for
+    /// nodes whose agents do not use etcd.
     pub(super) fn invalid_sessions(
         &self,
         catalog: &Catalog,
@@ -115,7 +113,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_agent_looks_after_its_own_sessions_and_those_nobody_else_does() {
+    async fn an_agent_checks_its_own_node_and_nodes_without_etcd() {
         let session = |n: u8, node: &str| Session {
             id: SessionId::from_bytes([n; 16]),
             name: String::new(),
@@ -130,14 +128,14 @@ mod tests {
             create_index: 1,
             modify_index: 1,
         };
-        let known = SessionCache::default();
-        known.replace(&[session(1, "a"), session(2, "b")], ["a".to_owned(), "b".to_owned()].into());
-        known.begin(session(3, "c"));
-        assert_eq!(known.fresh().await, ["a", "b", "c"].map(str::to_owned).into());
-        let count = |node: &str| known.invalid_sessions(&Catalog::new(1), "a", node).len();
+        let cache = SessionCache::default();
+        cache.replace(&[session(1, "a"), session(2, "b")], ["a".to_owned(), "b".to_owned()].into());
+        cache.begin(session(3, "c"));
+        assert_eq!(cache.unchecked().await, ["a", "b", "c"].map(str::to_owned).into());
+        let count = |node: &str| cache.invalid_sessions(&Catalog::new(1), "a", node).len();
         assert_eq!([count("a"), count("b"), count("c"), count("d")], [1, 0, 1, 0]);
-        known.end(SessionId::from_bytes([1; 16]));
-        known.node("b", false);
+        cache.end(SessionId::from_bytes([1; 16]));
+        cache.node("b", false);
         assert_eq!([count("a"), count("b")], [0, 1]);
     }
 }

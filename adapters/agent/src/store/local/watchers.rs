@@ -1,4 +1,4 @@
-//! Who waits for a change of what.
+//! The watchers of blocking queries.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Included, Unbounded};
@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::store::ReadTarget;
 
-/// A bell for each thing that somebody waits for: a write finds those that it is to ring without looking at others.
+/// One notifier per watched target, so that a write finds its watchers without a scan.
 #[derive(Default)]
 pub(super) struct Watchers {
     keys: HashMap<Bytes, Arc<Notify>>,
@@ -20,9 +20,9 @@ pub(super) struct Watchers {
 }
 
 impl Watchers {
-    /// What rings once this has changed.
-    pub(super) fn watch(&mut self, what: &ReadTarget) -> Arc<Notify> {
-        let bell = match what {
+    /// Returns the notifier for changes of a target.
+    pub(super) fn watch(&mut self, target: &ReadTarget) -> Arc<Notify> {
+        let notifier = match target {
             ReadTarget::Key(key) => self.keys.entry(key.clone()).or_default(),
             ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. } => {
                 self.prefixes.entry(prefix.clone()).or_default()
@@ -30,13 +30,13 @@ impl Watchers {
             ReadTarget::Session(id) => self.session.entry(*id).or_default(),
             ReadTarget::Sessions => &self.sessions,
         };
-        Arc::clone(bell)
+        Arc::clone(notifier)
     }
 
-    /// Puts the bell of this away if nobody listens to it any more.
-    pub(super) fn leave(&mut self, what: &ReadTarget) {
-        let deserted = |bell: &Arc<Notify>| Arc::strong_count(bell) == 1;
-        match what {
+    /// Removes a target's notifier if it has no watchers left.
+    pub(super) fn leave(&mut self, target: &ReadTarget) {
+        let deserted = |notifier: &Arc<Notify>| Arc::strong_count(notifier) == 1;
+        match target {
             ReadTarget::Key(key) if self.keys.get(key).is_some_and(deserted) => drop(self.keys.remove(key)),
             ReadTarget::Prefix(prefix) | ReadTarget::Names(prefix) | ReadTarget::Page { prefix, .. }
                 if self.prefixes.get(prefix).is_some_and(deserted) =>
@@ -50,7 +50,7 @@ impl Watchers {
         }
     }
 
-    /// Wakes those who wait for something that this changes.
+    /// Wakes the watchers that a commit affects.
     pub(super) fn wake(&self, commit: &Commit) {
         for change in &commit.changes {
             match change {
@@ -65,20 +65,20 @@ impl Watchers {
 
     fn wake_session(&self, id: SessionId) {
         self.sessions.notify_waiters();
-        self.session.get(&id).inspect(|bell| bell.notify_waiters());
+        self.session.get(&id).inspect(|notifier| notifier.notify_waiters());
     }
 
     fn wake_key(&self, key: &[u8]) {
-        self.keys.get(key).inspect(|bell| bell.notify_waiters());
-        // The last prefix that is not behind this one: if the key does not begin so, then with no more of it than
-        // both have in common.
+        self.keys.get(key).inspect(|notifier| notifier.notify_waiters());
+        // Takes the greatest prefix up to `longest`. If it does not match the key, no match is longer than their common
+        // part.
         let mut longest = key;
-        while let Some((prefix, bell)) =
+        while let Some((prefix, notifier)) =
             self.prefixes.range::<[u8], _>((Unbounded, Included(longest))).next_back()
         {
             let common = prefix.iter().zip(key).take_while(|(one, other)| one == other).count();
             if common == prefix.len() {
-                bell.notify_waiters();
+                notifier.notify_waiters();
                 let Some(shorter) = common.checked_sub(1) else { return };
                 longest = &key[..shorter];
             } else {
@@ -97,16 +97,15 @@ mod tests {
     use super::*;
 
     quickcheck! {
-        /// A write rings for all that it begins with, and for nothing else.
         fn a_key_wakes_its_prefixes(prefixes: Vec<Vec<bool>>, key: Vec<bool>) -> bool {
             let bytes = |bits: &Vec<bool>| Bytes::from_iter(bits.iter().map(|bit| u8::from(*bit)));
-            let mut waiting = Watchers::default();
-            let bells: Vec<_> = prefixes.iter().map(|it| waiting.watch(&ReadTarget::Prefix(bytes(it)))).collect();
-            let mut heard: Vec<_> = bells.iter().map(|bell| Box::pin(bell.notified())).collect();
-            waiting.wake_key(&bytes(&key));
+            let mut watchers = Watchers::default();
+            let notifiers: Vec<_> = prefixes.iter().map(|it| watchers.watch(&ReadTarget::Prefix(bytes(it)))).collect();
+            let mut woken: Vec<_> = notifiers.iter().map(|notifier| Box::pin(notifier.notified())).collect();
+            watchers.wake_key(&bytes(&key));
             let mut context = Context::from_waker(Waker::noop());
-            prefixes.iter().zip(&mut heard).all(|(prefix, heard)| {
-                heard.as_mut().poll(&mut context).is_ready() == key.starts_with(prefix)
+            prefixes.iter().zip(&mut woken).all(|(prefix, woken)| {
+                woken.as_mut().poll(&mut context).is_ready() == key.starts_with(prefix)
             })
         }
     }
