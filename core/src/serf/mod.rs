@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `events/` | user events; `delivery.rs` hands them to the application |
 //! | `queries/` | queries (`send.rs`, `respond.rs`), key rotation, event receipts, large messages |
-//! | `members/` | member status and member events, intents, leaving, removal, reaping |
+//! | `members/` | member status and member events, intents, tag updates, leaving, removal, reaping |
 //! | `restart/` | writing and reading the snapshot |
 //! | `coordinates/` | network coordinates (Vivaldi) |
 //! | `push_pull.rs` | Serf's part of a push/pull |

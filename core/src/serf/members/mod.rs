@@ -3,6 +3,7 @@
 //! | source | contents |
 //! |---|---|
 //! | `status.rs` | status changes, join and leave intents, member events |
+//! | `tags.rs` | updates of this node's tags |
 //! | `leave.rs` | this node's graceful leave |
 //! | `removal.rs` | force-leave and prune of another member |
 //! | `stuck_leaving.rs` | repair of a `leaving` status that does not end |
@@ -17,3 +18,4 @@ mod reap;
 pub(super) mod removal;
 mod status;
 mod stuck_leaving;
+mod tags;

@@ -1,25 +1,16 @@
-//! The Serf layer's calls to the snapshot. Also coordinates on acks, and tag updates.
+//! The Serf layer's calls to the snapshot.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-use core::net::SocketAddr;
-
-use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 use crate::context::Context;
-use crate::error::Refusal;
 use crate::event::MemberEventKind;
 use crate::lamport::LamportTime;
 use crate::output::Output;
-use crate::serf::coordinates::coordinate::{Coordinate, PAYLOAD};
+use crate::serf::Serf;
 use crate::serf::restart::restore::Restored;
-use crate::serf::{Serf, Wait, reply};
 use crate::swim::Swim;
-use crate::swim::detection::probe_state::RoundTrip;
 use crate::swim::table::member::Member;
 use crate::time::Time;
 use crate::timers::Tick;
-use crate::wire::limits::META_MAX;
 
 impl Serf {
     /// Advances the clocks past the snapshot's times, and treats earlier messages as old
@@ -108,60 +99,5 @@ impl Serf {
             cx.outputs.push_back(Output::Persist(persist));
         }
         cx.timers.set_tick(Tick::SnapshotClock, snapshot.poll_timeout().unwrap_or(Time::MAX));
-    }
-
-    /// Updates the coordinate from an ack (`core/docs/serf.md#coordinates`).
-    pub(crate) fn on_round_trip(
-        &mut self,
-        cx: &mut Context,
-        from: SocketAddr,
-        trip: &RoundTrip,
-        payload: &[u8],
-    ) {
-        let Some(client) = &mut self.coordinates else { return };
-        let updated = match Coordinate::decode(payload) {
-            Ok(None) => return,
-            Ok(Some(other)) => client.update(&trip.name, &other, trip.time, || cx.rng.unit()),
-            Err(bad) => Err(bad),
-        };
-        if updated.is_err() {
-            cx.metrics.coordinates_rejected += 1;
-            cx.refuse(from, Refusal::Other("a coordinate that makes no sense"));
-        }
-    }
-
-    /// The local coordinate. Sent even before the first measurement, or no node could ever make one.
-    pub(crate) fn ack_payload(&self) -> Option<[u8; PAYLOAD]> {
-        self.coordinates.as_ref().map(|client| client.coordinate().payload())
-    }
-
-    /// Changes this node's tags: deletions first, then insertions.
-    pub(crate) fn update_tags(
-        &mut self,
-        cx: &mut Context,
-        swim: &mut Swim,
-        token: Token,
-        delete: Vec<String>,
-        set: Vec<(String, String)>,
-        replace: bool,
-    ) -> Result<(), CommandError> {
-        let mut tags = if replace { crate::Tags::new() } else { swim.tags.clone() };
-        for key in delete {
-            tags.remove(&key);
-        }
-        for (key, value) in set {
-            tags.insert(key, value);
-        }
-        if tags.encoded_len(cx.config.protocol) > META_MAX {
-            return Err(CommandError::TagsTooLarge);
-        }
-        let waiter = swim
-            .others_alive()
-            .then(|| self.wait(cx, Wait::Command { token, late: CommandError::UpdateTimedOut }));
-        if waiter.is_none() {
-            reply(cx, token, Ok(Reply::Done));
-        }
-        swim.set_tags(cx, tags, waiter);
-        Ok(())
     }
 }

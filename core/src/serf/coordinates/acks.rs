@@ -1,0 +1,36 @@
+//! The coordinates that acks carry.
+
+use core::net::SocketAddr;
+
+use crate::context::Context;
+use crate::error::Refusal;
+use crate::serf::Serf;
+use crate::serf::coordinates::coordinate::{Coordinate, PAYLOAD};
+use crate::swim::detection::probe_state::RoundTrip;
+
+impl Serf {
+    /// Updates the coordinate from an ack (`core/docs/serf.md#coordinates`).
+    pub(crate) fn on_round_trip(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        trip: &RoundTrip,
+        payload: &[u8],
+    ) {
+        let Some(client) = &mut self.coordinates else { return };
+        let updated = match Coordinate::decode(payload) {
+            Ok(None) => return,
+            Ok(Some(other)) => client.update(&trip.name, &other, trip.time, || cx.rng.unit()),
+            Err(bad) => Err(bad),
+        };
+        if updated.is_err() {
+            cx.metrics.coordinates_rejected += 1;
+            cx.refuse(from, Refusal::Other("a coordinate that makes no sense"));
+        }
+    }
+
+    /// The local coordinate. Sent even before the first measurement, or no node could ever make one.
+    pub(crate) fn ack_payload(&self) -> Option<[u8; PAYLOAD]> {
+        self.coordinates.as_ref().map(|client| client.coordinate().payload())
+    }
+}
