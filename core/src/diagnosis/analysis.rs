@@ -182,20 +182,20 @@ impl<'e> Analysis<'e> {
     /// Notes a finding about members; what it explains is not judged again.
     pub(super) fn find(
         &mut self,
-        trouble: ProblemKind,
+        kind: ProblemKind,
         members: &[usize],
         by: &[usize],
         seen: String,
         advice: String,
     ) {
         self.blamed.extend(members);
-        self.note(trouble, members, by, seen, advice, false);
+        self.note(kind, members, by, seen, advice, false);
     }
 
     /// Notes a finding that explains nothing else, or one of the past.
     pub(super) fn note(
         &mut self,
-        trouble: ProblemKind,
+        kind: ProblemKind,
         members: &[usize],
         by: &[usize],
         seen: String,
@@ -203,13 +203,13 @@ impl<'e> Analysis<'e> {
         past: bool,
     ) {
         let members = self.names(members);
-        self.note_of(trouble, members, by, seen, advice, past);
+        self.note_of(kind, members, by, seen, advice, past);
     }
 
     /// As [`note`](Self::note), for a sender that may not be a member.
     pub(super) fn note_of(
         &mut self,
-        trouble: ProblemKind,
+        kind: ProblemKind,
         members: Vec<String>,
         by: &[usize],
         seen: String,
@@ -220,7 +220,7 @@ impl<'e> Analysis<'e> {
         by.sort_unstable();
         by.dedup();
         let by = self.names(&by);
-        self.findings.push(Finding { trouble, members, seen, by, advice, past });
+        self.findings.push(Finding { trouble: kind, members, seen, by, advice, past });
     }
 
     pub(super) fn close(self, most: usize) -> Diagnosis {

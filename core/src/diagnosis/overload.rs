@@ -69,8 +69,8 @@ fn slow(analysis: &mut Analysis<'_>) {
 
 /// Queues and tables near their bounds.
 fn full(analysis: &mut Analysis<'_>) {
-    let report: Vec<_> = analysis.by_member.iter().map(|(who, report)| (*who, *report)).collect();
-    for (who, report) in report.into_iter().filter(|(_, report)| !report.full.is_empty()) {
+    for (who, report) in analysis.by_member.clone().into_iter().filter(|(_, report)| !report.full.is_empty())
+    {
         let full = report.full.iter().map(|it| format!("{}: {} of at most {}", it.what, it.held, it.most));
         let seen = format!("Nearly full: {}.", full.collect::<Vec<_>>().join(", "));
         let advice = "What is beyond the bound is dropped. Look for the sender (tidings monitor), or whether the \

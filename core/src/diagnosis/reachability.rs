@@ -2,11 +2,12 @@
 
 use alloc::borrow::ToOwned;
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::analysis::Analysis;
 use super::blame::{Pair, find_faulty, minority};
-use super::{Peer, ProblemKind, StreamTrial};
+use super::{KnownMember, Peer, ProblemKind, StreamTrial};
 use crate::wire::member::Status;
 
 pub(super) fn judge(analysis: &mut Analysis<'_>) {
@@ -197,87 +198,68 @@ fn streams(analysis: &mut Analysis<'_>) {
         let tried = peer.small > 0 && peer.stream != StreamTrial::None;
         tried.then_some(peer.stream != StreamTrial::Answered)
     };
-    let fails = |peer: &Peer| failed(peer) == Some(true);
-    each_direction(analysis, failed, |analysis, direction| {
-        let port = |who: usize| analysis.member(who).addr.port();
-        let (members, by, seen, advice) = match direction {
-            Direction::To(who) => (
-                [who].into(),
-                analysis.reporters_of(who, fails),
-                "No connection to it is answered. UDP passes.".to_owned(),
-                format!("Let TCP port {} in at {}, as UDP.", port(who), analysis.member(who).addr),
-            ),
-            Direction::From(who) => (
-                [who].into(),
-                [who].into(),
-                "None of its connections to others is answered. UDP passes.".to_owned(),
-                format!("Let TCP out from there to port {} of the others.", port(who)),
-            ),
-            Direction::Between(from, to) => (
-                Vec::from([from, to]),
-                Vec::from([from]),
-                format!(
-                    "No connection from {} to {} is answered. UDP passes.",
-                    analysis.name(from),
-                    analysis.name(to)
-                ),
-                format!("Let TCP port {} of {} in from there.", port(to), analysis.name(to)),
-            ),
-        };
-        analysis.note(ProblemKind::Tcp, &members, &by, seen, advice, false);
+    note_directions(analysis, ProblemKind::Tcp, failed, |direction| match direction {
+        Direction::To(KnownMember { addr, .. }) => (
+            "No connection to it is answered. UDP passes.".to_owned(),
+            format!("Let TCP port {} in at {addr}, as UDP.", addr.port()),
+        ),
+        Direction::From(member) => (
+            "None of its connections to others is answered. UDP passes.".to_owned(),
+            format!("Let TCP out from there to port {} of the others.", member.addr.port()),
+        ),
+        Direction::Between(from, to) => (
+            format!("No connection from {} to {} is answered. UDP passes.", from.name, to.name),
+            format!("Let TCP port {} of {} in from there.", to.addr.port(), to.name),
+        ),
     });
 }
 
 /// Full datagrams that are lost where small ones pass.
 fn full_datagrams(analysis: &mut Analysis<'_>) {
     let failed = |peer: &Peer| (peer.small > 1).then_some(peer.full == 0);
-    let fails = |peer: &Peer| failed(peer) == Some(true);
     let advice = "Something on the way carries smaller packets (a tunnel, a VPN, an overlay network) and drops larger \
                   ones: give the interfaces its MTU, and let ICMP pass for path MTU discovery.";
-    each_direction(analysis, failed, |analysis, direction| {
-        let (members, by, seen) = match direction {
-            Direction::To(who) => (
-                [who].into(),
-                analysis.reporters_of(who, fails),
-                "Full datagrams to it are lost, small ones pass.".to_owned(),
-            ),
-            Direction::From(who) => {
-                ([who].into(), [who].into(), "Full datagrams from it are lost, small ones pass.".to_owned())
-            }
-            Direction::Between(from, to) => (
-                Vec::from([from, to]),
-                Vec::from([from]),
-                format!(
-                    "Full datagrams from {} to {} are lost, small ones pass.",
-                    analysis.name(from),
-                    analysis.name(to)
-                ),
-            ),
+    note_directions(analysis, ProblemKind::Mtu, failed, |direction| {
+        let path = match direction {
+            Direction::To(_) => "to it".to_owned(),
+            Direction::From(_) => "from it".to_owned(),
+            Direction::Between(from, to) => format!("from {} to {}", from.name, to.name),
         };
-        analysis.note(ProblemKind::Mtu, &members, &by, seen, advice.to_owned(), false);
+        (format!("Full datagrams {path} are lost, small ones pass."), advice.to_owned())
     });
 }
 
 /// The direction in which traffic is blocked.
 #[derive(Clone, Copy, Debug)]
-enum Direction {
-    To(usize),
-    From(usize),
-    Between(usize, usize),
+enum Direction<'e> {
+    To(&'e KnownMember),
+    From(&'e KnownMember),
+    Between(&'e KnownMember, &'e KnownMember),
 }
 
-/// Locates one-directional failures, and reports each.
-fn each_direction(
+/// Notes a finding for each direction that fails. `failed` is `None` for a peer that was not tried; `describe`
+/// returns the observation and the advice.
+fn note_directions(
     analysis: &mut Analysis<'_>,
+    kind: ProblemKind,
     failed: impl Fn(&Peer) -> Option<bool>,
-    emit: impl Fn(&mut Analysis<'_>, Direction),
+    describe: impl Fn(Direction<'_>) -> (String, String),
 ) {
-    let (faulty, links) = find_faulty(analysis.directed_pairs(failed), minority);
-    let direction =
-        |end: usize| if end.is_multiple_of(2) { Direction::From(end / 2) } else { Direction::To(end / 2) };
-    let between = |pair: Pair| Direction::Between(pair.a / 2, pair.b / 2);
-    for direction in faulty.into_iter().map(direction).chain(links.into_iter().map(between)) {
-        emit(analysis, direction);
+    let (faulty, links) = find_faulty(analysis.directed_pairs(&failed), minority);
+    for end in faulty {
+        let who = end / 2;
+        let member = analysis.member(who);
+        let (direction, by) = if end.is_multiple_of(2) {
+            (Direction::From(member), Vec::from([who]))
+        } else {
+            (Direction::To(member), analysis.reporters_of(who, |peer| failed(peer) == Some(true)))
+        };
+        let (seen, advice) = describe(direction);
+        analysis.note(kind, &[who], &by, seen, advice, false);
+    }
+    for (from, to) in links.into_iter().map(|pair| (pair.a / 2, pair.b / 2)) {
+        let (seen, advice) = describe(Direction::Between(analysis.member(from), analysis.member(to)));
+        analysis.note(kind, &[from, to], &[from], seen, advice, false);
     }
 }
 

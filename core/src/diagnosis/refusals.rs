@@ -53,7 +53,7 @@ fn outvoted_reporters(analysis: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)
     let mut outvoted = BTreeSet::new();
     for (who, report) in analysis.by_member.clone() {
         for why in report.refused.iter().map(|it| cause(report, it)).collect::<BTreeSet<_>>() {
-            let Some((trouble, reason, advice)) = describe_outvoted(why) else { continue };
+            let Some((kind, reason, advice)) = describe_outvoted(why) else { continue };
             let count = count_senders(report.refused.iter().filter(|it| cause(report, it) == why));
             if count < 2 || !analysis.partners(who).is_empty() {
                 continue;
@@ -61,13 +61,7 @@ fn outvoted_reporters(analysis: &mut Analysis<'_>) -> BTreeSet<(usize, Mismatch)
             let seen = format!(
                 "It refuses what {count} others send, and exchanges gossip with no member: {reason}."
             );
-            analysis.find(
-                trouble,
-                &[who],
-                &[who],
-                seen,
-                format!("If it belongs to their cluster, {advice}."),
-            );
+            analysis.find(kind, &[who], &[who], seen, format!("If it belongs to their cluster, {advice}."));
             analysis.discredit(who);
             outvoted.insert((who, why));
         }
@@ -130,7 +124,7 @@ fn senders(analysis: &mut Analysis<'_>, outvoted: &BTreeSet<(usize, Mismatch)>) 
         let member = analysis.at(source);
         let endpoint = if source.port() == 0 { source.ip().to_string() } else { source.to_string() };
         let who = member.map_or_else(|| endpoint.clone(), |member| analysis.name(member));
-        let Some((trouble, seen, advice)) =
+        let Some((kind, seen, advice)) =
             describe_mismatch(why, &who, &endpoint, about, &analysis.listed(&by))
         else {
             continue;
@@ -141,8 +135,8 @@ fn senders(analysis: &mut Analysis<'_>, outvoted: &BTreeSet<(usize, Mismatch)>) 
                 || !analysis.reporters_of(member, |peer| peer.small > 0).is_empty()
         });
         let named = if why == Mismatch::Name { about.to_owned() } else { who };
-        analysis.note_of(trouble, [named].into(), &by, seen, advice, past && why != Mismatch::Name);
-        if let Some(member) = member.filter(|_| !past && trouble == ProblemKind::Keys) {
+        analysis.note_of(kind, [named].into(), &by, seen, advice, past && why != Mismatch::Name);
+        if let Some(member) = member.filter(|_| !past && kind == ProblemKind::Keys) {
             // This explains why no member reaches it.
             analysis.blamed.insert(member);
         }
@@ -157,7 +151,7 @@ fn describe_mismatch(
     about: &str,
     by: &str,
 ) -> Option<(ProblemKind, String, String)> {
-    let (trouble, seen, advice) = match why {
+    let (kind, seen, advice) = match why {
         Mismatch::Key => (
             ProblemKind::Keys,
             format!("{who} sends what no key of {by} opens: it encrypts with another key, or not at all."),
@@ -222,5 +216,5 @@ fn describe_mismatch(
         // That follows from the members' addresses.
         Mismatch::Address => return None,
     };
-    Some((trouble, seen, advice))
+    Some((kind, seen, advice))
 }

@@ -15,7 +15,7 @@ mod index;
 mod update;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, btree_map};
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use core::net::{IpAddr, SocketAddr};
@@ -335,11 +335,7 @@ impl Catalog {
         let mut all: BTreeMap<&Text, BTreeSet<&Text>> = BTreeMap::new();
         for it in self.services.values().flat_map(|named| &named.instances) {
             let Some(instance) = Instance::of(self, &it.0) else { continue };
-            match all.entry(&instance.service.name) {
-                btree_map::Entry::Vacant(entry) => entry.insert(BTreeSet::new()),
-                btree_map::Entry::Occupied(entry) => entry.into_mut(),
-            }
-            .extend(&instance.service.tags);
+            all.entry(&instance.service.name).or_default().extend(&instance.service.tags);
         }
         all
     }

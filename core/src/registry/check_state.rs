@@ -215,14 +215,10 @@ mod tests {
         CheckSpec {
             id: "c".into(),
             name: "c".into(),
-            notes: "".into(),
             service_id: "s".into(),
-            status: None,
             probe,
-            success_before_passing: 0,
-            failures_before_critical: 0,
-            deregister_after: Duration::ZERO,
             output_max: 10,
+            ..CheckSpec::default()
         }
     }
 

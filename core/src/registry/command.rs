@@ -7,6 +7,7 @@ use thiserror::Error;
 
 use super::check::{Check, CheckSpec, Health};
 use super::node::NodeInfo;
+use super::record::{Body, Key};
 use super::service::{Service, Text};
 
 /// A command to the registry, sent as [`Command::Registry`](crate::Command::Registry). The answer is
@@ -76,6 +77,18 @@ pub struct Write {
     pub service: Option<(Text, Service)>,
     /// Checks by ID. They keep the status written here, since no agent probes them.
     pub checks: Vec<(Text, Check)>,
+}
+
+impl Write {
+    /// The records that `owner` would hold for this write: the node, the instance, then the checks.
+    pub(super) fn into_records(self, owner: &Text) -> impl Iterator<Item = (Key, Body)> {
+        let Write { node, info, service, checks } = self;
+        let info = info.map(|info| (Text::from(""), Body::Node(info.into())));
+        let service = service.map(|(id, service)| (id, Body::Service(service)));
+        let checks = checks.into_iter().map(|(id, check)| (id, Body::Check(check.into())));
+        let bodies = info.into_iter().chain(service).chain(checks);
+        bodies.map(move |(id, body)| (Key::new(owner, &node, body.kind(), &id), body))
+    }
 }
 
 /// A removal from the catalog.

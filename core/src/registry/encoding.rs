@@ -102,9 +102,7 @@ impl Update {
             extra -= usize::from(has_time);
             Update::Put(Record::with_registration_time(seed, key, stamp, body, time))
         };
-        for _ in 0..extra {
-            r.skip()?;
-        }
+        r.skip_many(extra)?;
         if r.position() - start > RECORD_MAX { Err(Malformed::TooLarge) } else { Ok(update) }
     }
 }

@@ -11,6 +11,7 @@ use super::command::{RegistryCommand, RegistryError};
 use super::encoding::RECORD_MAX;
 use super::frames::{Frame, read_updates};
 use super::journal::Waiter;
+use super::limits::at_most;
 use super::record::{Kind, LentKey};
 use super::remote_write::{self, SentWrite, subject};
 use super::service::Text;
@@ -79,10 +80,7 @@ impl Registry {
         if !member.marked() {
             return Err(RegistryError::NoRegistry(to.to_string()));
         }
-        if write.len() > RECORD_MAX {
-            let (what, size, max) = ("registration", write.len(), RECORD_MAX);
-            return Err(RegistryError::TooLarge { what, size, max });
-        }
+        at_most("registration", write.len(), RECORD_MAX)?;
         if self.remote.sent.len() >= SENT_MAX {
             return Err(RegistryError::NotForwarded(to.to_string(), "too many writes are under way".into()));
         }

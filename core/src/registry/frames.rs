@@ -59,12 +59,7 @@ impl<'a> Frame<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let (kind, body) = match *self {
             Frame::Hello { key, records, symbols } => {
-                let mut out = Vec::with_capacity(9 + symbols.len());
-                out.push(HELLO);
-                out.extend(key.to_be_bytes());
-                out.extend(records.to_be_bytes());
-                out.extend_from_slice(symbols);
-                return out;
+                return [&[HELLO][..], &key.to_be_bytes(), &records.to_be_bytes(), symbols].concat();
             }
             Frame::More(count) => return [&[MORE][..], &count.to_be_bytes()].concat(),
             Frame::Symbols(symbols) => (SYMBOLS, symbols),

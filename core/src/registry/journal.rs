@@ -98,14 +98,9 @@ impl Journal {
         let awake = core::mem::take(&mut own.awake_unsaved);
         if changed.is_empty() && !awake && !self.rewrite {
             // What an earlier command has changed may still be on its way to the disk.
-            let last = self.waiting.last_entry();
-            return match waiter.zip(last) {
-                Some((waiter, mut last)) => {
-                    last.get_mut().push(waiter);
-                    true
-                }
-                None => false,
-            };
+            let Some((waiter, mut last)) = waiter.zip(self.waiting.last_entry()) else { return false };
+            last.get_mut().push(waiter);
+            return true;
         }
         let compact = self.rewrite || self.len > 2 * self.compact_len + SLACK_BYTES;
         let mut bytes = Vec::new();

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::record::{Kind, Record, Update};
+use super::record::{Key, Kind, Record, Update};
 use super::service::Text;
 use super::state::Registry;
 use super::table::MergeResult;
@@ -22,29 +22,34 @@ impl Registry {
             self.own.reassert(cx, &mut self.table, &update);
             return self.table.newer_than(&update).map_or(MergeResult::Known, MergeResult::Stale);
         }
-        let claim = Claim::of(&update);
+        // A node record about a node other than its owner claims that external node.
+        let claim = match &update {
+            Update::Put(record) if record.key().node != record.key().owner => {
+                record.node().map(|info| (record.key().clone(), info.claimed))
+            }
+            _ => None,
+        };
         let retention =
             if bug!(cx, ForgetsDeletions) { Duration::ZERO } else { cx.config.registry.tombstone_for };
         if bug!(cx, TakesOlderRecords) && matches!(update, Update::Put(_)) {
             self.table.take_out(update.key());
         }
         let merged = self.table.merge(update, cx.now + retention);
-        if let (MergeResult::Applied(_), Some(claim)) = (&merged, claim) {
-            self.on_claim(cx, &claim);
+        if let (MergeResult::Applied(_), Some((key, time))) = (&merged, claim) {
+            self.on_claim(cx, &key, time);
         }
         merged
     }
 
     /// Another agent claims an external node. If this one does too, the later claim wins; a tie goes to the greater
     /// name.
-    fn on_claim(&mut self, cx: &mut Context, claim: &Claim) {
-        if claim.time.is_credible() {
-            self.clock.witness(claim.time);
+    fn on_claim(&mut self, cx: &mut Context, claim: &Key, time: LamportTime) {
+        if time.is_credible() {
+            self.clock.witness(time);
         }
-        let mut key = self.own.key(Kind::Node, "");
-        key.node = claim.node.clone();
+        let key = Key::new(&self.own.me, &claim.node, Kind::Node, &"".into());
         let mine = self.table.get(&key).and_then(Record::node).map(|info| info.claimed);
-        if mine.is_some_and(|mine| (mine, &self.own.me) < (claim.time, &claim.owner))
+        if mine.is_some_and(|mine| (mine, &self.own.me) < (time, &claim.owner))
             && self.own.release_node(cx, &mut self.table, &claim.node)
         {
             cx.event(Event::NodeClaimLost { node: claim.node.clone(), to: claim.owner.clone() });
@@ -56,22 +61,6 @@ impl Registry {
         if self.own.release_node(cx, &mut self.table, name) {
             cx.event(Event::NodeClaimLost { node: name.clone(), to: name.clone() });
         }
-    }
-}
-
-/// An agent's claim to own an external node.
-struct Claim {
-    node: Text,
-    owner: Text,
-    time: LamportTime,
-}
-
-impl Claim {
-    fn of(update: &Update) -> Option<Self> {
-        let Update::Put(record) = update else { return None };
-        let key = record.key();
-        let info = record.node().filter(|_| key.node != key.owner)?;
-        Some(Claim { node: key.node.clone(), owner: key.owner.clone(), time: info.claimed })
     }
 }
 

@@ -68,6 +68,10 @@ pub struct Key {
 }
 
 impl Key {
+    pub(super) fn new(owner: &Text, node: &Text, kind: Kind, id: &Text) -> Self {
+        Key { owner: owner.clone(), node: node.clone(), kind, id: id.clone() }
+    }
+
     #[must_use]
     pub(crate) fn lent(&self) -> LentKey<'_> {
         LentKey { owner: &self.owner, node: &self.node, kind: self.kind, id: &self.id }

@@ -43,27 +43,21 @@ pub(super) const fn subject(command: &RegistryCommand) -> Option<&Text> {
 
 /// Encodes a catalog write as the updates that it would amount to at the agent that decides.
 pub(super) fn encode(to: &Text, command: RegistryCommand, seed: u64) -> Result<Vec<u8>, RegistryError> {
-    let key =
-        |node: &Text, kind, id: &Text| Key { owner: to.clone(), node: node.clone(), kind, id: id.clone() };
     let mut out = Vec::new();
     match command {
-        RegistryCommand::Write(Write { node, info, service, checks }) => {
+        RegistryCommand::Write(mut write) => {
             // Only an agent itself writes its own node record.
-            let info =
-                info.filter(|_| node != *to).map(|info| (Kind::Node, "".into(), Body::Node(info.into())));
-            let service = service.map(|(id, service)| (Kind::Service, id, Body::Service(service)));
-            let checks = checks.into_iter().map(|(id, check)| (Kind::Check, id, Body::Check(check.into())));
-            for (kind, id, body) in info.into_iter().chain(service).chain(checks) {
-                let key = key(&node, kind, &id);
+            write.info = write.info.filter(|_| write.node != *to);
+            for (key, body) in write.into_records(to) {
                 fits(&key, &body, RECORD_MAX)?;
                 Update::Put(Record::of(seed, key, Stamp::default(), body)).encode(&mut out);
             }
         }
         RegistryCommand::Erase(Erase { node, what }) => {
             let key = match &what {
-                Erased::Node => key(&node, Kind::Node, &"".into()),
-                Erased::Service(id) => key(&node, Kind::Service, id),
-                Erased::Check(id) => key(&node, Kind::Check, id),
+                Erased::Node => Key::new(to, &node, Kind::Node, &"".into()),
+                Erased::Service(id) => Key::new(to, &node, Kind::Service, id),
+                Erased::Check(id) => Key::new(to, &node, Kind::Check, id),
             };
             key_fits(&key)?;
             Update::Delete(key, Stamp::default()).encode(&mut out);

@@ -108,10 +108,10 @@ impl Symbol {
     }
 
     fn decode(bytes: &[u8; SYMBOL_BYTES]) -> Symbol {
-        let [s0, s1, s2, s3, s4, s5, s6, s7, t0, t1, t2] = *bytes;
+        let [sum @ .., t0, t1, t2] = *bytes;
         let tail = u32::from_be_bytes([0, t0, t1, t2]);
         Symbol {
-            sum: u64::from_be_bytes([s0, s1, s2, s3, s4, s5, s6, s7]),
+            sum: u64::from_be_bytes(sum),
             check: tail >> COUNT_BITS,
             count: tail & ((1 << COUNT_BITS) - 1),
         }

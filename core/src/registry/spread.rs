@@ -2,7 +2,6 @@
 //! it can be fetched.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use smallvec::SmallVec;
@@ -39,11 +38,6 @@ impl Registry {
         self.send_results(cx, swim);
     }
 
-    /// Rebroadcasts another member's update.
-    fn gossip(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update) {
-        self.broadcast(cx, swim, update, false);
-    }
-
     /// Gossips an update to the members with a registry; `first`: this node is the originator.
     fn broadcast(&mut self, cx: &mut Context, swim: &mut Swim, update: &Update, first: bool) {
         if swim.others_with_registry() == 0 {
@@ -74,7 +68,7 @@ impl Registry {
             match item {
                 Item::Update(update) => {
                     if let MergeResult::Applied(_) = self.on_update(cx, swim, from, &update) {
-                        self.gossip(cx, swim, &update);
+                        self.broadcast(cx, swim, &update, false);
                     }
                 }
                 Item::Notice(notice) => self.on_notice(cx, swim, notice),
@@ -137,36 +131,34 @@ impl Registry {
         self.fetch(cx, swim);
     }
 
-    /// Merges a session's updates, and gossips the first of them. `applied` counts those that were new. Returns newer
-    /// versions of the stale ones.
+    /// Merges a session's updates, and gossips the first of them. The session counts those that were new,
+    /// and replies to the stale ones with newer versions.
     pub(super) fn on_session_updates(
         &mut self,
         cx: &mut Context,
         swim: &mut Swim,
         from: SocketAddr,
         updates: &[Update],
-        applied: &mut usize,
-    ) -> Vec<Update> {
-        let mut newer = Vec::new();
+        session: &mut SyncSession,
+    ) {
         // Of hundreds of updates at once, no state between them is worth sharing.
         let pool = self.table.pool.take();
         for update in updates {
             match self.on_update(cx, swim, from, update) {
                 MergeResult::Applied(_) => {
-                    *applied += 1;
-                    if *applied <= FORWARDED_MAX {
-                        self.gossip(cx, swim, update);
-                    } else if *applied == FORWARDED_MAX + 1 {
+                    session.applied += 1;
+                    if session.applied <= FORWARDED_MAX {
+                        self.broadcast(cx, swim, update, false);
+                    } else if session.applied == FORWARDED_MAX + 1 {
                         self.plan_follow_ups(cx);
                     }
                 }
-                MergeResult::Stale(latest) => newer.push(latest),
+                MergeResult::Stale(latest) => session.reply(latest),
                 MergeResult::Known | MergeResult::Full => {}
             }
         }
         self.table.share(pool);
         self.publish(cx, swim);
-        newer
     }
 
     /// Merges the held-back updates of a live member, and releases an external node with its name.
@@ -189,7 +181,7 @@ impl Registry {
         for update in released {
             let from = swim.members.get(name).map(|member| member.addr());
             if let MergeResult::Applied(_) = self.on_update(cx, swim, from.unwrap_or(swim.addr), &update) {
-                self.gossip(cx, swim, &update);
+                self.broadcast(cx, swim, &update, false);
             }
         }
     }

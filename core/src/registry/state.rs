@@ -171,34 +171,28 @@ impl Registry {
         reserved::check(&cx.config.registry.reserved, &command)?;
         match command {
             RegistryCommand::Announce { id, service: Some(service) } => {
-                return own.register(cx, table, &id, service, Vec::new(), true);
+                own.register(cx, table, &id, service, Vec::new(), true)?
             }
             RegistryCommand::Announce { id, service: None } => own.deregister(cx, table, &id),
             RegistryCommand::Register { id, service, checks, replace_checks } => {
-                return own.register(cx, table, &id, service, checks, replace_checks);
+                own.register(cx, table, &id, service, checks, replace_checks)?
             }
-            RegistryCommand::RegisterCheck(spec) => return own.register_check(cx, table, spec),
+            RegistryCommand::RegisterCheck(spec) => own.register_check(cx, table, spec)?,
             RegistryCommand::Deregister(id) => own.deregister(cx, table, &id),
             RegistryCommand::DeregisterCheck(id) => own.deregister_check(cx, table, &id),
             RegistryCommand::Report { check, status, output } => {
-                return own.report(cx, table, &check, status, &output);
+                own.report(cx, table, &check, status, &output)?
             }
             RegistryCommand::Maintain { service, reason } => {
-                return own.maintain(cx, table, service.as_ref(), reason.as_deref());
+                own.maintain(cx, table, service.as_ref(), reason.as_deref())?
             }
             RegistryCommand::DescribeNode(info) => {
                 fits(&own.key(Kind::Node, ""), &Body::Node(info.clone().into()), RECORD_MAX)?;
                 own.set_node(cx, table, info);
             }
-            RegistryCommand::Write(write) if write.node == own.me => {
-                return own.write_about_me(cx, table, write);
-            }
-            RegistryCommand::Write(write) => {
-                return own.write_external(cx, table, write, clock.increment());
-            }
-            RegistryCommand::Erase(erase) if erase.node == own.me => {
-                return own.erase_about_me(cx, table, &erase);
-            }
+            RegistryCommand::Write(write) if write.node == own.me => own.write_about_me(cx, table, write)?,
+            RegistryCommand::Write(write) => own.write_external(cx, table, write, clock.increment())?,
+            RegistryCommand::Erase(erase) if erase.node == own.me => own.erase_about_me(cx, table, &erase)?,
             RegistryCommand::Erase(erase) => own.erase_external(cx, table, &erase),
         }
         Ok(())

@@ -180,10 +180,7 @@ impl Registry {
                 return swim.refuse_stream(cx, id, refusal);
             }
         };
-        let mut applied = session.applied;
-        let newer = self.on_session_updates(cx, swim, peer, &updates, &mut applied);
-        session.applied = applied;
-        newer.into_iter().for_each(|update| session.reply(update));
+        self.on_session_updates(cx, swim, peer, &updates, &mut session);
         let close = session.advance(&self.table, &mut out);
         self.sync.sessions.insert(id, session);
         out.iter().for_each(|message| send(cx, swim, id, message, false));

@@ -343,15 +343,15 @@ impl Table {
     }
 
     fn drop_below(&mut self, owner: &str, floor: u64) {
-        let void: Vec<Key> = self
-            .of_owner(owner)
-            .filter(|record| record.stamp().generation < floor)
-            .map(|record| record.key().clone())
-            .collect();
-        for key in void {
+        self.take_out_where(owner, |record| record.stamp().generation < floor);
+        self.forget_refused(owner);
+    }
+
+    fn take_out_where(&mut self, owner: &str, matches: impl Fn(&&Record) -> bool) {
+        let keys: Vec<Key> = self.of_owner(owner).filter(matches).map(|it| it.key().clone()).collect();
+        for key in keys {
             self.take_out(&key);
         }
-        self.forget_refused(owner);
     }
 
     /// Removes a record without a tombstone.
@@ -398,10 +398,7 @@ impl Table {
 
     /// Forgets everything of an owner, which is no member any more.
     pub(crate) fn forget(&mut self, owner: &str) {
-        let keys: Vec<Key> = self.of_owner(owner).map(|record| record.key().clone()).collect();
-        for key in keys {
-            self.take_out(&key);
-        }
+        self.take_out_where(owner, |_| true);
         // Many owners may be forgotten at once, so no step passes over the deletions of others.
         let first = Key { owner: owner.into(), node: "".into(), kind: Kind::Node, id: "".into() };
         let deleted = self.tombstones.range(&first..).map(|(key, _)| key);

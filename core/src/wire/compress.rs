@@ -6,7 +6,7 @@ use bytes::BufMut;
 
 use super::lzw;
 use super::message::MessageType;
-use super::msgpack::{Dialect, Reader, Writer};
+use super::msgpack::{Reader, Writer};
 use crate::error::Malformed;
 
 /// The only algorithm there is.
@@ -48,6 +48,10 @@ pub fn prepare(message: &[u8], scratch: &mut Vec<u8>) -> usize {
 
 /// Appends a compress message around what [`prepare`] made, its type byte first.
 pub fn encode(compressed: &[u8], out: &mut impl BufMut) {
-    out.put_u8(MessageType::Compress as u8);
-    Writer::new(out, Dialect::Gossip).map(2).str("Algo").uint(LZW).str("Buf").bytes(compressed);
+    Writer::message(out, MessageType::Compress as u8)
+        .map(2)
+        .str("Algo")
+        .uint(LZW)
+        .str("Buf")
+        .bytes(compressed);
 }

@@ -73,25 +73,19 @@ impl<'a> Digest<'a> {
             HAVE | REQUEST => {
                 let (&len, rest) = rest.split_first().ok_or(Malformed::Truncated)?;
                 let (from, rest) = rest.split_at_checked(len.into()).ok_or(Malformed::Truncated)?;
-                let (from, ids) = (str::from_utf8(from).map_err(|_| Malformed::Utf8)?, ids(rest)?);
+                let (from, ids) = (str::from_utf8(from).map_err(|_| Malformed::Utf8)?, Ids(chunks(rest)?));
                 if kind == HAVE { Digest::Have { from, ids } } else { Digest::Want { from, ids } }
             }
-            GIVEN => Digest::Given(ids(rest)?),
-            AGES => {
-                let (ages, rest) = rest.as_chunks();
-                if !rest.is_empty() {
-                    return Err(Malformed::Truncated);
-                }
-                Digest::Ages(Ages(ages))
-            }
+            GIVEN => Digest::Given(Ids(chunks(rest)?)),
+            AGES => Digest::Ages(Ages(chunks(rest)?)),
             _ => return Err(Malformed::Range),
         })
     }
 }
 
-fn ids(bytes: &[u8]) -> Result<Ids<'_>, Malformed> {
-    let (ids, rest) = bytes.as_chunks();
-    if rest.is_empty() { Ok(Ids(ids)) } else { Err(Malformed::Truncated) }
+fn chunks<const N: usize>(bytes: &[u8]) -> Result<&[[u8; N]], Malformed> {
+    let (chunks, rest) = bytes.as_chunks();
+    if rest.is_empty() { Ok(chunks) } else { Err(Malformed::Truncated) }
 }
 
 fn begin(kind: u8, out: &mut Vec<u8>) {

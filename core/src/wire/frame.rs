@@ -17,7 +17,7 @@ pub use decoder::{FrameDecoder, StreamRefusal};
 use super::keyring::{Keyring, NONCE};
 use super::limits::{SEAL_OVERHEAD, STREAM_SEAL_HEADER};
 use super::message::{Ack, ErrorMessage, MessageType, Ping, PushNode, PushPullHeader, UserHeader, malformed};
-use super::msgpack::{Dialect, Reader, Writer};
+use super::msgpack::{Reader, Writer};
 use super::{compress, label, seal};
 use crate::config::Config;
 use crate::error::{Malformed, Refusal};
@@ -183,8 +183,7 @@ pub fn encode_user(message: &[u8], out: &mut impl BufMut) {
 
 /// Appends a message of a registry stream, without wrappers.
 pub fn encode_registry(message: &[u8], out: &mut impl BufMut) {
-    out.put_u8(MessageType::Registry as u8);
-    Writer::new(out, Dialect::Gossip).uint(message.len() as u64);
+    Writer::message(out, MessageType::Registry as u8).uint(message.len() as u64);
     out.put_slice(message);
 }
 
@@ -200,10 +199,7 @@ pub fn close(
 ) {
     // Streams are compressed even if that makes them longer, as in memberlist.
     let compress = config.packet.compression;
-    if side == Side::Dialled {
-        label::encode(&config.security.label, out);
-    }
-    seal_message(message, compress, config, keyring, nonce, out);
+    seal_message(message, side == Side::Dialled, compress, config, keyring, nonce, out);
 }
 
 /// As [`close`], for a message of a registry stream: compressed only where that saves bytes, and
@@ -222,10 +218,7 @@ pub fn close_registry(
     let compress = packet.compression
         && message.len() >= packet.compression_min
         && compress::prepare(&plain, &mut Vec::new()) < plain.len();
-    if first {
-        label::encode(&config.security.label, out);
-    }
-    seal_message(&plain, compress, config, keyring, nonce, out);
+    seal_message(&plain, first, compress, config, keyring, nonce, out);
 }
 
 /// As [`close_registry`], for a message about a request: never compressed, as applications do that better.
@@ -239,15 +232,13 @@ pub(crate) fn close_request(
 ) {
     let mut plain = Vec::with_capacity(message.len() + REGISTRY_HEADER_MAX);
     encode_registry(message, &mut plain);
-    if first {
-        label::encode(&config.security.label, out);
-    }
-    seal_message(&plain, false, config, keyring, nonce, out);
+    seal_message(&plain, first, false, config, keyring, nonce, out);
 }
 
-/// Appends a message, compressed and encrypted.
+/// Appends a message, labelled, compressed and encrypted.
 fn seal_message(
     message: &[u8],
+    labelled: bool,
     compress: bool,
     config: &Config,
     keyring: &Keyring,
@@ -255,6 +246,9 @@ fn seal_message(
     out: &mut BytesMut,
 ) {
     let security = &config.security;
+    if labelled {
+        label::encode(&security.label, out);
+    }
     let mut compressed = Vec::new();
     let len = if compress { compress::prepare(message, &mut compressed) } else { message.len() };
     let write = |out: &mut BytesMut| {

@@ -117,15 +117,12 @@ impl<F: FnMut(Result<&[u8], Refusal>)> Walk<'_, F> {
         match MessageType::from_u8(first) {
             Some(MessageType::Compound | MessageType::Compress) if depth >= NESTING_MAX => {
                 (self.each)(Err(malformed("packet", Malformed::Depth)));
-                Ok(())
             }
-            Some(MessageType::Compound) => self.compound(body, depth),
-            Some(MessageType::Compress) => self.compress(body, depth),
-            _ => {
-                (self.each)(Ok(message));
-                Ok(())
-            }
+            Some(MessageType::Compound) => self.compound(body, depth)?,
+            Some(MessageType::Compress) => self.compress(body, depth)?,
+            _ => (self.each)(Ok(message)),
         }
+        Ok(())
     }
 
     fn compound(&mut self, body: &[u8], depth: usize) -> Result<(), Refusal> {

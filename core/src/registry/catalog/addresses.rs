@@ -111,7 +111,7 @@ impl Catalog {
     pub fn node_in_any_spelling(&self, lower: &str) -> Option<&Node> {
         let spelt = || {
             let start = (Text::from(lower), Text::from(""));
-            let from = self.addresses.spellings.range((Bound::Included(start), Bound::Unbounded));
+            let from = self.addresses.spellings.range(start..);
             let (_, name) = from.into_iter().next().filter(|(small, _)| **small == *lower)?;
             self.node(name)
         };
@@ -124,14 +124,14 @@ impl Catalog {
         let mut beginning = reversed(name);
         beginning.push('.');
         let start = (Text::from(beginning.as_str()), Text::from(""));
-        let from = self.addresses.dotted.range((Bound::Included(start), Bound::Unbounded));
+        let from = self.addresses.dotted.range(start..);
         from.into_iter().next().is_some_and(|(reversed, _)| reversed.starts_with(&*beginning))
     }
 
     /// The nodes at an address, by name.
     pub fn nodes_at(&self, addr: IpAddr) -> impl Iterator<Item = &Node> {
         let start = (addr, Text::from(""));
-        let from = self.addresses.nodes.range((Bound::Included(start), Bound::Unbounded));
+        let from = self.addresses.nodes.range(start..);
         from.take_while(move |(at, _)| *at == addr).filter_map(|(_, name)| self.node(name))
     }
 

@@ -43,21 +43,13 @@ impl Catalog {
     pub fn update(&mut self, view: &View, records: &Trie<Record>) -> Changes {
         let mut update = Update { at: self.index + 1, changes: Changes::default() };
         let before = core::mem::replace(&mut self.view, view.clone());
-        let mut members: Vec<(Text, Option<Member>)> = Vec::new();
         before.all().diff(view.all(), |old, new| {
             if let Some(member) = new.or(old) {
-                members.push((member.identity().name.clone(), new.cloned()));
+                update.member(self, &member.identity().name, new.cloned());
             }
         });
         let before = core::mem::replace(&mut self.records, records.clone());
-        let mut changed: Vec<(Option<Record>, Option<Record>)> = Vec::new();
-        before.diff(records, |old, new| changed.push((old.cloned(), new.cloned())));
-        for (name, member) in members {
-            update.member(self, &name, member);
-        }
-        for (old, new) in changed {
-            update.record(self, old.as_ref(), new.as_ref());
-        }
+        before.diff(records, |old, new| update.record(self, old, new));
         update.finish(self)
     }
 
@@ -130,7 +122,7 @@ impl Update {
             self.changes.any_check |= node.shown;
         }
         self.update_visibility(catalog, name);
-        if catalog.nodes.get(name).is_some_and(|node| node.shown) {
+        if catalog.node(name).is_some() {
             self.node_changed(catalog, name);
         }
         if was_visible != catalog.is_visible_owner(name) {
@@ -168,7 +160,7 @@ impl Update {
             Kind::Node => {
                 claim.info = new.cloned();
                 self.update_visibility(catalog, &key.node);
-                if catalog.nodes.get(&key.node).is_some_and(|node| node.shown) {
+                if catalog.node(&key.node).is_some() {
                     self.node_changed(catalog, &key.node);
                 }
                 return self.drop_if_empty(catalog, &key.node);

@@ -29,8 +29,7 @@ pub(super) fn write_body<B: BufMut>(w: &mut Writer<'_, B>, body: &Body) {
             }
         }
         Body::Service(service) => {
-            w.array(9).str(&service.name);
-            write_texts(w, &service.tags);
+            w.array(9).str(&service.name).texts(service.tags.iter());
             write_pairs(w, &service.meta);
             w.str(&service.address).int(service.port);
             w.map(service.tagged_addresses.len());
@@ -43,8 +42,7 @@ pub(super) fn write_body<B: BufMut>(w: &mut Writer<'_, B>, body: &Body) {
         Body::Check(check) => {
             w.array(if check.definition.is_some() { 9 } else { 8 });
             w.str(&check.name).uint(check.status as u64).str(&check.notes).str(&check.output);
-            w.str(&check.service_id).str(&check.service_name);
-            write_texts(w, &check.service_tags);
+            w.str(&check.service_id).str(&check.service_name).texts(check.service_tags.iter());
             w.str(&check.kind);
             if let Some(definition) = &check.definition {
                 write_definition(w, definition);
@@ -56,20 +54,12 @@ pub(super) fn write_body<B: BufMut>(w: &mut Writer<'_, B>, body: &Body) {
 fn write_definition<B: BufMut>(w: &mut Writer<'_, B>, it: &Definition) {
     w.array(9).str(&it.http).str(&it.method).map(it.header.len());
     for (name, values) in &it.header {
-        w.str(name);
-        write_texts(w, values);
+        w.str(name).texts(values.iter());
     }
     w.str(&it.body).bool(it.tls_skip_verify).str(&it.tcp);
     for time in [it.interval, it.timeout, it.deregister_after] {
         w.uint(nanos(time));
     }
-}
-
-fn write_texts<B: BufMut>(w: &mut Writer<'_, B>, texts: &[Text]) {
-    w.array(texts.len());
-    texts.iter().for_each(|text| {
-        w.str(text);
-    });
 }
 
 fn write_pairs<B: BufMut>(w: &mut Writer<'_, B>, pairs: &[(Text, Text)]) {
@@ -86,9 +76,7 @@ pub(super) fn read_body(r: &mut Reader<'_>, kind: Kind, texts: &mut Interner) ->
         Kind::Service => (Body::Service(read_service(r, texts)?), 9),
         Kind::Check => (Body::Check(read_check(r, texts, len > 8)?.into()), if len > 8 { 9 } else { 8 }),
     };
-    for _ in 0..len.checked_sub(known).ok_or(Malformed::Empty)? {
-        r.skip()?;
-    }
+    r.skip_many(len.checked_sub(known).ok_or(Malformed::Empty)?)?;
     Ok(body)
 }
 
@@ -147,9 +135,7 @@ fn read_definition(r: &mut Reader<'_>, texts: &mut Interner) -> Result<Definitio
         timeout: Duration::from_nanos(r.u64()?),
         deregister_after: Duration::from_nanos(r.u64()?),
     };
-    for _ in 0..extra {
-        r.skip()?;
-    }
+    r.skip_many(extra)?;
     Ok(definition)
 }
 
@@ -170,9 +156,7 @@ fn read_addresses(r: &mut Reader<'_>, texts: &mut Interner) -> Result<Box<[(Text
         let name = texts.intern(r.str()?);
         let extra = r.array_len()?.checked_sub(2).ok_or(Malformed::Empty)?;
         addresses.push((name, Address { address: texts.intern(r.str()?), port: r.i64()? }));
-        for _ in 0..extra {
-            r.skip()?;
-        }
+        r.skip_many(extra)?;
     }
     in_order(&addresses)?;
     Ok(addresses.into())

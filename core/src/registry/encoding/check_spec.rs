@@ -48,9 +48,7 @@ pub(in crate::registry) fn read_spec(
         deregister_after: Duration::from_nanos(r.u64()?),
         output_max: usize::try_from(r.u64()?).map_err(|_| Malformed::Range)?,
     };
-    for _ in 0..extra {
-        r.skip()?;
-    }
+    r.skip_many(extra)?;
     Ok(spec)
 }
 
@@ -91,8 +89,7 @@ fn write_action<B: BufMut>(w: &mut Writer<'_, B>, action: &Action) {
             w.array(6).uint(0).str(url).str(method);
             w.array(header.len());
             for (name, values) in header {
-                w.array(2).str(name);
-                write_list(w, values);
+                w.array(2).str(name).texts(values.iter());
             }
             w.str(body).bool(*tls_skip_verify);
         }
@@ -100,8 +97,7 @@ fn write_action<B: BufMut>(w: &mut Writer<'_, B>, action: &Action) {
             w.array(2).uint(1).str(address);
         }
         Action::Script { args } => {
-            w.array(2).uint(2);
-            write_list(w, args);
+            w.array(2).uint(2).texts(args.iter());
         }
         Action::Grpc { target, tls, tls_skip_verify } => {
             w.array(4).uint(3).str(target).bool(*tls).bool(*tls_skip_verify);
@@ -114,13 +110,6 @@ fn write_action<B: BufMut>(w: &mut Writer<'_, B>, action: &Action) {
             write_action(w, action);
         }
     }
-}
-
-fn write_list<B: BufMut>(w: &mut Writer<'_, B>, texts: &[String]) {
-    w.array(texts.len());
-    texts.iter().for_each(|text| {
-        w.str(text);
-    });
 }
 
 fn read_list(r: &mut Reader<'_>) -> Result<Vec<String>, Malformed> {

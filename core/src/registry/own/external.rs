@@ -15,10 +15,6 @@ use crate::registry::service::{Service, Text};
 use crate::registry::table::Table;
 
 impl LocalRecords {
-    fn external_key(&self, node: &Text, kind: Kind, id: &Text) -> Key {
-        Key { owner: self.me.clone(), node: node.clone(), kind, id: id.clone() }
-    }
-
     /// Writes about an external node. `claimed` is the Lamport time for a node that is claimed with this.
     pub(crate) fn write_external(
         &mut self,
@@ -28,7 +24,7 @@ impl LocalRecords {
         claimed: LamportTime,
     ) -> Result<(), RegistryError> {
         let Write { node, info, service, mut checks } = write;
-        let node_key = self.external_key(&node, Kind::Node, &"".into());
+        let node_key = Key::new(&self.me, &node, Kind::Node, &"".into());
         let known = table.get(&node_key).and_then(Record::node).cloned();
         let info = match (info, known) {
             (Some(info), known) => NodeInfo { claimed: known.map_or(claimed, |known| known.claimed), ..info },
@@ -39,7 +35,7 @@ impl LocalRecords {
             let instance = match &service {
                 Some((id, new)) if *id == check.service_id => Some(new),
                 _ => table
-                    .get(&self.external_key(&node, Kind::Service, &check.service_id))
+                    .get(&Key::new(&self.me, &node, Kind::Service, &check.service_id))
                     .and_then(Record::service),
             };
             if let Some(Service { name, tags, .. }) = instance {
@@ -48,14 +44,8 @@ impl LocalRecords {
                 return Err(RegistryError::NoService(check.service_id.to_string()));
             }
         }
-        let mut bodies = Vec::with_capacity(2 + checks.len());
-        bodies.push((node_key, Body::Node(info.into())));
-        if let Some((id, service)) = service {
-            bodies.push((self.external_key(&node, Kind::Service, &id), Body::Service(service)));
-        }
-        for (id, check) in checks {
-            bodies.push((self.external_key(&node, Kind::Check, &id), Body::Check(check.into())));
-        }
+        let write = Write { node, info: Some(info), service, checks };
+        let bodies: Vec<(Key, Body)> = write.into_records(&self.me).collect();
         self.has_room(cx, table, bodies.iter().map(|(key, _)| key.clone()))?;
         for (key, body) in &bodies {
             fits(key, body, RECORD_MAX)?;
@@ -73,7 +63,7 @@ impl LocalRecords {
                 || record.check().is_some_and(|check| check.service_id == *id)
         };
         let keys: Vec<Key> = match &erase.what {
-            Erased::Check(id) => Vec::from([self.external_key(&erase.node, Kind::Check, id)]),
+            Erased::Check(id) => Vec::from([Key::new(&self.me, &erase.node, Kind::Check, id)]),
             Erased::Node => {
                 self.records_about(table, &erase.node).map(|record| record.key().clone()).collect()
             }
@@ -96,7 +86,8 @@ impl LocalRecords {
     /// agent owned it. The node record exists whenever any other record of the node does, so a joining member costs no
     /// search.
     pub(crate) fn release_node(&mut self, cx: &Context, table: &mut Table, node: &Text) -> bool {
-        let there = node != &self.me && table.get(&self.external_key(node, Kind::Node, &"".into())).is_some();
+        let there =
+            node != &self.me && table.get(&Key::new(&self.me, node, Kind::Node, &"".into())).is_some();
         if there {
             self.erase_external(cx, table, &Erase { node: node.clone(), what: Erased::Node });
         }

@@ -108,14 +108,10 @@ impl LocalRecords {
         if bug!(cx, IgnoresRefreshes) && self.checks.get(id).is_some_and(same) {
             return Ok(());
         }
-        if self.checks.get(id).is_none() {
-            return Err(RegistryError::UnknownCheck(id.to_string()));
-        }
-        let reported = self.checks.get_mut(id).and_then(|it| {
-            let before = it.state.status;
-            Some((before, it.state.on_report(cx.now, status, output)?))
-        });
-        let (before, changed) = reported.ok_or_else(|| RegistryError::NotTtl(id.to_string()))?;
+        let tracked = self.checks.get_mut(id).ok_or_else(|| RegistryError::UnknownCheck(id.to_string()))?;
+        let before = tracked.state.status;
+        let reported = tracked.state.on_report(cx.now, status, output);
+        let changed = reported.ok_or_else(|| RegistryError::NotTtl(id.to_string()))?;
         self.on_changed(cx, table, &Text::from(id), before, changed);
         self.record_running(cx);
         Ok(())

@@ -3,7 +3,7 @@
 use super::register::{SERVICE_MAINTENANCE, check_of};
 use crate::Config;
 use crate::registry::check::{CheckSpec, Health};
-use crate::registry::command::{RegistryCommand, RegistryError, Write};
+use crate::registry::command::{RegistryCommand, RegistryError};
 use crate::registry::encoding::{ID_MAX, RECORD_MAX};
 use crate::registry::limits::{at_most, fits, spec_fits};
 use crate::registry::record::{Body, Key, Kind};
@@ -26,29 +26,20 @@ impl RegistryCommand {
     pub fn validate(&self, config: &Config) -> Result<(), RegistryError> {
         reserved::check(&config.registry.reserved, self)?;
         let (me, empty) = (Text::from(config.name.as_str()), Text::from(""));
-        let key = |node: &Text, kind, id: &Text| Key {
-            owner: me.clone(),
-            node: node.clone(),
-            kind,
-            id: id.clone(),
-        };
+        let key = |kind, id| Key::new(&me, &me, kind, id);
         match self {
             RegistryCommand::Register { id, service, checks, .. } => {
-                service_fits(&key(&me, Kind::Service, id), &Body::Service(service.clone()))?;
+                service_fits(&key(Kind::Service, id), &Body::Service(service.clone()))?;
                 checks.iter().try_for_each(|spec| {
                     let bound = CheckSpec { service_id: id.clone(), ..spec.clone() };
-                    check_fits(&key(&me, Kind::Check, &spec.id), &bound, &empty, service)
+                    check_fits(&key(Kind::Check, &spec.id), &bound, &empty, service)
                 })
             }
             RegistryCommand::RegisterCheck(spec) => {
-                check_fits(&key(&me, Kind::Check, &spec.id), spec, &empty, &Service::default())
+                check_fits(&key(Kind::Check, &spec.id), spec, &empty, &Service::default())
             }
-            RegistryCommand::Write(Write { node, info, service, checks }) => {
-                let info = info.iter().map(|it| (Kind::Node, &empty, Body::Node(it.clone().into())));
-                let service = service.iter().map(|(id, it)| (Kind::Service, id, Body::Service(it.clone())));
-                let checks = checks.iter().map(|(id, it)| (Kind::Check, id, Body::Check(it.clone().into())));
-                let mut records = info.chain(service).chain(checks);
-                records.try_for_each(|(kind, id, body)| fits(&key(node, kind, id), &body, RECORD_MAX))
+            RegistryCommand::Write(write) => {
+                write.clone().into_records(&me).try_for_each(|(key, body)| fits(&key, &body, RECORD_MAX))
             }
             _ => Ok(()),
         }

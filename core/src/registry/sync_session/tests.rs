@@ -103,7 +103,7 @@ fn synchronise(dialler: &mut Table, accepter: &mut Table, key: u32) -> Cost {
         let sent = sides[to].receive(&frame, &mut cost);
         under_way.extend(sent.into_iter().map(|frame| (1 - to, frame)));
     }
-    for (side, name) in sides.iter().zip(["who dialled", "who was dialled"]) {
+    for (side, name) in sides.iter().zip(["the dialler", "the accepter"]) {
         assert!(
             side.closed || side.session.is_over(),
             "{name} waits for something: {:?}",

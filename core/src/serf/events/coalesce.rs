@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 use crate::config::Coalesce;
 use crate::event::{MemberEvent, MemberEventKind, UserEvent};
 use crate::lamport::LamportTime;
+use crate::serf::events::reorder::cost;
 use crate::swim::table::member::Member;
 use crate::time::Time;
 
@@ -201,10 +202,6 @@ impl UserCoalescer {
         events.sort_by_key(|event| event.ltime);
         events
     }
-}
-
-fn cost(event: &UserEvent) -> usize {
-    size_of::<UserEvent>() + event.name.len() + event.payload.len()
 }
 
 #[cfg(test)]

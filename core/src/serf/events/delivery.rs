@@ -211,10 +211,7 @@ impl Serf {
         }
         delivery.skip_to(from);
         self.events.raise_min(from);
-        if let Some(snapshot) = &mut self.snapshot {
-            snapshot.start_participating(cx.now, from);
-            self.snapshot_out(cx);
-        }
+        self.update_snapshot(cx, |snapshot, now| snapshot.start_participating(now, from));
     }
 
     /// Delivers a new event, or queues it until it is due.

@@ -65,7 +65,7 @@ impl Serf {
                     payload: body.payload,
                     coalesce: message.coalesce,
                 };
-                self.snapshot_event(cx, message.ltime);
+                self.update_snapshot(cx, |snapshot, now| snapshot.event(now, message.ltime));
                 self.deliver(cx, event);
                 true
             }

@@ -17,7 +17,7 @@ impl Serf {
             _ => return reply(cx, token, Err(CommandError::LeaveInProgress)),
         }
         self.leaving = Leaving::Intent(token);
-        self.snapshot_leave(cx);
+        self.update_snapshot(cx, |snapshot, now| snapshot.leave(now));
         let me = swim.me.clone();
         let leave = Leave { ltime: self.clocks.member.now(), node: &me, prune: false };
         self.clocks.member.increment();

@@ -7,6 +7,7 @@ use crate::event::Event;
 use crate::serf::Serf;
 use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
+use crate::time::Time;
 use crate::timers::Tick;
 
 /// Failed members that are contacted at once when the host has an address again.
@@ -41,11 +42,8 @@ impl Serf {
         if self.leaving.is_leaving() {
             return;
         }
-        let departed = swim
-            .members
-            .all_departed()
-            .filter_map(|(name, departed)| Some((departed.since, swim.members.get(name)?.clone())));
-        let mut failed: Vec<_> = departed.filter(|(_, member)| member.status == Status::Failed).collect();
+        let mut failed: Vec<_> =
+            failed_members(swim).map(|(since, member)| (since, member.clone())).collect();
         failed.sort_by_key(|(since, _)| *since);
         for (_, member) in failed.into_iter().rev().take(RECONNECTS_MAX) {
             swim.dial_reconnect(cx, &member);
@@ -65,16 +63,17 @@ impl Serf {
             return;
         }
         let rank = cx.rng.index(failed);
-        let chosen = swim
-            .members
-            .all_departed()
-            .filter_map(|(name, _)| swim.members.get(name))
-            .filter(|member| member.status == Status::Failed)
-            .nth(rank)
-            .cloned();
+        let chosen = failed_members(swim).nth(rank).map(|(_, member)| member.clone());
         if let Some(member) = chosen {
             swim.dial_reconnect(cx, &member);
             cx.event(Event::Reconnecting { member });
         }
     }
+}
+
+/// The failed members, each with the time of its failure.
+fn failed_members(swim: &Swim) -> impl Iterator<Item = (Time, &Member)> {
+    let departed = swim.members.all_departed();
+    let members = departed.filter_map(|(name, departed)| Some((departed.since, swim.members.get(name)?)));
+    members.filter(|(_, member)| member.status == Status::Failed)
 }

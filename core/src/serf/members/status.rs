@@ -85,10 +85,7 @@ impl Serf {
 
     /// A member's tags or address changed.
     pub(crate) fn on_updated(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
-        let Some(member) = swim.members.get(name).filter(|member| member.status != Status::None).cloned()
-        else {
-            return;
-        };
+        let Some(member) = known(swim, name) else { return };
         cx.metrics.members_updated += 1;
         self.emit_member_event(cx, swim, MemberEventKind::Update, member);
     }
@@ -232,11 +229,9 @@ impl Serf {
 
     /// Delivers an event to the application, without a record in the snapshot.
     pub(crate) fn deliver_member_event(&mut self, cx: &mut Context, kind: MemberEventKind, member: Member) {
-        let Some(coalescer) = &mut self.member_events else {
-            cx.event(Event::Members(MemberEvent { kind, members: smallvec![member] }));
-            return;
-        };
-        coalescer.handle(cx.now, MemberEvent { kind, members: smallvec![member] });
+        let event = MemberEvent { kind, members: smallvec![member] };
+        let Some(coalescer) = &mut self.member_events else { return cx.event(Event::Members(event)) };
+        coalescer.handle(cx.now, event);
         cx.timers.set_tick(Tick::MemberEvents, coalescer.poll_timeout().unwrap_or(Time::MAX));
     }
 

@@ -32,7 +32,7 @@ pub(crate) const QUERY: &str = "_serf_tidings-evidence";
 /// Relay factor: the direct path may be the broken one.
 const RELAYS: u8 = 2;
 /// Limit of stored reports, at any cluster size.
-const WITNESSES_MAX: usize = 4096;
+const REPORTERS_MAX: usize = 4096;
 /// Bytes of a response, including its envelope.
 const ANSWER_MAX: usize = 1024;
 /// Bytes that a relay adds to a response, besides the originator's name.
@@ -49,17 +49,17 @@ struct EvidenceTally {
     token: Token,
     /// Number of alive members.
     expected: usize,
-    witnesses: Vec<Reporter>,
+    reporters: Vec<Reporter>,
 }
 
 impl Tally for EvidenceTally {
     fn count(&mut self, now: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
-        if let Ok(said) = MemberReport::decode(payload)
-            && self.witnesses.len() < WITNESSES_MAX
+        if let Ok(report) = MemberReport::decode(payload)
+            && self.reporters.len() < REPORTERS_MAX
         {
-            self.witnesses.push(Reporter { name: String::from(&**from), at: now, said });
+            self.reporters.push(Reporter { name: String::from(&**from), at: now, said: report });
         }
-        self.witnesses.len() >= self.expected
+        self.reporters.len() >= self.expected
     }
 
     fn finish(self: Box<Self>, _: &mut Serf, cx: &mut Context, swim: &mut Swim) {
@@ -75,7 +75,7 @@ impl Tally for EvidenceTally {
             asker: String::from(&*swim.me),
             patience: cx.config.probe.timeout,
             members,
-            witnesses: self.witnesses,
+            witnesses: self.reporters,
         };
         reply(cx, self.token, Ok(Reply::Examined(Box::new(evidence))));
     }
@@ -92,7 +92,7 @@ impl Serf {
             timeout: spread + cx.config.probe.timeout * 5 / 2,
             ..tidings_only::params(QUERY, Bytes::new())
         };
-        let tally = EvidenceTally { token, expected, witnesses: Vec::new() };
+        let tally = EvidenceTally { token, expected, reporters: Vec::new() };
         if let Err(error) = self.send_query(cx, swim, &params, QueryPurpose::Tally(Box::new(tally)), None) {
             reply(cx, token, Err(error));
         }

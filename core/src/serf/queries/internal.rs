@@ -15,7 +15,7 @@ use crate::input::{PersistId, WriteId};
 use crate::output::{Output, Persist};
 use crate::serf::Serf;
 use crate::serf::queries::keys::{KeyListing, KeyTally, NoKeyring};
-use crate::serf::queries::open_queries::{PING_QUERY, QueryPurpose, ReturnAddress};
+use crate::serf::queries::open_queries::{INTERNAL_PREFIX, PING_QUERY, QueryPurpose, ReturnAddress};
 use crate::serf::queries::tallies::{KeyVote, NameVote};
 use crate::serf::queries::{event_receipts, evidence, large_messages};
 use crate::swim::Swim;
@@ -32,10 +32,8 @@ const LIST_QUERY: &str = "_serf_list-keys";
 
 /// The key operation that a query requests.
 fn key_operation(query: &str) -> Option<&'static str> {
-    [INSTALL_QUERY, USE_QUERY, REMOVE_QUERY, LIST_QUERY]
-        .into_iter()
-        .find(|name| *name == query)
-        .and_then(|name| name.strip_prefix("_serf_"))
+    let names = [INSTALL_QUERY, USE_QUERY, REMOVE_QUERY, LIST_QUERY];
+    names.into_iter().find(|name| *name == query)?.strip_prefix(INTERNAL_PREFIX)
 }
 
 /// Whether the query changes the keyring, and so carries a key.

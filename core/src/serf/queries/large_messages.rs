@@ -159,7 +159,7 @@ impl Message {
 }
 
 /// Encodes a Serf message as a stream frame. `message` begins with the type byte of user data.
-fn frame_of(message: &[u8]) -> Bytes {
+pub(super) fn frame_of(message: &[u8]) -> Bytes {
     let mut frame = Vec::with_capacity(message.len() + 16);
     frame::encode_user(&message[1..], &mut frame);
     frame.into()

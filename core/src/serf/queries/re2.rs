@@ -83,11 +83,7 @@ fn class<'a>(rest: &'a str, out: &mut String) -> &'a str {
             '[' if rest.starts_with("[:") && rest.contains(":]") => {
                 copy(rest, rest.find(":]").map_or(1, |end| end + 2), out)
             }
-            '[' | '&' | '~' => {
-                out.push('\\');
-                copy(rest, 1, out)
-            }
-            '-' if after_dash => {
+            _ if matches!(c, '[' | '&' | '~') || c == '-' && after_dash => {
                 out.push('\\');
                 copy(rest, 1, out)
             }

@@ -2,7 +2,6 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
@@ -24,7 +23,6 @@ use crate::swim::Swim;
 use crate::swim::table::member::{Member, Status};
 use crate::time::Time;
 use crate::timers::Key;
-use crate::wire::frame;
 use crate::wire::limits::USER_EVENT_MAX;
 use crate::wire::serf_message::{self as serf, SerfType};
 
@@ -71,7 +69,7 @@ impl Serf {
             return false;
         }
         cx.metrics.queries += 1;
-        self.snapshot_query(cx, query.ltime);
+        self.update_snapshot(cx, |snapshot, now| snapshot.query(now, query.ltime));
         // Members that the filters exclude forward it too: they may be on its path.
         let pass_on = query.flags & serf::Query::NO_BROADCAST == 0;
         let mut expressions = 0;
@@ -102,7 +100,7 @@ impl Serf {
             self.answer_internal(cx, swim, from, &back, query);
             return pass_on;
         }
-        self.deliver_query(cx, swim, back, query);
+        self.deliver_query(cx, back, query);
         pass_on
     }
 
@@ -120,11 +118,10 @@ impl Serf {
         true
     }
 
-    fn deliver_query(&mut self, cx: &mut Context, swim: &Swim, back: ReturnAddress, query: &serf::Query<'_>) {
+    fn deliver_query(&mut self, cx: &mut Context, back: ReturnAddress, query: &serf::Query<'_>) {
         let deadline = cx.now + Duration::from_nanos(u64::try_from(query.timeout).unwrap_or(0));
         if !self.has_room(cx, deadline) || rare!(cx, QueryRefused) {
-            let from = if back.to == swim.addr { swim.addr } else { back.to };
-            return cx.refuse(from, Refusal::Full("the table of queries to answer"));
+            return cx.refuse(back.to, Refusal::Full("the table of queries to answer"));
         }
         let (id, source) = (back.id, back.node.clone());
         self.pending.insert(id, PendingQuery { back, deadline, responded: false });
@@ -224,8 +221,7 @@ impl Serf {
         back: &ReturnAddress,
         bytes: &[u8],
     ) -> Result<(), CommandError> {
-        let mut frame = Vec::with_capacity(bytes.len() + 16);
-        frame::encode_user(&bytes[1..], &mut frame);
+        let frame = large_messages::frame_of(bytes);
         let transfers = &mut self.large.get_or_insert_default().transfers;
         if !transfers.has_room(frame.len()) {
             return Err(CommandError::TooManyResponses);
@@ -233,7 +229,7 @@ impl Serf {
         let until = self.pending.get(&back.id).map_or(cx.now + cx.config.stream.timeout, |it| it.deadline);
         let others = swim.members.with_status(Status::Alive).saturating_sub(AT_ONCE);
         let at = cx.now + cx.rng.part_of(APART.saturating_mul(others as u32));
-        let answer = Transfer::new(back.node.clone(), frame.into(), until);
+        let answer = Transfer::new(back.node.clone(), frame, until);
         transfers.push(at, Transfer { is_answer: true, ..answer });
         self.send_transfers(cx, swim);
         Ok(())

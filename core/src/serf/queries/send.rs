@@ -147,14 +147,14 @@ impl Serf {
             // The timer that closes it is late.
             return;
         }
-        let repliers = if response.is_ack() { &mut open.acks } else { &mut open.responses };
+        let metrics = &mut cx.metrics;
+        let (repliers, received, duplicates) = if response.is_ack() {
+            (&mut open.acks, &mut metrics.query_acks, &mut metrics.query_duplicate_acks)
+        } else {
+            (&mut open.responses, &mut metrics.query_responses, &mut metrics.query_duplicate_responses)
+        };
         let counted = repliers.len() < most && !repliers.contains(response.from);
         if !counted {
-            let duplicates = if response.is_ack() {
-                &mut cx.metrics.query_duplicate_acks
-            } else {
-                &mut cx.metrics.query_duplicate_responses
-            };
             *duplicates += 1;
             return;
         }
@@ -162,11 +162,7 @@ impl Serf {
         repliers.insert(from.clone());
         open.unreached.remove(&from);
         let payload = response.payload;
-        if response.is_ack() {
-            cx.metrics.query_acks += 1;
-        } else {
-            cx.metrics.query_responses += 1;
-        }
+        *received += 1;
         match &mut open.purpose {
             QueryPurpose::Application => {
                 let kind = if response.is_ack() {

@@ -55,15 +55,9 @@ pub(crate) struct KeyVote {
 impl Tally for KeyVote {
     fn count(&mut self, _: Time, _: &Swim, from: &Name, payload: &[u8]) -> bool {
         match body(payload, SerfType::KeyResponse).and_then(|body| serf::KeyResponse::decode(body).ok()) {
-            Some(answer) => self.tally.record(
-                from,
-                keys::KeyAnswer {
-                    result: answer.result,
-                    message: answer.message,
-                    keys: answer.keys,
-                    primary: answer.primary_key,
-                },
-            ),
+            Some(serf::KeyResponse { result, message, keys, primary_key: primary }) => {
+                self.tally.record(from, keys::KeyAnswer { result, message, keys, primary });
+            }
             None => self.tally.record_failure(from, "the answer cannot be understood"),
         }
         self.tally.is_complete()

@@ -49,6 +49,11 @@ impl Transfer {
     pub(crate) const fn new(to: Name, message: Bytes, until: Time) -> Self {
         Transfer { to, message, until, offer: None, query: None, is_answer: false, tries: 0 }
     }
+
+    /// The bytes that count against the limit on answers.
+    fn answer_len(&self) -> usize {
+        if self.is_answer { self.message.len() } else { 0 }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -79,19 +84,10 @@ impl Transfers {
         if self.len() >= TRANSFERS_MAX {
             return false;
         }
-        if transfer.is_answer {
-            self.answer_bytes += transfer.message.len();
-        }
+        self.answer_bytes += transfer.answer_len();
         self.waiting.insert((at, self.next), transfer);
         self.next += 1;
         true
-    }
-
-    /// Accounts for a removed transfer.
-    fn taken(&mut self, transfer: &Transfer) {
-        if transfer.is_answer {
-            self.answer_bytes -= transfer.message.len();
-        }
     }
 
     /// Requeues a failed transfer, up to the limit of tries.
@@ -124,7 +120,7 @@ impl Serf {
                 return cx.timers.set(Key::Transfers, at);
             }
             let transfer = first.remove();
-            transfers.taken(&transfer);
+            transfers.answer_bytes -= transfer.answer_len();
             let has_it = |id| open.get(&id).is_some_and(|open| open.responses.contains(&transfer.to));
             if cx.now >= transfer.until || transfer.offer.is_some_and(has_it) {
                 continue;
@@ -133,9 +129,7 @@ impl Serf {
             let Some(addr) = member.map(|member| member.addr()) else { continue };
             match swim.dial(cx, addr, Purpose::Transfer) {
                 Ok(id) => {
-                    if transfer.is_answer {
-                        transfers.answer_bytes += transfer.message.len();
-                    }
+                    transfers.answer_bytes += transfer.answer_len();
                     transfers.under_way.insert(id, transfer);
                 }
                 Err(_) => transfers.again(cx, transfer),
@@ -152,7 +146,7 @@ impl Serf {
     pub(crate) fn on_transfer_over(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, failed: bool) {
         let Some(large) = &mut self.large else { return };
         let Some(transfer) = large.transfers.under_way.remove(&id) else { return };
-        large.transfers.taken(&transfer);
+        large.transfers.answer_bytes -= transfer.answer_len();
         if failed {
             large.transfers.again(cx, transfer);
         } else if let Some(open) = transfer.query.and_then(|query| self.open.get_mut(&query)) {

@@ -3,10 +3,10 @@
 use crate::config::Config;
 use crate::context::Context;
 use crate::event::MemberEventKind;
-use crate::lamport::LamportTime;
 use crate::output::Output;
 use crate::serf::Serf;
 use crate::serf::restart::restore::Restored;
+use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
 use crate::swim::table::member::Member;
 use crate::time::Time;
@@ -61,23 +61,10 @@ impl Serf {
         self.snapshot_out(cx);
     }
 
-    pub(crate) fn snapshot_event(&mut self, cx: &mut Context, ltime: LamportTime) {
+    /// Applies a change to the snapshot, if there is one, and hands out the resulting writes.
+    pub(crate) fn update_snapshot(&mut self, cx: &mut Context, change: impl FnOnce(&mut Snapshot, Time)) {
         if let Some(snapshot) = &mut self.snapshot {
-            snapshot.event(cx.now, ltime);
-            self.snapshot_out(cx);
-        }
-    }
-
-    pub(crate) fn snapshot_query(&mut self, cx: &mut Context, ltime: LamportTime) {
-        if let Some(snapshot) = &mut self.snapshot {
-            snapshot.query(cx.now, ltime);
-            self.snapshot_out(cx);
-        }
-    }
-
-    pub(crate) fn snapshot_leave(&mut self, cx: &mut Context) {
-        if let Some(snapshot) = &mut self.snapshot {
-            snapshot.leave(cx.now);
+            change(snapshot, cx.now);
             self.snapshot_out(cx);
         }
     }
@@ -85,10 +72,7 @@ impl Serf {
     /// Writes the member clock if that is due.
     pub(crate) fn on_snapshot_clock(&mut self, cx: &mut Context) {
         let clock = self.clocks.member.now();
-        if let Some(snapshot) = &mut self.snapshot {
-            snapshot.handle_timeout(cx.now, clock);
-            self.snapshot_out(cx);
-        }
+        self.update_snapshot(cx, |snapshot, now| snapshot.handle_timeout(now, clock));
     }
 
     /// Hands out what the snapshot has to write, and sets its next deadline.

@@ -25,13 +25,7 @@ pub(super) struct Script<'a>(pub(super) &'a [u8]);
 
 impl<'a> Script<'a> {
     pub(super) fn byte(&mut self) -> u8 {
-        match self.0.split_first() {
-            Some((&first, rest)) => {
-                self.0 = rest;
-                first
-            }
-            None => 0,
-        }
+        self.0.split_off_first().copied().unwrap_or(0)
     }
 
     /// Bytes with a two-byte length prefix.
@@ -92,13 +86,10 @@ pub(super) fn command(script: &mut Script<'_>, queries: &mut Vec<QueryId>) -> Co
             relay_factor: script.byte() % 8,
             timeout: script.span(),
         })),
-        6 => {
-            let id = pick(queries, script);
-            match id {
-                Some(id) => Command::Respond { id, payload: payload(script) },
-                None => Command::Leave,
-            }
-        }
+        6 => match pick(queries, script) {
+            Some(id) => Command::Respond { id, payload: payload(script) },
+            None => Command::Leave,
+        },
         7 => Command::UpdateTags {
             delete: vec![script.name()],
             set: vec![(script.name(), script.name())],

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 
 use bytes::BufMut;
 
-use super::super::msgpack::{Dialect, Reader, Writer};
+use super::super::msgpack::{Reader, Writer};
 use super::{MessageType, need_ip, read_ip, read_meta, read_name, read_versions, write_ip, write_versions};
 use crate::error::Malformed;
 use crate::wire::member::{Incarnation, Versions};
@@ -58,8 +58,7 @@ impl<'a> Alive<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::Alive as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, MessageType::Alive as u8);
         w.map(6).str("Addr");
         write_ip(&mut w, self.addr);
         w.str("Incarnation").uint(self.incarnation.into());
@@ -96,8 +95,7 @@ impl<'a> Accusation<'a> {
     }
 
     fn encode(self, kind: MessageType, out: &mut impl BufMut) {
-        out.put_u8(kind as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, kind as u8);
         w.map(3).str("From").str(self.from);
         w.str("Incarnation").uint(self.incarnation.into());
         w.str("Node").str(self.node);

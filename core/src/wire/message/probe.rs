@@ -4,7 +4,7 @@ use core::net::{IpAddr, SocketAddr};
 
 use bytes::BufMut;
 
-use super::super::msgpack::{Dialect, Reader, Writer};
+use super::super::msgpack::{Reader, Writer};
 use super::{MessageType, need_ip, read_ip, read_name, write_ip};
 use crate::error::Malformed;
 
@@ -101,8 +101,7 @@ impl<'a> Ping<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::Ping as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, MessageType::Ping as u8);
         w.map(2 + self.source.count()).str("Node").str(self.node);
         w.str("SeqNo").uint(self.seq.into());
         self.source.write(&mut w);
@@ -154,8 +153,7 @@ impl<'a> IndirectPing<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::IndirectPing as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, MessageType::IndirectPing as u8);
         w.map(5 + self.source.count()).str("Nack").bool(self.nack);
         w.str("Node").str(self.node);
         w.str("Port").uint(self.port.into());
@@ -196,8 +194,7 @@ impl<'a> Ack<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::Ack as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, MessageType::Ack as u8);
         w.map(2).str("Payload").bytes_or_nil(self.payload);
         w.str("SeqNo").uint(self.seq.into());
     }
@@ -216,17 +213,11 @@ impl Nack {
     /// # Errors
     /// What is malformed.
     pub fn decode(body: &[u8]) -> Result<Self, Malformed> {
-        let mut seq = 0;
-        Reader::new(body).fields(&["SeqNo"], |_, r| {
-            seq = r.u32()?;
-            Ok(())
-        })?;
-        Ok(Nack { seq })
+        Ok(Nack { seq: Reader::new(body).only_field("SeqNo", Reader::u32)? })
     }
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::Nack as u8);
-        Writer::new(out, Dialect::Gossip).map(1).str("SeqNo").uint(self.seq.into());
+        Writer::message(out, MessageType::Nack as u8).map(1).str("SeqNo").uint(self.seq.into());
     }
 }

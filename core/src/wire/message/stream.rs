@@ -46,8 +46,7 @@ impl PushPullHeader {
 
     /// Appends the head, the type byte of the push/pull first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::PushPull as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, MessageType::PushPull as u8);
         w.map(3).str("Join").bool(self.join);
         w.str("Nodes").uint(self.nodes as u64);
         w.str("UserStateLen").uint(self.user_state_len as u64);
@@ -150,18 +149,12 @@ impl UserHeader {
     /// What is malformed; [`Malformed::Range`] for a negative length, [`Malformed::TooLarge`] for
     /// one above its limit.
     pub fn decode_from(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let mut len = 0;
-        reader.fields(&["UserMsgLen"], |_, r| {
-            len = read_count(r, USER_STATE_MAX)?;
-            Ok(())
-        })?;
-        Ok(UserHeader { len })
+        Ok(UserHeader { len: reader.only_field("UserMsgLen", |r| read_count(r, USER_STATE_MAX))? })
     }
 
     /// Appends the head, the type byte of the user message first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::User as u8);
-        Writer::new(out, Dialect::Gossip).map(1).str("UserMsgLen").uint(self.len as u64);
+        Writer::message(out, MessageType::User as u8).map(1).str("UserMsgLen").uint(self.len as u64);
     }
 }
 
@@ -178,17 +171,11 @@ impl<'a> ErrorMessage<'a> {
     /// # Errors
     /// What is malformed.
     pub fn decode(body: &'a [u8]) -> Result<Self, Malformed> {
-        let mut error = "";
-        Reader::new(body).fields(&["Error"], |_, r| {
-            error = r.str()?;
-            Ok(())
-        })?;
-        Ok(ErrorMessage { error })
+        Ok(ErrorMessage { error: Reader::new(body).only_field("Error", Reader::str)? })
     }
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(MessageType::Error as u8);
-        Writer::new(out, Dialect::Gossip).map(1).str("Error").str(self.error);
+        Writer::message(out, MessageType::Error as u8).map(1).str("Error").str(self.error);
     }
 }

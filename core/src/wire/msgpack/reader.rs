@@ -221,6 +221,11 @@ impl<'a> Reader<'a> {
         self.value().map(|_| ())
     }
 
+    /// Skips `count` values, such as the fields that a later version appends.
+    pub(crate) fn skip_many(&mut self, count: usize) -> Result<(), Malformed> {
+        (0..count).try_for_each(|_| self.skip())
+    }
+
     /// Skips one value and returns its bytes.
     ///
     /// # Errors
@@ -269,6 +274,17 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(())
+    }
+
+    /// As [`fields`](Self::fields), for a struct of one field. Returns the default if the field is absent.
+    pub(crate) fn only_field<T: Default>(
+        &mut self,
+        name: &str,
+        read: impl Fn(&mut Self) -> Result<T, Malformed>,
+    ) -> Result<T, Malformed> {
+        let mut field = T::default();
+        self.fields(&[name], |_, r| read(r).map(|value| field = value))?;
+        Ok(field)
     }
 
     /// The bytes of a text, whether UTF-8 or not.

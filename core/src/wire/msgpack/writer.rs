@@ -36,6 +36,12 @@ impl<'b, B: BufMut> Writer<'b, B> {
         Writer { buf, dialect }
     }
 
+    /// Starts a gossip message with its type byte.
+    pub(crate) fn message(buf: &'b mut B, kind: u8) -> Self {
+        buf.put_u8(kind);
+        Writer::new(buf, Dialect::Gossip)
+    }
+
     /// The absence of a value.
     pub fn nil(&mut self) -> &mut Self {
         self.tag(0xc0)
@@ -116,6 +122,15 @@ impl<'b, B: BufMut> Writer<'b, B> {
             0..=0x0f => self.buf.put_u8(0x90 | len as u8),
             0x10..=0xffff => self.tag(0xdc).buf.put_u16(len as u16),
             _ => self.tag(0xdd).buf.put_u32(count(len)),
+        }
+        self
+    }
+
+    /// Writes an array of texts.
+    pub(crate) fn texts(&mut self, texts: impl ExactSizeIterator<Item: AsRef<str>>) -> &mut Self {
+        self.array(texts.len());
+        for text in texts {
+            self.str(text.as_ref());
         }
         self
     }

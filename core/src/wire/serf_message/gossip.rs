@@ -3,7 +3,7 @@
 use bytes::BufMut;
 
 use super::super::message::read_name;
-use super::super::msgpack::{Dialect, Reader, Writer};
+use super::super::msgpack::{Reader, Writer};
 use super::SerfType;
 use crate::error::Malformed;
 use crate::lamport::LamportTime;
@@ -39,8 +39,7 @@ impl<'a> Leave<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::Leave as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::Leave as u8);
         w.map(3).str("LTime").uint(self.ltime.0);
         w.str("Node").str(self.node);
         w.str("Prune").bool(self.prune);
@@ -75,8 +74,7 @@ impl<'a> Join<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::Join as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::Join as u8);
         w.map(2).str("LTime").uint(self.ltime.0);
         w.str("Node").str(self.node);
     }
@@ -116,8 +114,7 @@ impl<'a> UserEvent<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::UserEvent as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::UserEvent as u8);
         w.map(4).str("CC").bool(self.coalesce);
         w.str("LTime").uint(self.ltime.0);
         w.str("Name").str(self.name);

@@ -25,6 +25,22 @@ impl<'a> Walk<'a> {
         Walk { reader, left }
     }
 
+    /// Validates an array by reading each element with `element`.
+    pub(super) fn read_array<T>(
+        reader: &mut Reader<'a>,
+        element: impl FnMut(&mut Reader<'a>) -> Result<T, Malformed>,
+    ) -> Result<Self, Malformed> {
+        checked(reader, Reader::array_len, element).map(Walk::array)
+    }
+
+    /// Validates a map by reading each key and its value with `entry`.
+    pub(super) fn read_map<T>(
+        reader: &mut Reader<'a>,
+        entry: impl FnMut(&mut Reader<'a>) -> Result<T, Malformed>,
+    ) -> Result<Self, Malformed> {
+        checked(reader, Reader::map_len, entry).map(Walk::map)
+    }
+
     pub(super) fn next<T>(
         &mut self,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, Malformed>,
@@ -39,32 +55,16 @@ impl<'a> Walk<'a> {
 }
 
 /// Validates an array or map by reading each element with `element`, and returns its bytes.
-fn checked<'a>(
+fn checked<'a, T>(
     reader: &mut Reader<'a>,
     len: impl FnOnce(&mut Reader<'a>) -> Result<usize, Malformed>,
-    mut element: impl FnMut(&mut Reader<'a>) -> Result<(), Malformed>,
+    mut element: impl FnMut(&mut Reader<'a>) -> Result<T, Malformed>,
 ) -> Result<&'a [u8], Malformed> {
     let (start, rest) = (reader.position(), reader.rest());
     for _ in 0..len(reader)? {
         element(reader)?;
     }
     rest.get(..reader.position() - start).ok_or(Malformed::Truncated)
-}
-
-/// As [`checked`], for an array.
-pub(super) fn checked_array<'a>(
-    reader: &mut Reader<'a>,
-    element: impl FnMut(&mut Reader<'a>) -> Result<(), Malformed>,
-) -> Result<&'a [u8], Malformed> {
-    checked(reader, Reader::array_len, element)
-}
-
-/// As [`checked`], for a map.
-pub(super) fn checked_map<'a>(
-    reader: &mut Reader<'a>,
-    element: impl FnMut(&mut Reader<'a>) -> Result<(), Malformed>,
-) -> Result<&'a [u8], Malformed> {
-    checked(reader, Reader::map_len, element)
 }
 
 /// A list of texts.
@@ -80,8 +80,7 @@ impl Default for Texts<'_> {
 
 impl<'a> Texts<'a> {
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let encoded = checked_array(reader, |r| r.str().map(drop))?;
-        Ok(Texts(Walk::array(encoded)))
+        Walk::read_array(reader, Reader::str).map(Texts)
     }
 }
 
@@ -112,11 +111,7 @@ impl Default for Pairs<'_> {
 
 impl<'a> Pairs<'a> {
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        let encoded = checked_map(reader, |r| {
-            r.str()?;
-            r.str().map(drop)
-        })?;
-        Ok(Pairs(Walk::map(encoded)))
+        Walk::read_map(reader, |r| Ok((r.str()?, r.str()?))).map(Pairs)
     }
 }
 
@@ -150,7 +145,7 @@ impl<'a> Filters<'a> {
     }
 
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        checked_array(reader, |r| r.bytes().map(drop)).map(|encoded| Filters { encoded })
+        checked(reader, Reader::array_len, Reader::bytes).map(|encoded| Filters { encoded })
     }
 
     /// Their encoded form; empty if the query has no such field.

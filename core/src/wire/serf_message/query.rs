@@ -90,8 +90,7 @@ impl<'a> Query<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::Query as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::Query as u8);
         w.map(11).str("Addr");
         write_ip(&mut w, self.addr);
         w.str("Filters").encoded_or_nil(self.filters.as_bytes());
@@ -123,18 +122,12 @@ pub fn encode_filters<N: AsRef<str>, T: AsRef<str>, E: AsRef<str>>(
     w.array(count);
     let mut filter = Vec::new();
     if !nodes.is_empty() {
-        filter.push(Filter::NODES);
-        let mut inner = Writer::new(&mut filter, Dialect::Gossip);
-        inner.array(nodes.len());
-        for node in nodes {
-            inner.str(node.as_ref());
-        }
+        Writer::message(&mut filter, Filter::NODES).texts(nodes.iter());
         w.bytes(&filter);
     }
     for (tag, expr) in tags {
         filter.clear();
-        filter.push(Filter::TAG);
-        let mut inner = Writer::new(&mut filter, Dialect::Gossip);
+        let mut inner = Writer::message(&mut filter, Filter::TAG);
         inner.map(2).str("Expr").str(expr.as_ref()).str("Tag").str(tag.as_ref());
         w.bytes(&filter);
     }
@@ -186,8 +179,7 @@ impl<'a> QueryResponse<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::QueryResponse as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::QueryResponse as u8);
         w.map(5).str("Flags").uint(self.flags.into());
         w.str("From").str(self.from);
         w.str("ID").uint(self.id.into());
@@ -241,8 +233,7 @@ impl<'a> Relay<'a> {
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::Relay as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::Relay as u8);
         w.map(2).str("DestAddr").map(3).str("IP");
         write_ip(&mut w, self.addr);
         w.str("Port").uint(self.port.into());

@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use bytes::BufMut;
 
 use super::super::message::{need_ip, read_ip, read_name, write_ip};
-use super::super::msgpack::{Dialect, Reader, Writer};
+use super::super::msgpack::{Reader, Writer};
 use super::{Pairs, SerfType, Texts};
 use crate::error::Malformed;
 use crate::wire::member::{Status, Versions};
@@ -23,18 +23,12 @@ impl<'a> KeyRequest<'a> {
     /// # Errors
     /// What is malformed.
     pub fn decode(body: &'a [u8]) -> Result<Self, Malformed> {
-        let mut key = &[][..];
-        Reader::new(body).fields(&["Key"], |_, r| {
-            key = r.bytes()?;
-            Ok(())
-        })?;
-        Ok(KeyRequest { key })
+        Ok(KeyRequest { key: Reader::new(body).only_field("Key", Reader::bytes)? })
     }
 
     /// Appends the message, its type byte first.
     pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u8(SerfType::KeyRequest as u8);
-        Writer::new(out, Dialect::Gossip).map(1).str("Key").bytes(self.key);
+        Writer::message(out, SerfType::KeyRequest as u8).map(1).str("Key").bytes(self.key);
     }
 }
 
@@ -78,16 +72,12 @@ impl<'a> KeyResponse<'a> {
         primary_key: &str,
         out: &mut impl BufMut,
     ) {
-        out.put_u8(SerfType::KeyResponse as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::KeyResponse as u8);
         w.map(4).str("Keys");
         if keys.len() == 0 {
             w.nil();
         } else {
-            w.array(keys.len());
-            for key in keys {
-                w.str(key);
-            }
+            w.texts(keys);
         }
         w.str("Message").str(message);
         w.str("PrimaryKey").str(primary_key);
@@ -176,8 +166,7 @@ impl<'a> ConflictResponse<'a> {
 
     /// Appends the answer about a member that is not known, its type byte first.
     pub fn encode_unknown(out: &mut impl BufMut) {
-        out.put_u8(SerfType::ConflictResponse as u8);
-        Writer::new(out, Dialect::Gossip).nil();
+        Writer::message(out, SerfType::ConflictResponse as u8).nil();
     }
 }
 
@@ -190,8 +179,7 @@ impl MemberRecord<'_> {
         out: &mut impl BufMut,
     ) {
         let v = &self.versions;
-        out.put_u8(SerfType::ConflictResponse as u8);
-        let mut w = Writer::new(out, Dialect::Gossip);
+        let mut w = Writer::message(out, SerfType::ConflictResponse as u8);
         w.map(11).str("Addr");
         write_ip(&mut w, self.addr);
         w.str("DelegateCur").uint(v.delegate_cur.into());

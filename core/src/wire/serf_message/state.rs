@@ -3,8 +3,8 @@
 use bytes::BufMut;
 
 use super::super::message::read_name;
-use super::super::msgpack::{Dialect, Reader, Writer};
-use super::list::{Walk, checked_array, checked_map};
+use super::super::msgpack::{Reader, Writer};
+use super::list::Walk;
 use super::{SerfType, Texts};
 use crate::error::Malformed;
 use crate::lamport::LamportTime;
@@ -49,10 +49,10 @@ impl<'a> PushPull<'a> {
         Reader::new(body).fields(&Self::FIELDS, |index, r| {
             match index {
                 0 => this.ltime = LamportTime(r.u64()?),
-                1 => this.status_ltimes = StatusTimes::read(r)?,
+                1 => this.status_ltimes = StatusTimes(Walk::read_map(r, read_status)?),
                 2 => this.left_members = Texts::read(r)?,
                 3 => this.event_ltime = LamportTime(r.u64()?),
-                4 => this.events = Events::read(r)?,
+                4 => this.events = Events(Walk::read_array(r, read_slot)?),
                 5 => this.query_ltime = LamportTime(r.u64()?),
                 _ => this.registry = r.bytes()?,
             }
@@ -65,12 +65,6 @@ impl<'a> PushPull<'a> {
 /// Names of members and the times their status last changed.
 #[derive(Clone, Debug)]
 pub struct StatusTimes<'a>(Walk<'a>);
-
-impl<'a> StatusTimes<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        checked_map(reader, |r| read_status(r).map(drop)).map(|encoded| StatusTimes(Walk::map(encoded)))
-    }
-}
 
 fn read_status<'a>(r: &mut Reader<'a>) -> Result<(&'a str, LamportTime), Malformed> {
     Ok((read_name(r)?, LamportTime(r.u64()?)))
@@ -94,12 +88,6 @@ impl ExactSizeIterator for StatusTimes<'_> {}
 #[derive(Clone, Debug)]
 pub struct Events<'a>(Walk<'a>);
 
-impl<'a> Events<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        checked_array(reader, |r| read_slot(r).map(drop)).map(|encoded| Events(Walk::array(encoded)))
-    }
-}
-
 /// The events of one moment.
 #[derive(Clone, Debug)]
 pub struct EventSlot<'a> {
@@ -117,7 +105,7 @@ fn read_slot<'a>(r: &mut Reader<'a>) -> Result<Option<EventSlot<'a>>, Malformed>
     r.fields(&["LTime", "Events"], |index, r| {
         match index {
             0 => slot.ltime = LamportTime(r.u64()?),
-            _ => slot.events = UserEvents::read(r)?,
+            _ => slot.events = UserEvents(Walk::read_array(r, read_event)?),
         }
         Ok(())
     })?;
@@ -141,12 +129,6 @@ impl ExactSizeIterator for Events<'_> {}
 /// Names and payloads of the events of one moment.
 #[derive(Clone, Debug)]
 pub struct UserEvents<'a>(Walk<'a>);
-
-impl<'a> UserEvents<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, Malformed> {
-        checked_array(reader, |r| read_event(r).map(drop)).map(|encoded| UserEvents(Walk::array(encoded)))
-    }
-}
 
 fn read_event<'a>(r: &mut Reader<'a>) -> Result<(&'a str, &'a [u8]), Malformed> {
     let (mut name, mut payload) = ("", &[][..]);
@@ -188,8 +170,7 @@ pub fn encode_push_pull<'i, E: Iterator<Item = (&'i str, &'i [u8])> + Clone>(
     out: &mut impl BufMut,
 ) {
     let [ltime, event_ltime, query_ltime] = clocks;
-    out.put_u8(SerfType::PushPull as u8);
-    let mut w = Writer::new(out, Dialect::Gossip);
+    let mut w = Writer::message(out, SerfType::PushPull as u8);
     w.map(if registry.is_empty() { 6 } else { 7 }).str("EventLTime").uint(event_ltime.0);
     w.str("Events").array(events.clone().count());
     for slot in events {

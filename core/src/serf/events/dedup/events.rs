@@ -192,10 +192,7 @@ impl EventBuffer {
     }
 
     fn forget_before(&mut self, time: LamportTime) {
-        while let Some(entry) = self.times.first_entry() {
-            if *entry.key() >= time {
-                break;
-            }
+        while let Some(entry) = self.times.first_entry().filter(|entry| *entry.key() < time) {
             let moment = entry.remove();
             self.bytes -= moment.events.iter().map(|e| EventBody::cost(&e.name, &e.payload)).sum::<usize>();
         }

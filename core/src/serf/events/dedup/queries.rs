@@ -36,10 +36,7 @@ impl QueryBuffer {
             Ok(oldest) => oldest,
             Err(refused) => return refused,
         };
-        while let Some(entry) = self.times.first_entry() {
-            if *entry.key() >= oldest {
-                break;
-            }
+        while let Some(entry) = self.times.first_entry().filter(|entry| *entry.key() < oldest) {
             entry.remove();
         }
         match self.times.entry(ltime) {
