@@ -51,8 +51,8 @@ impl<R: Rider> World<R> {
     ) -> Rc<RefCell<Vec<T>>> {
         let found = Rc::new(RefCell::new(Vec::new()));
         let collected = Rc::clone(&found);
-        self.watch(move |world: &World<R>, host: HostId, sight: &Observation<'_>| {
-            if let Observation::Output(output) = sight {
+        self.watch(move |world: &World<R>, host: HostId, observed: &Observation<'_>| {
+            if let Observation::Output(output) = observed {
                 collected.borrow_mut().extend(pick(world.now(), host, output));
             }
             None

@@ -11,7 +11,7 @@ use crate::rng::SeededRng;
 /// A host's process sees only this clock; the world sees only its own time. A clock that is set back stands
 /// still until it has caught up. That is what a process sees of a monotonic clock such as Rust's `Instant`,
 /// and the core rejects time that goes back. Only the time of day goes back at once.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
     /// Whether it was ever changed. Until then it shows the world's time: a fast path, as every event reads it.
     touched: bool,
@@ -34,22 +34,6 @@ pub struct Clock {
 /// Limits the rate to between half and one and a half times the true one.
 pub(crate) const DRIFT_MAX: i64 = 500_000;
 const MILLION: i128 = 1_000_000;
-
-impl Default for Clock {
-    fn default() -> Self {
-        Clock {
-            touched: false,
-            since: Time::ZERO,
-            shown: Time::ZERO,
-            drift_ppm: 0,
-            grain: Duration::ZERO,
-            late: None,
-            stopped: false,
-            behind: Duration::ZERO,
-            set_back: Duration::ZERO,
-        }
-    }
-}
 
 impl Clock {
     /// Converts world time to local time.

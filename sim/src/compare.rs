@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::paper::stats::{Estimate, mean, quantile, sort};
 use crate::report::run_recorded;
-use crate::report::{Alarm, Crash, News, Recording};
+use crate::report::{Alarm, News, Recording};
 use crate::run::Outcome;
 use crate::script::Script;
 
@@ -40,23 +40,14 @@ pub fn measure(script: &Script, seed: u64) -> Figures {
 }
 
 fn figures(recording: &Recording, outcome: &Outcome) -> Figures {
-    let crashes = |time: fn(&Crash) -> Option<std::time::Duration>| {
-        average(recording.crashes.iter().filter_map(time).map(|time| time.as_secs_f64()))
-    };
-    let count = |kind: Alarm| recording.failure_count(kind) as f64;
-    let (mut datagrams, mut bytes, mut member_seconds) = (0.0, 0.0, 0.0);
-    for sample in &recording.samples {
-        datagrams += sample.datagrams as f64;
-        bytes += (sample.datagram_bytes + sample.stream_bytes) as f64;
-        member_seconds += f64::from(sample.living) * sample.span.as_secs_f64();
-    }
+    let (datagrams, bytes, member_seconds) = recording.totals();
     let each = |sum: f64| (member_seconds > 0.0).then_some(sum / member_seconds);
     let events = recording.items.iter().filter(|item| item.news == News::Event);
     [
-        crashes(|crash| crash.first),
-        crashes(|crash| crash.full),
-        Some(count(Alarm::False) + count(Alarm::FalseByHealthy)),
-        Some(count(Alarm::FalseByHealthy)),
+        average(recording.crash_seconds(|crash| crash.first).into_iter()),
+        average(recording.crash_seconds(|crash| crash.full).into_iter()),
+        Some(recording.false_positives() as f64),
+        Some(recording.failure_count(Alarm::FalseByHealthy) as f64),
         Some(recording.refuted as f64),
         average(events.filter_map(|item| item.times[2]).map(|time| 1000.0 * time.as_secs_f64())),
         each(datagrams),

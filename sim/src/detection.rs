@@ -6,8 +6,8 @@ use tidings_core::{Event, MemberEventKind, Output, Time};
 
 use crate::cluster::Cluster;
 use crate::faults::{FaultKind, Pick, RestartMode};
-use crate::host::Machine;
 use crate::net::{HostId, Latency};
+use crate::paper::lifeguard::MACHINE;
 use crate::rng::{Purpose, SeededRng};
 
 /// Detection times are capped at this.
@@ -51,11 +51,11 @@ impl Setup {
         for victim in victims {
             cluster.run(Duration::from_millis(1500 + draw.below(1000)));
             let (members, comes_back) = (Pick::These(vec![victim]), RestartMode::Never);
-            let trouble = match is_power_loss {
+            let fault = match is_power_loss {
                 true => FaultKind::PowerLoss { members, comes_back },
                 false => FaultKind::Crash { members, comes_back, rolling: false },
             };
-            cluster.trouble(WAIT_MAX, trouble);
+            cluster.trouble(WAIT_MAX, fault);
             failures.push((cluster.host(victim).name().to_owned(), cluster.now()));
         }
         let time_of = |(name, failed): &(String, Time)| {
@@ -74,11 +74,9 @@ impl Setup {
     /// were reported failed: by any member, and by healthy ones.
     pub(crate) fn false_positives(self, count: usize, blocked: Duration, pause: Duration) -> (usize, usize) {
         // Agents on one host, as in the paper.
-        let machine =
-            Machine { socket_buffer: 425_984, blocked_sends: 2, service: Duration::from_micros(100) };
         let latency = Latency::Uniform { min: Duration::from_micros(20), max: Duration::from_micros(60) };
         let plan =
-            Cluster::lan(self.members).seed(self.seed).keep_events(false).machine(machine).latency(latency);
+            Cluster::lan(self.members).seed(self.seed).keep_events(false).machine(MACHINE).latency(latency);
         let mut cluster = plan
             .configure(move |_, config| {
                 config.suspicion.fast = self.is_fast;

@@ -302,12 +302,7 @@ mod tests {
         for names in [&["n2"][..], &["n2", "n3"], &["n0", "n2", "n3"]] {
             let mut cluster = Cluster::lan(8).seed(3).start();
             let log = Log::of(&members(names), &mut cluster);
-            let crash = FaultKind::Crash {
-                members: Pick::These(vec![3]),
-                comes_back: RestartMode::Never,
-                rolling: false,
-            };
-            cluster.trouble(secs(100), crash);
+            cluster.crash_for(3, secs(100), RestartMode::Never);
             cluster.run(secs(60));
             let lines = log.lines();
             assert_eq!(lines.len(), PACKETS_MAX, "{names:?}: {lines:#?}");

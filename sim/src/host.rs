@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::registry::check::Health;
 use tidings_core::{
-    CheckId, Command, CommandError, Config, Event, Input, Node, PersistId, Reply, ResolveId, StreamEvent,
-    Time, Token,
+    CheckId, Command, CommandError, Config, Event, Input, Member, Node, PersistId, Reply, ResolveId,
+    StreamEvent, Time, Token,
 };
 
 use crate::clock::Clock;
@@ -251,6 +251,11 @@ impl<R> Host<R> {
     #[must_use]
     pub const fn node(&self) -> Option<&Node> {
         self.node.as_ref()
+    }
+
+    /// The member of that name in the view of its node, if that runs.
+    pub(crate) fn member(&self, name: &str) -> Option<&Member> {
+        self.node()?.members().get(name)
     }
 
     /// The user's own state machine.

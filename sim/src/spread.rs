@@ -8,12 +8,10 @@ use std::time::{Duration, Instant};
 use tidings_core::{Event, Input, MemberEventKind, Node, Output, Time};
 
 use crate::cluster::Cluster;
-use crate::net::{HostId, Latency};
+use crate::net::{HEADER_BYTES, HostId, Latency};
 use crate::watch::Observation;
 use crate::world::World;
 
-/// Bytes that a datagram costs on the wire beside its payload: the headers of IP and UDP.
-const HEADERS: u64 = 28;
 /// The network between the members, one way.
 const LATENCY: (Duration, Duration) = (Duration::from_micros(200), Duration::from_micros(700));
 /// An event that takes longer counts as missed.
@@ -67,7 +65,7 @@ pub struct Spreading {
 fn received(cluster: &Cluster) -> (u64, u64) {
     let metrics = cluster.hosts().iter().filter_map(|host| host.node()).map(Node::metrics);
     metrics.fold((0, 0), |(count, bytes), it| {
-        (count + it.datagrams_in, bytes + it.datagram_bytes_in + HEADERS * it.datagrams_in)
+        (count + it.datagrams_in, bytes + it.datagram_bytes_in + HEADER_BYTES as u64 * it.datagrams_in)
     })
 }
 
@@ -110,8 +108,8 @@ impl Spread {
     fn send_events(&self, cluster: &mut Cluster, quiet: [f64; 2], measured: &mut Spreading) {
         let copies = Rc::new(Cell::new(0u64));
         let counted = Rc::clone(&copies);
-        cluster.watch(move |_: &World<()>, _: HostId, sight: &Observation<'_>| {
-            if let Observation::Input(Input::Datagram { payload, .. }) = sight {
+        cluster.watch(move |_: &World<()>, _: HostId, observed: &Observation<'_>| {
+            if let Observation::Input(Input::Datagram { payload, .. }) = observed {
                 let here = payload.windows(MARK.len()).filter(|bytes| *bytes == MARK).count();
                 counted.set(counted.get() + here as u64);
             }
@@ -151,8 +149,8 @@ impl Spread {
         let crashed = ((self.crash * self.members as f64) as usize).max(1);
         let known: Rc<RefCell<BTreeMap<String, DetectionTimes>>> = Rc::default();
         let noted = Rc::clone(&known);
-        cluster.watch(move |world: &World<()>, _: HostId, sight: &Observation<'_>| {
-            if let Observation::Output(Output::Event(Event::Members(event))) = sight
+        cluster.watch(move |world: &World<()>, _: HostId, observed: &Observation<'_>| {
+            if let Observation::Output(Output::Event(Event::Members(event))) = observed
                 && event.kind == MemberEventKind::Failed
             {
                 for member in &event.members {

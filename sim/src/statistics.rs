@@ -8,7 +8,7 @@ use tidings_core::Time;
 
 use crate::paper::stats::{Estimate, mean, quantile};
 pub use crate::report::run_recorded;
-use crate::report::{Alarm, News, Recording};
+use crate::report::{News, Recording};
 use crate::run::Outcome;
 
 /// What is measured, with its unit.
@@ -89,16 +89,14 @@ impl Statistics {
     /// minute, have no time and are not counted.
     pub fn add(&mut self, outcome: &Outcome, recording: &Recording) {
         let [first, full, events, agreement, alarms, datagrams] = &mut self.samples;
-        first.extend(recording.crashes.iter().filter_map(|crash| crash.first).map(|time| time.as_secs_f64()));
-        full.extend(recording.crashes.iter().filter_map(|crash| crash.full).map(|time| time.as_secs_f64()));
-        let news = recording.items.iter().filter(|item| item.news == News::Event);
-        events.extend(news.filter_map(|item| item.times[3]).map(|time| time.as_secs_f64()));
+        first.extend(recording.crash_seconds(|crash| crash.first));
+        full.extend(recording.crash_seconds(|crash| crash.full));
+        let items = recording.items.iter().filter(|item| item.news == News::Event);
+        events.extend(items.filter_map(|item| item.times[3]).map(|time| time.as_secs_f64()));
         agreement.extend(outcome.healed_after.map(|time| time.as_secs_f64()));
         let member_seconds = recording.members as f64 * recording.to.since(Time::ZERO).as_secs_f64();
         if member_seconds > 0.0 {
-            let counts = Alarm::ALL.iter().zip(recording.failure_counts);
-            let wrong: u64 = counts.filter(|(alarm, _)| alarm.is_false()).map(|(_, count)| count).sum();
-            alarms.push(wrong as f64 / member_seconds * 3600.0);
+            alarms.push(recording.false_positives() as f64 / member_seconds * 3600.0);
             datagrams.push(outcome.datagrams as f64 / member_seconds);
         }
     }

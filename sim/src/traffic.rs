@@ -228,7 +228,6 @@ impl<R> Carrier<'_, R> {
         let is_open = net.passes(from, to, Transport::Stream);
         let rejects = net.rejects && !is_open && self.hosts[from].blocked == 0;
         let passes = is_open && net.held_by(from, to).is_none() && self.hosts[from].blocked == 0;
-        let Some(found) = self.traffic.connections.get_mut(connection) else { return };
         let end = &mut found.ends[side];
         if rejects && matches!(end.unsent.front(), Some(Part::Open)) {
             end.unsent.clear();

@@ -45,7 +45,7 @@ const fn is_once(times: &u32) -> bool {
     *times == once()
 }
 
-fn one() -> Pick {
+pub(crate) fn one() -> Pick {
     Pick::Random(1)
 }
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use tidings_core::{Event, Node, Time};
+use tidings_core::{Event, Member, Node, Time};
 
 use super::bounds;
 use super::context::CheckContext;
@@ -77,10 +77,7 @@ impl Conflicts {
                 }
                 None
             }
-            Event::NameLost { matching, responses } => {
-                if *matching <= responses / 2 {
-                    return None;
-                }
+            Event::NameLost { matching, responses } if *matching > responses / 2 => {
                 let what = format!("it gives its name up with {matching} of {responses} votes");
                 cx.violation(NAME, cx.name, what)
             }
@@ -118,10 +115,8 @@ fn at_most_one<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> 
 /// that no host had.
 fn held_there<R: Rider>(world: &World<R>, cx: CheckContext<'_>, name: &str) -> Option<Violation> {
     let winner = world.host(running(world, name).next()?).addr();
-    let elsewhere = world.hosts().iter().find(|host| {
-        let held = host.node().and_then(|node| node.members().get(name).map(|member| member.addr()));
-        held.is_some_and(|held| held != winner)
-    })?;
+    let is_stale = |held: &Member| held.addr() != winner;
+    let elsewhere = world.hosts().iter().find(|host| host.member(name).is_some_and(is_stale))?;
     let what = format!("it is left at {winner}, and {} holds it elsewhere", elsewhere.name());
     cx.violation(NAME, name, what)
 }

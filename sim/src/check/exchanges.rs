@@ -36,8 +36,7 @@ impl Exchanges {
         // A dialled stream comes from a port of its own.
         let own = world.host(cx.host).addr();
         let there = world.net().addresses.get(&SocketAddr::new(peer.ip(), own.port()));
-        let node = there.and_then(|host| world.host(*host).node());
-        let held = node.and_then(|node| node.members().get(cx.name));
+        let held = there.and_then(|host| world.host(*host).member(cx.name));
         if held.is_some_and(|held| held.state() != State::Alive && held.addr() == own) {
             self.streams.insert((cx.host, id), StreamDecoder::new(side));
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tidings_core::{Command, Config, Decision, Input, Node, Output, Reply, State, Status, Time, Token, View};
+use tidings_core::{Command, Config, Decision, Input, Output, Reply, State, Status, Time, Token, View};
 
 use super::bounds;
 use crate::host::Host;
@@ -254,7 +254,7 @@ impl Liveness {
         for (of, since) in self.ended.iter().filter(|(_, since)| **since <= made) {
             let stopped = world.host(*of);
             let holds = |(at, machine): &(HostId, &Host<R>)| {
-                let held = machine.node().and_then(|node| node.members().get(stopped.name()));
+                let held = machine.member(stopped.name());
                 let alive = held.is_some_and(|held| matches!(held.state(), State::Alive | State::Suspect));
                 alive && self.was_there(machine, *at, made)
             };
@@ -369,20 +369,14 @@ pub(super) fn is_fault_free<R: Rider>(world: &World<R>, config: &Config) -> bool
 
 /// Whether some view has this name at a previous address. Such members do not forward its updates.
 fn has_conflict<R: Rider>(world: &World<R>, name: &str, addr: SocketAddr) -> bool {
-    let nodes = world.hosts().iter().filter_map(Host::node);
-    nodes.into_iter().any(|node| node.members().get(name).is_some_and(|held| held.addr() != addr))
+    world.hosts().iter().any(|host| host.member(name).is_some_and(|held| held.addr() != addr))
 }
 
 /// Whether most running hosts know this one at its address. After a restart at a new address, it receives
 /// nothing from them until they forget the old one.
 fn is_known<R: Rider>(world: &World<R>, host: &Host<R>) -> bool {
-    let knows = |node: &Node| {
-        let held = node.members().get(host.name());
-        held.is_some_and(|held| held.addr() == host.addr())
-    };
-    let nodes = world.hosts().iter().filter_map(Host::node);
-    let (all, know) = nodes.fold((0, 0), |(all, know), node| (all + 1, know + usize::from(knows(node))));
-    2 * know > all
+    let held = world.hosts().iter().filter_map(|other| other.member(host.name()));
+    2 * held.filter(|held| held.addr() == host.addr()).count() > world.living().len()
 }
 
 /// Whether two members understand each other.

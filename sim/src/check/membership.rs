@@ -206,9 +206,8 @@ impl Membership {
                 let what = format!("holds incarnation {}, {issued} is the highest issued", new.incarnation());
                 return cx.violation("M2 owner-only incarnation", name, what);
             }
-            let found = self.tags(scene, id, held, new);
-            if found.is_some() {
-                return found;
+            if let Some(found) = self.tags(scene, id, held, new) {
+                return Some(found);
             }
         }
         check_events_match(cx, seen, id, new)

@@ -281,10 +281,9 @@ impl Checks {
             let PerHost { probes, membership, .. } = &mut self.hosts[host];
             return probes::on_trace(cx, machine, &mut self.names, probes, membership, trace);
         }
-        if let Some(found) = self.liveness.see(world, host, observed) {
-            return Some(found);
-        }
-        if let Some(found) = self.packets.rings.overdue(world) {
+        if let Some(found) =
+            self.liveness.see(world, host, observed).or_else(|| self.packets.rings.overdue(world))
+        {
             return Some(found);
         }
         let Checks { registry, liveness, conflicts, names, tainted, .. } = self;

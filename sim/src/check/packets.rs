@@ -126,26 +126,20 @@ impl Packets {
             let (claims, named) = (claims().copied().collect(), updates.named.into());
             self.sent.on_sent(cx, hash, Content { claims, has_request, named });
         }
-        for word in statements {
-            let found = match word {
-                Statement::Update(claim) => membership
-                    .check_claim(scene, &claim)
-                    .or_else(|| seen.updates.on_sent_claim(cx, scene.names, &claim)),
-                Statement::IndirectPing(seq) => {
-                    self.nacks.on_request(cx, host, seq);
-                    None
-                }
-                Statement::Ack(seq) => {
-                    self.nacks.on_ack(cx, to, seq);
-                    None
-                }
-                Statement::Nack(seq) => self.nacks.on_nack(cx, host, to, seq),
-            };
-            if found.is_some() {
-                return found;
+        statements.into_iter().find_map(|statement| match statement {
+            Statement::Update(claim) => membership
+                .check_claim(scene, &claim)
+                .or_else(|| seen.updates.on_sent_claim(cx, scene.names, &claim)),
+            Statement::IndirectPing(seq) => {
+                self.nacks.on_request(cx, host, seq);
+                None
             }
-        }
-        None
+            Statement::Ack(seq) => {
+                self.nacks.on_ack(cx, to, seq);
+                None
+            }
+            Statement::Nack(seq) => self.nacks.on_nack(cx, host, to, seq),
+        })
     }
 
     /// The size limit of a datagram. A single direct Serf message has its own.

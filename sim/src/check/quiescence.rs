@@ -85,9 +85,7 @@ fn at_rest(
     tainted: bool,
 ) -> Result<(), Violation> {
     let runs = |name: &str| living.iter().any(|host| cluster.host(*host).name() == name);
-    let knows = |host: &&HostId, name: &str| {
-        cluster.host(**host).node().is_some_and(|node| node.members().get(name).is_some())
-    };
+    let knows = |host: &&HostId, name: &str| cluster.host(**host).member(name).is_some();
     let common = |name: &str| 2 * living.iter().filter(|host| knows(host, name)).count() > living.len();
     let of_members = |(_, event): &&(Time, Event)| match event {
         // The few hosts that still know a departed member, perhaps one behind a permanent fault, may learn

@@ -230,8 +230,10 @@ impl Rings {
 /// one is known.
 fn know_each_other<R: Rider>(world: &World<R>, one: HostId, other: HostId) -> bool {
     let knows = |at: HostId, of: HostId| {
-        let held = world.host(at).node().and_then(|node| node.members().get(world.host(of).name()));
-        held.is_some_and(|held| is_live_at(held, world.host(of).addr()) && held.identity().on_rings())
+        world
+            .host(at)
+            .member(world.host(of).name())
+            .is_some_and(|held| is_live_at(held, world.host(of).addr()) && held.identity().on_rings())
     };
     knows(one, other) && knows(other, one)
 }

@@ -1,7 +1,7 @@
 //! `tidings-sim check`: many seeds, several at a time.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, read, run_again, write};
-use crate::report::Recording;
+use crate::paper::pool::map_parallel;
 use crate::run::{Outcome, run};
 use crate::script::Script;
 use crate::statistics::{self, Statistics};
@@ -63,12 +63,7 @@ impl Check {
         if self.budget.is_some_and(|most| most.is_zero()) {
             return Err("--budget 0s: no run would begin; allowed is more, as in `60s`".to_owned().into());
         }
-        let files = self.json.iter().chain(&self.junit).chain(&self.stats);
-        let printer = Printer::beside(files.clone())?;
-        for path in files.filter(|path| !is_printed(path)) {
-            // Fail before the long run if the file is not writable.
-            write(path, "")?;
-        }
+        let printer = Printer::creating(self.json.iter().chain(&self.junit).chain(&self.stats))?;
         let wall = Instant::now();
         let (outcomes, statistics) = self.run_all(&script, wall, printer);
         self.report(&outcomes)?;
@@ -95,57 +90,39 @@ impl Check {
     /// Threads take seed after seed; what each does depends on its seed alone.
     fn run_all(&self, script: &Script, wall: Instant, printer: Printer) -> (Vec<Outcome>, Statistics) {
         let (from, to) = self.seeds;
-        let next = AtomicU64::new(from);
         let stop = AtomicBool::new(false);
-        let done = Mutex::new((Vec::new(), Statistics::default()));
+        let statistics = Mutex::new(Statistics::default());
         let bar = ProgressBar::new(to - from);
         if let Ok(style) =
             ProgressStyle::with_template("{elapsed} [{bar:40}] {pos}/{len} seeds, {eta} to go {msg}")
         {
             bar.set_style(style);
         }
-        std::thread::scope(|scope| {
-            for _ in 0..self.jobs {
-                scope.spawn(|| {
-                    while !stop.load(Ordering::Relaxed)
-                        && self.budget.is_none_or(|most| wall.elapsed() < most)
-                    {
-                        let seed = next.fetch_add(1, Ordering::Relaxed);
-                        if seed >= to {
-                            break;
-                        }
-                        let (outcome, recording) = self.run_seed(script, seed);
-                        if let Some(text) = describe(&self.script, &outcome) {
-                            bar.suspend(|| printer.print_line(text));
-                            stop.store(!self.collect, Ordering::Relaxed);
-                        }
-                        bar.inc(1);
-                        let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
-                        if let Some(recording) = recording {
-                            done.1.add(&outcome, &recording);
-                        }
-                        done.0.push(outcome);
-                    }
-                });
+        let may_start =
+            || !stop.load(Ordering::Relaxed) && self.budget.is_none_or(|most| wall.elapsed() < most);
+        let outcomes = map_parallel(from..to, self.jobs.into(), &bar, may_start, |seed| {
+            let outcome = self.run_seed(script, seed, &statistics);
+            if let Some(text) = describe(&self.script, &outcome) {
+                bar.suspend(|| printer.print_line(text));
+                stop.store(!self.collect, Ordering::Relaxed);
             }
+            outcome
         });
-        bar.finish_and_clear();
-        let (mut outcomes, statistics) = done.into_inner().unwrap_or_else(PoisonError::into_inner);
-        outcomes.sort_by_key(|outcome| outcome.seed);
-        (outcomes, statistics)
+        (outcomes, statistics.into_inner().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn run_seed(&self, script: &Script, seed: u64) -> (Outcome, Option<Recording>) {
-        let (mut outcome, recording) = if self.stats.is_some() {
+    fn run_seed(&self, script: &Script, seed: u64, statistics: &Mutex<Statistics>) -> Outcome {
+        let mut outcome = if self.stats.is_some() {
             let (outcome, recording) = statistics::run_recorded(script, seed);
-            (outcome, Some(recording))
+            statistics.lock().unwrap_or_else(PoisonError::into_inner).add(&outcome, &recording);
+            outcome
         } else {
-            (run(script, seed), None)
+            run(script, seed)
         };
         if self.twice && outcome.violation.is_none() {
             run_again(script, &mut outcome);
         }
-        (outcome, recording)
+        outcome
     }
 
     fn report_statistics(&self, statistics: &Statistics) -> Result<(), String> {

@@ -195,6 +195,13 @@ impl Printer {
         }
     }
 
+    /// Like [`Printer::beside`], and creates the files empty, so that an unwritable one fails before the runs.
+    fn creating<'f>(files: impl Iterator<Item = &'f PathBuf> + Clone) -> Result<Printer, String> {
+        let printer = Printer::beside(files.clone())?;
+        files.filter(|path| !is_printed(path)).try_for_each(|path| write(path, ""))?;
+        Ok(printer)
+    }
+
     fn print_line(self, text: impl std::fmt::Display) {
         if self.aside {
             let _ = writeln!(std::io::stderr(), "{text}");

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use super::{Failure, Printer, is_printed, write};
+use super::{Failure, Printer, write};
 use crate::paper::table::Verdict;
 use crate::paper::{self, Dissemination, Pool, Record, Scale, Table};
 
@@ -56,12 +56,7 @@ pub(super) struct Paper {
 
 impl Paper {
     pub(super) fn run(&self) -> Result<(), Failure> {
-        let files = self.json.iter().chain(&self.csv);
-        let printer = Printer::beside(files.clone())?;
-        for path in files.filter(|path| !is_printed(path)) {
-            // Fail before the long run if the file is not writable.
-            write(path, "")?;
-        }
+        let printer = Printer::creating(self.json.iter().chain(&self.csv))?;
         let tables = self.tables()?;
         for table in &tables {
             printer.print_line(table);

@@ -32,9 +32,6 @@ use crate::watch::{Observation, Violation};
 use crate::world::World;
 use record::{Change, ChangeKind, MemberHistory};
 
-/// The invariant that stops a run at the moment in question.
-const THERE: &str = "there";
-
 /// Why one member sees another in its current state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
@@ -94,12 +91,7 @@ pub fn explain(
         |cluster| {
             cluster.watch_from_now(move |world: &World, host: HostId, observed: &Observation<'_>| {
                 if world.now() > at {
-                    return Some(Violation {
-                        invariant: THERE.into(),
-                        at,
-                        members: Vec::new(),
-                        what: String::new(),
-                    });
+                    return Some(Violation::end(at));
                 }
                 watching.borrow_mut().see(world, host, observed);
                 None

@@ -9,7 +9,7 @@ use tidings_core::{
 };
 
 use crate::decode::{Decoded, Decoder};
-use crate::digest::Digest;
+use crate::hash::FastHasher;
 use crate::net::{HostId, LostTo};
 use crate::watch::Observation;
 use crate::world::World;
@@ -133,12 +133,6 @@ fn condition(world: &World, host: HostId) -> Option<&'static str> {
     }
 }
 
-fn hash(payload: &[u8]) -> u64 {
-    let mut digest = Digest::default();
-    digest.bytes(payload);
-    digest.get()
-}
-
 impl MemberHistory {
     pub(super) fn new(about: &str) -> Self {
         MemberHistory { about: about.to_owned(), ..MemberHistory::default() }
@@ -209,7 +203,10 @@ impl MemberHistory {
             other => other.about() == Some(&self.about),
         };
         if messages.iter().any(concerns) {
-            self.underway.entry((from, to, hash(payload))).or_default().push_back(self.packets.len());
+            self.underway
+                .entry((from, to, FastHasher::of(payload)))
+                .or_default()
+                .push_back(self.packets.len());
             self.packets.push(Packet { at: world.now(), from, to, messages, fate: PacketFate::Underway });
         }
     }
@@ -221,7 +218,7 @@ impl MemberHistory {
     }
 
     fn take(&mut self, from: HostId, to: Option<HostId>, payload: &[u8]) -> Option<usize> {
-        self.underway.get_mut(&(from, to, hash(payload)))?.pop_front()
+        self.underway.get_mut(&(from, to, FastHasher::of(payload)))?.pop_front()
     }
 
     fn arrive(&mut self, world: &World, host: HostId, from: SocketAddr, payload: &[u8]) {
@@ -299,11 +296,7 @@ impl MemberHistory {
         match cause {
             Cause::Command => Origin::Command,
             Cause::Packet(from) => Origin::Packet(net.addresses.get(from).copied(), self.in_hand),
-            Cause::Stream(with) => {
-                // A dialled stream comes from a port of its own.
-                let by_ip = || world.hosts().iter().position(|host| host.addr().ip() == with.ip());
-                Origin::Stream(net.addresses.get(with).copied().or_else(by_ip))
-            }
+            Cause::Stream(with) => Origin::Stream(world.host_at(*with)),
             _ => Origin::Own,
         }
     }

@@ -187,7 +187,7 @@ fn packets(rng: &mut SeededRng) -> FaultKind {
         }
         5 => FaultKind::DropNth { nth: 1 + rng.below(200), links: links(rng) },
         _ => {
-            let message = super::SORT_NAMES[rng.index(super::SORT_NAMES.len())].to_owned();
+            let message = super::SORTS[rng.index(super::SORTS.len())].0.to_owned();
             FaultKind::DropType { message, links: links(rng) }
         }
     }

@@ -80,18 +80,14 @@ impl<R> Injector<'_, R> {
             return;
         }
         let stream = self.faults.stream(self.number);
-        match forgery {
-            ForgedMessage::State | ForgedMessage::Counts => self.forge_state(forger, to, forgery, &mut rng),
-            ForgedMessage::Garbage => {
-                let bytes = garbage(&mut rng);
-                self.forge(forger, to, bytes, FORGED | stream << 32 | u64::from(step));
+        let bytes = match forgery {
+            ForgedMessage::State | ForgedMessage::Counts => {
+                return self.forge_state(forger, to, forgery, &mut rng);
             }
-            forgery => {
-                let message = self.forged(forgery, forger, &mut rng);
-                let bytes = self.sealed(forger, forgery, &message, &mut rng);
-                self.forge(forger, to, bytes, FORGED | stream << 32 | u64::from(step));
-            }
-        }
+            ForgedMessage::Garbage => garbage(&mut rng),
+            forgery => self.sealed(forger, forgery, &self.forged(forgery, forger, &mut rng), &mut rng),
+        };
+        self.forge(forger, to, bytes, FORGED | stream << 32 | u64::from(step));
     }
 
     /// Encodes a forged message, type byte first.

@@ -55,30 +55,16 @@ pub(crate) enum Effect {
 
 /// Applies one fault.
 pub(crate) struct Injector<'a, R> {
-    pub(super) faults: &'a mut Faults,
-    pub(super) number: usize,
-    pub(super) now: Time,
-    pub(super) hosts: &'a mut [Host<R>],
-    pub(super) net: &'a mut Net,
-    pub(super) effects: Vec<Effect>,
+    pub(crate) faults: &'a mut Faults,
+    pub(crate) number: usize,
+    pub(crate) now: Time,
+    pub(crate) hosts: &'a mut [Host<R>],
+    pub(crate) net: &'a mut Net,
+    /// What the world has to do, in this order.
+    pub(crate) effects: Vec<Effect>,
 }
 
-impl<'a, R> Injector<'a, R> {
-    pub(crate) const fn new(
-        faults: &'a mut Faults,
-        number: usize,
-        now: Time,
-        hosts: &'a mut [Host<R>],
-        net: &'a mut Net,
-    ) -> Self {
-        Injector { faults, number, now, hosts, net, effects: Vec::new() }
-    }
-
-    /// What the world has to do, in this order.
-    pub(crate) fn into_effects(self) -> Vec<Effect> {
-        self.effects
-    }
-
+impl<R> Injector<'_, R> {
     pub(super) fn planned(&mut self) -> &mut Planned {
         &mut self.faults.planned[self.number]
     }
@@ -99,14 +85,8 @@ impl<'a, R> Injector<'a, R> {
             return self.impose(links, change);
         }
         match &what {
-            FaultKind::Partition { shape } | FaultKind::Flap { shape, .. } => {
-                let links = shape.links(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
-                self.impose(links, Change::Block { datagrams: true, streams: true });
-                if let FaultKind::Flap { every, .. } = what {
-                    self.step_later(every, 1);
-                }
-            }
-            FaultKind::Mend { .. } => self.step(0),
+            FaultKind::Partition { shape } => self.partition(shape),
+            FaultKind::Flap { .. } | FaultKind::Mend { .. } => self.step(0),
             FaultKind::ResetStreams { members, rate } => {
                 let hosts = self.pick(members);
                 self.impose(Links::Touching(hosts.iter().copied().collect()), Change::Reset(*rate));
@@ -125,14 +105,9 @@ impl<'a, R> Injector<'a, R> {
                 self.faults.doom(self.number, &hosts, *moment);
                 self.planned().hosts = hosts;
             }
-            FaultKind::Crash { members, comes_back, .. } => {
+            FaultKind::Crash { members, comes_back, .. } | FaultKind::PowerLoss { members, comes_back } => {
                 for host in self.pick(members) {
-                    self.crash(host, *comes_back, true);
-                }
-            }
-            FaultKind::PowerLoss { members, comes_back } => {
-                for host in self.pick(members) {
-                    self.crash(host, *comes_back, false);
+                    self.crash(host, *comes_back, matches!(what, FaultKind::Crash { .. }));
                 }
             }
             other => self.hamper(other),
@@ -351,9 +326,7 @@ impl<'a, R> Injector<'a, R> {
                 if !self.faults.still_does(&Undo::ResumeClock(host)) {
                     self.hosts[host].clock.stop(now, false);
                 }
-                self.hosts[host].frozen -= 1;
-                self.hosts[host].eased = Some(now);
-                self.effects.push(Effect::Resume(host));
+                self.undo(Undo::Thaw(host));
             }
             Undo::DiskSpace(host) => {
                 let full = self.faults.still_does(&Undo::DiskSpace(host));

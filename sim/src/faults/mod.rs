@@ -34,8 +34,8 @@ pub(crate) use self::inject::{Effect, Injector};
 pub use self::pick::{LinkPick, Pick};
 pub(crate) use self::plan::Faults;
 pub use self::shape::Shape;
-pub(crate) use self::sort::{SORT_NAMES, sort};
-use crate::defaults::is_default;
+pub(crate) use self::sort::{SORTS, sort};
+use crate::defaults::{is_default, yes};
 
 /// A fault: when, how long, and what.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -91,10 +91,6 @@ fn always() -> f64 {
 
 fn a_tenth() -> f64 {
     0.1
-}
-
-fn yes() -> bool {
-    true
 }
 
 /// What can go wrong.

@@ -68,12 +68,8 @@ impl<'de> Visitor<'de> for Text {
         Pick::parse(text).ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Pick, A::Error> {
-        let mut hosts = Vec::new();
-        while let Some(host) = list.next_element()? {
-            hosts.push(host);
-        }
-        Ok(Pick::These(hosts))
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Pick, A::Error> {
+        Vec::deserialize(de::value::SeqAccessDeserializer::new(list)).map(Pick::These)
     }
 }
 

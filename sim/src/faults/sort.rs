@@ -5,37 +5,23 @@ use tidings_core::wire::message::MessageType;
 use crate::net::Sort;
 
 /// The sorts of datagrams that scripts can name: packets of gossip, message types, and digests.
-pub(crate) const SORT_NAMES: [&str; 12] = [
-    "gossip",
-    "ping",
-    "indirect-ping",
-    "ack",
-    "nack",
-    "suspect",
-    "alive",
-    "dead",
-    "compound",
-    "user",
-    "compress",
-    "digest",
+pub(crate) const SORTS: [(&str, Sort); 12] = [
+    ("gossip", Sort::News),
+    ("ping", Sort::With(MessageType::Ping)),
+    ("indirect-ping", Sort::With(MessageType::IndirectPing)),
+    ("ack", Sort::With(MessageType::Ack)),
+    ("nack", Sort::With(MessageType::Nack)),
+    ("suspect", Sort::With(MessageType::Suspect)),
+    ("alive", Sort::With(MessageType::Alive)),
+    ("dead", Sort::With(MessageType::Dead)),
+    ("compound", Sort::With(MessageType::Compound)),
+    ("user", Sort::With(MessageType::User)),
+    ("compress", Sort::With(MessageType::Compress)),
+    ("digest", Sort::Digest),
 ];
 
 /// A sort of datagrams by the name that scripts use.
 #[must_use]
 pub(crate) fn sort(name: &str) -> Option<Sort> {
-    const SORTS: [Sort; SORT_NAMES.len()] = [
-        Sort::News,
-        Sort::With(MessageType::Ping),
-        Sort::With(MessageType::IndirectPing),
-        Sort::With(MessageType::Ack),
-        Sort::With(MessageType::Nack),
-        Sort::With(MessageType::Suspect),
-        Sort::With(MessageType::Alive),
-        Sort::With(MessageType::Dead),
-        Sort::With(MessageType::Compound),
-        Sort::With(MessageType::User),
-        Sort::With(MessageType::Compress),
-        Sort::Digest,
-    ];
-    SORT_NAMES.iter().position(|known| *known == name).map(|index| SORTS[index])
+    SORTS.into_iter().find_map(|(known, sort)| (known == name).then_some(sort))
 }

@@ -33,9 +33,7 @@ impl<R> Injector<'_, R> {
                 if step % 2 == 1 {
                     self.undo_all();
                 } else {
-                    let mut draw = self.faults.picks(self.number);
-                    let links = shape.links(self.hosts.len(), self.net, &mut draw);
-                    self.impose(links, Change::Block { datagrams: true, streams: true });
+                    self.partition(&shape);
                 }
                 self.step_later(every, next);
             }
@@ -101,6 +99,11 @@ impl<R> Injector<'_, R> {
     fn freeze(&mut self, host: HostId) {
         self.hosts[host].frozen += 1;
         self.planned().undo.push(Undo::Thaw(host));
+    }
+
+    pub(super) fn partition(&mut self, shape: &Shape) {
+        let links = shape.links(self.hosts.len(), self.net, &mut self.faults.picks(self.number));
+        self.impose(links, Change::Block { datagrams: true, streams: true });
     }
 
     /// Each member starts awake, with a step of its own.

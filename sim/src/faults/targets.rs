@@ -1,6 +1,6 @@
 //! Resolves a fault's targets to host numbers: a random pick in a script does not show which hosts it hit.
 
-use super::{FaultKind, LinkPick, Pick, Shape};
+use super::{FaultKind, Pick, Shape};
 use crate::net::{HostId, Links, Net};
 use crate::rng::SeededRng;
 
@@ -21,10 +21,7 @@ impl FaultKind {
             | Self::Mtu { links, .. }
             | Self::Block { links, .. }
             | Self::SlowStreams { links, .. }
-            | Self::Clog { links } => {
-                let LinkPick { from, to, .. } = links;
-                vec![from, to]
-            }
+            | Self::Clog { links } => vec![&mut links.from, &mut links.to],
             Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } => match shape {
                 Shape::Apart(members) | Shape::OneWay(members) => vec![members],
                 _ => Vec::new(),
@@ -51,6 +48,14 @@ impl FaultKind {
         }
     }
 
+    /// The shape, if this fault is a partition.
+    pub(crate) const fn shape_mut(&mut self) -> Option<&mut Shape> {
+        match self {
+            Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } => Some(shape),
+            _ => None,
+        }
+    }
+
     /// The affected members, once targets are resolved; empty means all.
     #[must_use]
     pub fn members(&self) -> Vec<HostId> {
@@ -70,9 +75,7 @@ impl FaultKind {
     /// This fault among `n` hosts, with random picks replaced by hosts drawn from `picks`.
     pub(super) fn struck(&self, n: usize, net: &Net, picks: &mut SeededRng) -> FaultKind {
         let mut fault_kind = self.clone();
-        if let Self::Partition { shape } | Self::Flap { shape, .. } | Self::Mend { shape, .. } =
-            &mut fault_kind
-        {
+        if let Some(shape) = fault_kind.shape_mut() {
             match shape.links(n, net, picks) {
                 // One side is enough to describe two.
                 Links::Across(side) if !side.is_empty() && side.values().all(|group| *group == 1) => {

@@ -8,20 +8,14 @@ use super::FaultKind;
 
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match serde_json::to_value(self) {
-            Ok(Value::Object(fault_kind)) => {
-                for (name, settings) in fault_kind {
-                    write!(f, "{name}")?;
-                    if let Value::Object(settings) = settings {
-                        for (key, value) in &settings {
-                            write!(f, " {}", setting(key, value))?;
-                        }
-                    }
-                }
-                Ok(())
+        let Ok(Value::Object(fault_kind)) = serde_json::to_value(self) else { return write!(f, "{self:?}") };
+        for (name, settings) in fault_kind {
+            write!(f, "{name}")?;
+            for (key, value) in settings.as_object().into_iter().flatten() {
+                write!(f, " {}", setting(key, value))?;
             }
-            _ => write!(f, "{self:?}"),
         }
+        Ok(())
     }
 }
 

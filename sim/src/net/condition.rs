@@ -230,21 +230,8 @@ impl LinkFault {
                     self.bursts.remove(&link);
                 }
             }
-            Change::Duplicate(share, later) => {
-                if rng.chance(*share)
-                    && let Some(first) = copies.first().cloned()
-                {
-                    copies
-                        .push(Arrival { delay: first.delay + rng.between(Duration::ZERO, *later), ..first });
-                }
-            }
-            Change::Replay(share, soon, late) => {
-                if rng.chance(*share)
-                    && let Some(first) = copies.first().cloned()
-                {
-                    copies.push(Arrival { delay: first.delay + rng.between(*soon, *late), ..first });
-                }
-            }
+            Change::Duplicate(share, later) => duplicate(copies, rng, *share, Duration::ZERO, *later),
+            Change::Replay(share, soon, late) => duplicate(copies, rng, *share, *soon, *late),
             Change::Reorder(share, later) => {
                 for copy in copies.iter_mut().filter(|_| rng.chance(*share)) {
                     copy.delay += later.mul_f64(unit(parcel.number.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
@@ -322,6 +309,15 @@ impl LinkFault {
 fn delay_all(copies: &mut Arrivals, by: Duration) {
     for copy in copies {
         copy.delay += by;
+    }
+}
+
+/// With a chance of `share`, adds a copy that arrives between `soon` and `late` after the first.
+fn duplicate(copies: &mut Arrivals, rng: &mut SeededRng, share: f64, soon: Duration, late: Duration) {
+    if rng.chance(share)
+        && let Some(first) = copies.first().cloned()
+    {
+        copies.push(Arrival { delay: first.delay + rng.between(soon, late), ..first });
     }
 }
 
@@ -440,13 +436,9 @@ mod tests {
         assert!(both.contain(1, 0) && !both.contain(1, 2));
         let across = Links::Across([(0, 1), (1, 1)].into());
         assert!(across.contain(0, 2) && !across.contain(0, 1) && !across.contain(2, 3));
-        let bridge = Links::Apart([(0, set2(&[1])), (1, set2(&[1, 2])), (2, set2(&[2]))].into());
+        let bridge = Links::Apart([(0, [1].into()), (1, [1, 2].into()), (2, [2].into())].into());
         assert!(bridge.contain(0, 2) && !bridge.contain(0, 1) && !bridge.contain(1, 2));
         let mended = Links::Except(Box::new(across), set(&[0, 2]));
         assert!(!mended.contain(0, 2) && mended.contain(0, 3) && mended.contain(1, 2));
-    }
-
-    fn set2(groups: &[u32]) -> BTreeSet<u32> {
-        groups.iter().copied().collect()
     }
 }

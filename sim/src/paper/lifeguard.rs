@@ -36,7 +36,7 @@ const HIGHEST_SCORE: u32 = 8;
 /// compressed one of 348 bytes, the paper's mean size. It decides how much of what has waited is
 /// read by a member that is released for one or four milliseconds, and so how many false positives
 /// those shortest of pauses bring.
-const MACHINE: Machine =
+pub(crate) const MACHINE: Machine =
     Machine { socket_buffer: 425_984, blocked_sends: 2, service: Duration::from_micros(100) };
 
 /// Which of Lifeguard's parts are on.

@@ -128,13 +128,8 @@ fn false_positives(five: &[Ran], anomalies: &[Anomaly]) -> Table {
     // Both of those with LHA-Suspicion are far below the three without it.
     let without = [means[0], means[1], means[3]].into_iter().fold(f64::MAX, f64::min);
     let ratio = Estimate::exact(without / means[2].max(means[4]).max(f64::MIN_POSITIVE));
-    table.rows.push(Row {
-        name: "least without LHA-Suspicion / most with it".into(),
-        published: Some(67.72 / 3.0),
-        ours: ratio,
-        band: Band::Within(5.0, 1000.0),
-        stated: None,
-    });
+    let name = "least without LHA-Suspicion / most with it";
+    table.rows.push(Row::new(name, 67.72 / 3.0, ratio, Band::Within(5.0, 1000.0)));
     for ran in [&five[2], &five[4]] {
         let longer = by_pause(ran, anomalies, |pause| pause > SHORT_PAUSE);
         let shorter = by_pause(ran, anomalies, |pause| pause <= SHORT_PAUSE);

@@ -1,7 +1,8 @@
 //! Runs spread over threads; the outcome does not depend on how many.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -28,25 +29,8 @@ impl Pool {
         let style = ProgressStyle::with_template("{msg:24} {wide_bar} {pos}/{len} {elapsed} (eta {eta})");
         bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message(what.to_owned());
-        let next = AtomicUsize::new(0);
-        let results = Mutex::new(Vec::with_capacity(jobs.len()));
-        std::thread::scope(|scope| {
-            for _ in 0..self.threads.clamp(1, jobs.len().max(1)) {
-                scope.spawn(|| {
-                    loop {
-                        let index = next.fetch_add(1, Ordering::Relaxed);
-                        let Some(job) = jobs.get(index) else { break };
-                        let result = run(job);
-                        results.lock().expect("a run that panics ends all").push((index, result));
-                        bar.inc(1);
-                    }
-                });
-            }
-        });
-        bar.finish_and_clear();
-        let mut results = results.into_inner().expect("a run that panics ends all");
-        results.sort_by_key(|(index, _)| *index);
-        results.into_iter().map(|(_, result)| result).collect()
+        let threads = self.threads.clamp(1, jobs.len().max(1));
+        map_parallel(0..jobs.len() as u64, threads, &bar, || true, |index| run(&jobs[index as usize]))
     }
 }
 
@@ -54,6 +38,33 @@ impl Default for Pool {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// The results of `run` for `numbers`, in their order. No run starts once `may_start` is false.
+pub(crate) fn map_parallel<T: Send>(
+    numbers: Range<u64>,
+    threads: usize,
+    bar: &ProgressBar,
+    may_start: impl Fn() -> bool + Sync,
+    run: impl Fn(u64) -> T + Sync,
+) -> Vec<T> {
+    let (numbers, results) = (Mutex::new(numbers), Mutex::new(BTreeMap::new()));
+    let next = || numbers.lock().expect("not held during a run").next();
+    std::thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| {
+                while may_start()
+                    && let Some(number) = next()
+                {
+                    let result = run(number);
+                    results.lock().expect("not held during a run").insert(number, result);
+                    bar.inc(1);
+                }
+            });
+        }
+    });
+    bar.finish_and_clear();
+    results.into_inner().expect("not held during a run").into_values().collect()
 }
 
 #[cfg(test)]

@@ -104,19 +104,13 @@ pub(super) type Reports = Rc<RefCell<Vec<Report>>>;
 
 /// Collects what members report from now on.
 pub(super) fn reports(cluster: &mut Cluster) -> Reports {
-    let reports = Reports::default();
-    let collected = Rc::clone(&reports);
-    cluster.watch(move |_: &crate::World, at: usize, observed: &Observation<'_>| {
-        if let Observation::Output(Output::Trace(trace)) = observed
-            && trace.cause == Cause::Timer
-            && let Decision::State { member, after: State::Dead, incarnation, .. } = &trace.decision
-        {
-            let report = Report { at, of: member.clone(), incarnation: *incarnation };
-            collected.borrow_mut().push(report);
-        }
-        None
-    });
-    reports
+    cluster.collect(|_, at, output| {
+        let Output::Trace(trace) = output else { return None };
+        let Decision::State { member, after: State::Dead, incarnation, .. } = &trace.decision else {
+            return None;
+        };
+        (trace.cause == Cause::Timer).then(|| Report { at, of: member.clone(), incarnation: *incarnation })
+    })
 }
 
 /// The Basic variant's multicast: sends the reports to all running members, each of which misses one with the
@@ -150,19 +144,15 @@ pub struct Load {
 pub fn load(members: usize, seed: u64) -> Load {
     let mut cluster = plan(members, Variant::InfSusp, seed).start();
     cluster.run(PERIOD * 4);
-    let counts = Rc::new(RefCell::new(vec![0_u32; members]));
-    let counted = Rc::clone(&counts);
-    cluster.watch(move |_: &crate::World, host: usize, observed: &Observation<'_>| {
-        if let Observation::Output(Output::Datagram { .. }) = observed {
-            counted.borrow_mut()[host] += 1;
-        }
-        None
-    });
+    let senders =
+        cluster.collect(|_, host, output| matches!(output, Output::Datagram { .. }).then_some(host));
     let mut load = Load { all: members * LOAD_PERIODS as usize, ..Load::default() };
     let mut sent = 0;
     for _ in 0..LOAD_PERIODS {
         cluster.run(PERIOD);
-        for count in counts.borrow_mut().iter_mut().map(std::mem::take) {
+        let mut counts = vec![0_u32; members];
+        senders.take().into_iter().for_each(|host| counts[host] += 1);
+        for count in counts {
             sent += count;
             load.few += usize::from(count < 5);
         }
@@ -193,8 +183,8 @@ pub(super) fn crash_with(members: usize, variant: Variant, dissemination: Dissem
     let mut draw = SeededRng::of(seed, Purpose::Work, 0);
     let victim = draw.index(members);
     let name = cluster.host(victim).name().to_owned();
-    let heard: Rc<RefCell<Vec<Option<Time>>>> = Rc::new(RefCell::new(vec![None; members]));
-    let seen = Rc::clone(&heard);
+    let received: Rc<RefCell<Vec<Option<Time>>>> = Rc::new(RefCell::new(vec![None; members]));
+    let seen = Rc::clone(&received);
     cluster.watch(move |world: &crate::World, host: usize, observed: &Observation<'_>| {
         if let Observation::Output(Output::Trace(trace)) = observed
             && let Decision::State { member, after: State::Suspect | State::Dead, .. } = &trace.decision
@@ -213,12 +203,12 @@ pub(super) fn crash_with(members: usize, variant: Variant, dissemination: Dissem
         if variant == Variant::Basic {
             multicast(&mut cluster, &reports, 0.0, &mut draw);
         }
-        if heard.borrow().iter().flatten().count() + 1 == members {
+        if received.borrow().iter().flatten().count() + 1 == members {
             break;
         }
     }
     let periods = |later: Time, earlier: Time| later.since(earlier).as_secs_f64() / PERIOD.as_secs_f64();
-    let mut times: Vec<Time> = heard.borrow().iter().flatten().copied().collect();
+    let mut times: Vec<Time> = received.borrow().iter().flatten().copied().collect();
     times.sort_unstable();
     let Some(&first) = times.first() else { return Crash { first: f64::INFINITY, heard: Vec::new() } };
     Crash {

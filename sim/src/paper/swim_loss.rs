@@ -1,7 +1,5 @@
 //! SWIM's Fig. 4: a group that forms while a tenth of all packets is lost, and what is left of it.
 
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use tidings_core::{Decision, Output, State, Time};
@@ -10,8 +8,8 @@ use super::pool::Pool;
 use super::stats::{self, Estimate};
 use super::swim::{PERIOD, STEPS, Variant, configure, multicast, reports};
 use super::table::{Band, Row, Table};
+use crate::Cluster;
 use crate::rng::{Purpose, SeededRng};
-use crate::{Cluster, Observation};
 
 const MEMBERS: usize = 17;
 /// Share of the packets, and of the multicasts, that a receiver drops.
@@ -52,15 +50,9 @@ pub fn group_in_the_end(variant: Variant, loss: f64, seed: u64) -> usize {
     let mut cluster = plan.configure(|_, config| configure(config, MEMBERS, variant)).traced().start();
     cluster.loss(loss);
     let reports = reports(&mut cluster);
-    let out: Rc<RefCell<Vec<usize>>> = Rc::default();
-    let heard = Rc::clone(&out);
-    cluster.watch(move |_: &crate::World, host: usize, observed: &Observation<'_>| {
-        if let Observation::Output(Output::Trace(trace)) = observed
-            && let Decision::Refuted { accusation: State::Dead, .. } = trace.decision
-        {
-            heard.borrow_mut().push(host);
-        }
-        None
+    let out = cluster.collect(|_, host, output| {
+        let Output::Trace(trace) = output else { return None };
+        matches!(trace.decision, Decision::Refuted { accusation: State::Dead, .. }).then_some(host)
     });
     let mut draw = SeededRng::of(seed, Purpose::Work, 6);
     let pause = (LAST_JOIN - FIRST_JOIN) / (MEMBERS as u32 - 1);

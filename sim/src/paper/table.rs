@@ -122,20 +122,15 @@ impl Row {
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let inside = |low: f64, high: f64| (low..=high).contains(&self.ours.value);
-        match (self.bounds(), self.stated) {
-            (None, _) => Verdict::Shown,
-            _ if self.holds_published() => Verdict::Ok,
-            (Some((low, high)), _) if !matches!(self.band, Band::Holds(_)) && inside(low, high) => {
+        match (self.band, self.stated) {
+            (Band::Free, _) => Verdict::Shown,
+            (Band::Holds(published), _) if (self.ours.low..=self.ours.high).contains(&published) => {
                 Verdict::Ok
             }
+            (Band::Within(low, high), _) if inside(low, high) => Verdict::Ok,
             (_, Some(stated)) if inside(stated.low, stated.high) => Verdict::Outside,
             _ => Verdict::Missed,
         }
-    }
-
-    /// Whether ours is a distribution that holds what was published.
-    fn holds_published(&self) -> bool {
-        matches!(self.band, Band::Holds(published) if (self.ours.low..=self.ours.high).contains(&published))
     }
 
     fn bounds(&self) -> Option<(f64, f64)> {

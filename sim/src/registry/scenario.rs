@@ -107,13 +107,7 @@ impl Scenario {
         }
         run.sample_memory();
         let virtual_time = run.cluster.now().since(begun);
-        let (datagrams, streams) = run.cluster.hosts().iter().filter_map(|host| host.node()).fold(
-            (0, 0),
-            |(datagrams, streams), node| {
-                let metrics = node.metrics();
-                (datagrams + metrics.datagram_bytes_out, streams + metrics.stream_bytes_out)
-            },
-        );
+        let metrics = || run.cluster.hosts().iter().filter_map(|host| Some(host.node()?.metrics()));
         let rate = |bytes: u64| bytes as f64 / self.members as f64 / virtual_time.as_secs_f64();
         Measured {
             known: run.known,
@@ -121,8 +115,8 @@ impl Scenario {
             start,
             wall: wall.elapsed(),
             memory: run.memory,
-            datagram_rate: rate(datagrams),
-            stream_rate: rate(streams),
+            datagram_rate: rate(metrics().map(|sent| sent.datagram_bytes_out).sum()),
+            stream_rate: rate(metrics().map(|sent| sent.stream_bytes_out).sum()),
         }
     }
 }

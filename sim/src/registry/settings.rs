@@ -8,19 +8,15 @@ use crate::faults::Pick;
 
 /// A script's `[registry]`. Without it, no member has a registry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(default, deny_unknown_fields)]
 pub struct RegistrySettings {
     /// The members with a registry.
-    #[serde(default)]
     pub members: Pick,
     /// Registrations are written to the disk before they are confirmed.
-    #[serde(default = "yes")]
     pub durable: bool,
     /// The share of health probes that fail, 0.0 to 1.0.
-    #[serde(default)]
     pub check_failures: f64,
     /// The share of probes that never end, 0.0 to 1.0.
-    #[serde(default)]
     pub check_losses: f64,
 }
 
@@ -28,10 +24,6 @@ impl Default for RegistrySettings {
     fn default() -> Self {
         RegistrySettings { members: Pick::All, durable: true, check_failures: 0.0, check_losses: 0.0 }
     }
-}
-
-const fn yes() -> bool {
-    true
 }
 
 impl RegistrySettings {

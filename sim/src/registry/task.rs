@@ -10,26 +10,20 @@ use tidings_core::registry::node::NodeInfo;
 use tidings_core::registry::service::Service;
 
 use super::registration::{Registration, report};
+use crate::defaults::yes;
 use crate::faults::{Pick, draw_members};
 use crate::net::HostId;
 use crate::rng::SeededRng;
 use crate::selector::Selector;
+use crate::workload::one;
 
 /// Services that random work is about.
 const SERVICES: [&str; 4] = ["web", "db", "cache", "mail"];
 /// External nodes in random workloads.
 const EXTERNAL: [&str; 3] = ["printer", "router", "badge-reader"];
 
-fn one() -> Pick {
-    Pick::Random(1)
-}
-
 const fn passing() -> Fares {
     Fares::Passing
-}
-
-const fn yes() -> bool {
-    true
 }
 
 /// The status reported for a TTL check.

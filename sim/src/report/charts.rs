@@ -6,6 +6,7 @@ use std::time::Duration;
 use tidings_core::Time;
 
 use super::alarm::Alarm;
+use super::detect::Crash;
 use super::estimate::Estimate;
 use super::markup::table;
 use super::recorder::Recording;
@@ -52,20 +53,18 @@ impl Recording {
         Series { name: name.into(), class, shape: Shape::Line(points.collect()) }
     }
 
-    /// A chart of some lines against the run's time.
+    /// A chart of a peak and a mean against the run's time.
     fn over_time(
         &self,
         id: &'static str,
         title: &'static str,
         about: &str,
         unit: &str,
-        series: Vec<Series>,
+        (peak_name, peak): (&str, fn(&Sample) -> f64),
+        mean: fn(&Sample) -> f64,
     ) -> Chart {
-        let values = series.iter().filter_map(|series| match &series.shape {
-            Shape::Line(points) => Some(points.iter().map(|point| point.1).fold(0.0, f64::max)),
-            _ => None,
-        });
-        let most = values.fold(0.0, f64::max);
+        let series = vec![self.line(peak_name, "s2 thin", peak), self.line("mean", "s1", mean)];
+        let most = self.samples.iter().map(|sample| peak(sample).max(mean(sample))).fold(0.0, f64::max);
         Chart {
             id,
             title,
@@ -84,10 +83,8 @@ impl Recording {
             "Messages per member",
             "Datagrams a member sends each second; a quiet member sends one ping and one ack.",
             "datagrams a second",
-            vec![
-                self.line("busiest member", "s2 thin", |sample| sample.datagram_rate_max),
-                self.line("mean", "s1", Sample::datagram_rate),
-            ],
+            ("busiest member", |sample| sample.datagram_rate_max),
+            Sample::datagram_rate,
         )
     }
 
@@ -97,10 +94,8 @@ impl Recording {
             "Bytes per member",
             "Bytes a member sends each second, in datagrams and on streams, without headers of IP.",
             "bytes a second",
-            vec![
-                self.line("busiest member", "s2 thin", |sample| sample.byte_rate_max),
-                self.line("mean", "s1", Sample::byte_rate),
-            ],
+            ("busiest member", |sample| sample.byte_rate_max),
+            Sample::byte_rate,
         )
     }
 
@@ -110,10 +105,8 @@ impl Recording {
             "Queue depth",
             "Messages that wait to be gossiped: member updates, intents, events and queries.",
             "messages",
-            vec![
-                self.line("longest queue", "s2 thin", |sample| f64::from(sample.queue_max)),
-                self.line("mean", "s1", |sample| sample.queue_mean),
-            ],
+            ("longest queue", |sample| f64::from(sample.queue_max)),
+            |sample| sample.queue_mean,
         )
     }
 
@@ -123,10 +116,8 @@ impl Recording {
             "Awareness",
             "Lifeguard's local health multiplier: 0 is well; a member that doubts itself waits longer.",
             "health score",
-            vec![
-                self.line("worst member", "s2 thin", |sample| f64::from(sample.health_max)),
-                self.line("mean", "s1", |sample| sample.health_mean),
-            ],
+            ("worst member", |sample| f64::from(sample.health_max)),
+            |sample| sample.health_mean,
         )
     }
 
@@ -243,10 +234,7 @@ impl Recording {
     }
 
     pub(super) fn detection(&self) -> Chart {
-        let first: Vec<f64> =
-            self.crashes.iter().filter_map(|crash| crash.first).map(|t| t.as_secs_f64()).collect();
-        let full: Vec<f64> =
-            self.crashes.iter().filter_map(|crash| crash.full).map(|t| t.as_secs_f64()).collect();
+        let (first, full) = (self.crash_seconds(|crash| crash.first), self.crash_seconds(|crash| crash.full));
         let most = first.iter().chain(&full).copied().fold(0.0, f64::max);
         let bin = bin_width(if most > 0.0 { most } else { 1.0 });
         let x = Axis::time("after the crash", bin * ((most / bin).floor() + 1.0));
@@ -343,7 +331,7 @@ impl Recording {
 
     fn failures_summary(&self) -> String {
         let negative = self.failure_count(Alarm::FalseByHealthy);
-        let false_ones = self.failure_count(Alarm::False) + negative;
+        let false_ones = self.false_positives();
         format!(
             "Delivered failure events, by the real condition of the member. <b>FP {}</b> (about a member that was well), \
              <b>FP− {}</b> of them by a member that was well itself. {} suspicions were refuted.",
@@ -358,6 +346,26 @@ impl Recording {
     pub fn failure_count(&self, kind: Alarm) -> u64 {
         let index = Alarm::ALL.iter().position(|known| *known == kind);
         index.map_or(0, |index| self.failure_counts[index])
+    }
+
+    pub(crate) fn false_positives(&self) -> u64 {
+        self.failure_count(Alarm::False) + self.failure_count(Alarm::FalseByHealthy)
+    }
+
+    /// That `time` of each crash that has one, in seconds.
+    pub(crate) fn crash_seconds(&self, time: fn(&Crash) -> Option<Duration>) -> Vec<f64> {
+        self.crashes.iter().filter_map(time).map(|time| time.as_secs_f64()).collect()
+    }
+
+    /// The datagrams sent, the bytes sent, and the seconds that members ran.
+    pub(crate) fn totals(&self) -> (f64, f64, f64) {
+        let (mut datagrams, mut bytes, mut member_seconds) = (0.0, 0.0, 0.0);
+        for sample in &self.samples {
+            datagrams += sample.datagrams as f64;
+            bytes += (sample.datagram_bytes + sample.stream_bytes) as f64;
+            member_seconds += f64::from(sample.living) * sample.span.as_secs_f64();
+        }
+        (datagrams, bytes, member_seconds)
     }
 }
 

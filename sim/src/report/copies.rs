@@ -7,6 +7,7 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::wire::message::{Message, MessageType};
 
+use super::alarm::entry;
 use crate::decode::{AgedUpdate, Decoder, RingContent};
 use crate::hash::FastMap;
 use crate::net::HostId;
@@ -67,8 +68,7 @@ struct Update {
 impl Update {
     /// Marks it as received by a host; returns whether it was new there.
     fn reach(&mut self, host: HostId) -> bool {
-        self.known.resize(self.known.len().max(host / 64 + 1), 0);
-        let (word, bit) = (&mut self.known[host / 64], 1 << (host % 64));
+        let (word, bit) = (entry(&mut self.known, host / 64), 1 << (host % 64));
         let new = *word & bit == 0;
         *word |= bit;
         new
@@ -125,8 +125,7 @@ impl Following {
     fn end_first(&mut self) {
         let Some((_, id)) = self.order.pop_front() else { return };
         let hops = self.updates.remove(&id).map_or(0, |update| update.hops);
-        self.done.hops.resize(self.done.hops.len().max(hops + 1), 0);
-        self.done.hops[hops] += 1;
+        *entry(&mut self.done.hops, hops) += 1;
     }
 
     pub(super) fn finish(mut self) -> Copies {

@@ -92,7 +92,7 @@ impl Detection {
             // A member that restarted without state never knew it.
             let waits = |host: HostId| {
                 let machine = &world.hosts()[host];
-                let held = machine.node().and_then(|node| node.members().get(member)).map(Member::state);
+                let held = machine.member(member).map(Member::state);
                 host != crash.host
                     && matches!(held, Some(State::Alive | State::Suspect))
                     && !machine.is_hampered()

@@ -1,7 +1,6 @@
 //! The report as a self-contained HTML file.
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use tidings_core::Time;
 
@@ -90,25 +89,16 @@ fn verdict(report: &Report, html: &mut String) {
 
 fn tiles(report: &Report, html: &mut String) {
     let recording = &report.recording;
-    let (mut datagrams, mut bytes, mut member_seconds) = (0.0, 0.0, 0.0);
-    for sample in &recording.samples {
-        datagrams += sample.datagrams as f64;
-        bytes += (sample.datagram_bytes + sample.stream_bytes) as f64;
-        member_seconds += f64::from(sample.living) * sample.span.as_secs_f64();
-    }
+    let (datagrams, bytes, member_seconds) = recording.totals();
     let each = |sum: f64| number(sum / f64::max(member_seconds, 1e-9));
     let crashes = &recording.crashes;
-    let times = |pick: fn(&super::Crash) -> Option<Duration>| {
-        let times: Vec<f64> = crashes.iter().filter_map(pick).map(|time| time.as_secs_f64()).collect();
-        median(&times).map_or_else(|| "–".into(), seconds)
-    };
-    let first = times(|crash| crash.first);
-    let full = times(|crash| crash.full);
+    let median_time = |times: &[f64]| median(times).map_or_else(|| "–".into(), seconds);
+    let first = median_time(&recording.crash_seconds(|crash| crash.first));
+    let full = median_time(&recording.crash_seconds(|crash| crash.full));
     let spread = recording.items.iter().filter(|item| item.news != super::News::Suspicion);
     let spread: Vec<f64> = spread.filter_map(|item| item.times[3]).map(|time| time.as_secs_f64()).collect();
     let copies = &recording.copies;
-    let false_ones =
-        recording.failure_count(super::Alarm::False) + recording.failure_count(super::Alarm::FalseByHealthy);
+    let false_ones = recording.false_positives();
     let tiles = [
         ("members", number(recording.members as f64), format!("{} crashed", crashes.len())),
         ("events handled", number(report.events as f64), number_rate(report)),
@@ -121,7 +111,7 @@ fn tiles(report: &Report, html: &mut String) {
         ),
         ("datagrams each", format!("{}/s", each(datagrams)), format!("{} in all", number(datagrams))),
         ("bytes each", format!("{}/s", each(bytes)), format!("{} in all", number(bytes))),
-        ("updates at all members", median(&spread).map_or_else(|| "–".into(), seconds), "median".into()),
+        ("updates at all members", median_time(&spread), "median".into()),
         (
             "hops to the last",
             copies.hops_median().map_or_else(|| "–".into(), |hops| number(hops as f64)),

@@ -149,9 +149,7 @@ impl Recorder {
 
 impl Watching {
     fn see<R: Rider>(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) {
-        while self.samples.due() <= world.now() {
-            self.step(world, self.samples.due());
-        }
+        self.end_due_steps(world);
         match observed {
             Observation::Started => {
                 self.names.learn(world.hosts()[host].name(), host);
@@ -185,11 +183,13 @@ impl Watching {
         }
     }
 
-    fn step<R: Rider>(&mut self, world: &World<R>, at: Time) {
-        self.strip.on_fault(world, &self.names);
-        self.strip.end(world);
-        if self.samples.end(world, at) {
-            self.strip.halve();
+    fn end_due_steps<R: Rider>(&mut self, world: &World<R>) {
+        while self.samples.due() <= world.now() {
+            self.strip.on_fault(world, &self.names);
+            self.strip.end(world);
+            if self.samples.end(world, self.samples.due()) {
+                self.strip.halve();
+            }
         }
     }
 
@@ -204,9 +204,7 @@ impl Watching {
     }
 
     fn finish<R: Rider>(mut self, cluster: &Cluster<R>) -> Recording {
-        while self.samples.due() <= cluster.now() {
-            self.step(cluster, self.samples.due());
-        }
+        self.end_due_steps(cluster);
         let net = cluster.net();
         let config = cluster.hosts().first().map(|host| host.config());
         Recording {

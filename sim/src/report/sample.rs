@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tidings_core::{Output, StreamAction, Time};
 
+use super::alarm::entry;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
@@ -116,10 +117,7 @@ impl Samples {
             }
             _ => return,
         };
-        if self.by_host.len() <= host {
-            self.by_host.resize(host + 1, (0, 0));
-        }
-        let own = &mut self.by_host[host];
+        let own = entry(&mut self.by_host, host);
         own.0 += u32::from(matches!(output, Output::Datagram { .. }));
         own.1 += bytes as u64;
     }

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tidings_core::{Decision, Event, Member, Node, State, Time};
+use tidings_core::{Decision, Event, Member, State, Time};
 
 use super::alarm::apart;
 use crate::digest::Digest;
+use crate::host::Host;
 use crate::net::HostId;
 use crate::rider::Rider;
 use crate::world::World;
@@ -102,7 +103,7 @@ impl Spread {
             key.bytes(event.name.as_bytes());
             key.bytes(&event.payload);
             key.word(event.ltime.0);
-            self.heard(world, host, (News::Event, &event.name, key.get()));
+            self.on_received(world, host, (News::Event, &event.name, key.get()));
         }
     }
 
@@ -124,14 +125,14 @@ impl Spread {
         key.bytes(member.as_bytes());
         key.word(u64::from(*incarnation));
         key.word(subject.map_or(0, |subject| u64::from(world.hosts()[subject].life())));
-        let unheard = before.is_none() && !self.by_key.contains_key(&(news, key.get()));
-        if news == News::Join && unheard && is_known(world, host, member) {
+        let is_new = before.is_none() && !self.by_key.contains_key(&(news, key.get()));
+        if news == News::Join && is_new && is_known(world, host, member) {
             return;
         }
-        self.heard(world, host, (news, member, key.get()));
+        self.on_received(world, host, (news, member, key.get()));
     }
 
-    fn heard<R: Rider>(&mut self, world: &World<R>, host: HostId, what: (News, &str, u64)) {
+    fn on_received<R: Rider>(&mut self, world: &World<R>, host: HostId, what: (News, &str, u64)) {
         let now = world.now();
         let (news, _, key) = what;
         let index = match self.by_key.get(&(news, key)) {
@@ -177,8 +178,8 @@ impl Spread {
                 population += 1;
             }
         }
-        let first_open = || Curve { items: 0, population: 0, heard: vec![0; POINTS] };
-        let curve = self.curves.entry(news).or_insert_with(first_open);
+        let empty = || Curve { items: 0, population: 0, heard: vec![0; POINTS] };
+        let curve = self.curves.entry(news).or_insert_with(empty);
         curve.items += 1;
         curve.population += u64::from(population);
         self.by_key.insert((news, key), self.items.len());
@@ -195,24 +196,21 @@ fn can_receive<R: Rider>(world: &World<R>, from: HostId, to: HostId) -> bool {
 
 /// Whether others already see as alive a member that a host has just learned of: then the host is the new one.
 fn is_known<R: Rider>(world: &World<R>, host: HostId, name: &str) -> bool {
-    let holds = |node: &Node| matches!(node.view().get(name).map(Member::state), Some(State::Alive));
+    let holds = |other: &Host<R>| other.member(name).is_some_and(|held| held.state() == State::Alive);
     let others = world.hosts().iter().enumerate().filter(|(other, _)| *other != host);
-    others.filter(|(_, other)| other.name() != name).any(|(_, other)| other.node().is_some_and(holds))
+    others.filter(|(_, other)| other.name() != name).any(|(_, other)| holds(other))
 }
 
 /// Whether the update would change a host's view.
 fn changes_view<R: Rider>(world: &World<R>, host: HostId, news: News, name: &str) -> bool {
-    let machine = &world.hosts()[host];
-    if news == News::Event {
-        return true;
-    }
-    let state = machine.node().and_then(|node| node.view().get(name).map(Member::state));
-    let own = machine.name() == name;
-    !own && match news {
+    let machine = world.host(host);
+    let state = || machine.member(name).map(Member::state);
+    match news {
         News::Event => true,
-        News::Join => !matches!(state, Some(State::Alive | State::Suspect)),
-        News::Gone => matches!(state, Some(State::Alive | State::Suspect)),
-        News::Suspicion => state == Some(State::Alive),
+        _ if machine.name() == name => false,
+        News::Join => !matches!(state(), Some(State::Alive | State::Suspect)),
+        News::Gone => matches!(state(), Some(State::Alive | State::Suspect)),
+        News::Suspicion => state() == Some(State::Alive),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tidings_core::{Decision, State};
 
+use super::alarm::entry;
 use super::names::Names;
 use crate::net::HostId;
 use crate::rider::Rider;
@@ -101,7 +102,7 @@ const fn opinion(state: State) -> Option<u8> {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Strip {
     pub(super) rows: Vec<Row>,
     pub(super) left_out: bool,
@@ -115,15 +116,7 @@ pub(super) struct Strip {
 
 impl Strip {
     pub(super) fn new(hosts: usize) -> Self {
-        let stride = hosts.div_ceil(HOLDERS_MAX).max(1);
-        Strip {
-            rows: Vec::new(),
-            left_out: false,
-            by_name: BTreeMap::new(),
-            opinions: Vec::new(),
-            stride,
-            steps: 0,
-        }
+        Strip { stride: hosts.div_ceil(HOLDERS_MAX).max(1), ..Strip::default() }
     }
 
     /// Whether only a sample of the views is tracked.
@@ -149,11 +142,7 @@ impl Strip {
         if self.rows[row].host == holder {
             return;
         }
-        let index = holder / self.stride;
-        if self.opinions.len() <= index {
-            self.opinions.resize(index + 1, Vec::new());
-        }
-        let own = &mut self.opinions[index];
+        let own = entry(&mut self.opinions, holder / self.stride);
         if own.len() <= row {
             own.resize(row + 1, ALIVE);
         }

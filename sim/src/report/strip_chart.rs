@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use super::markup::Svg;
 use super::recorder::Recording;
-use super::strip::{Held, Row, Share, Truth};
+use super::strip::{Held, Row, Truth};
 use super::svg::{Axis, clock, seconds};
 
 const WIDTH: f64 = 1200.0;
@@ -57,13 +57,13 @@ pub(super) fn figure(recording: &Recording, violation: Option<f64>) -> String {
     let mut svg = Svg::default();
     draw_faults(&bars, bottom, &mut svg);
     for (value, text) in Axis::time("", recording.length()).ticks {
-        let x = index(recording, value);
+        let x = x_of(recording, value);
         svg.path("grid", format_args!("M{x:.1} {:.1}V{:.1}", top - 3.0, bottom + 4.0), "");
         svg.text("tick mid", (x, bottom + 18.0), &text);
     }
     draw_rows(recording, &rows, (top, height), &mut svg);
     if let Some(at) = violation {
-        let line = format!("M{:.1} {:.1}V{bottom:.1}", index(recording, at), top - 6.0);
+        let line = format!("M{:.1} {:.1}V{bottom:.1}", x_of(recording, at), top - 6.0);
         svg.path("violation", line, &format!("violation at {}", clock(at)));
     }
     html.push_str(&svg.0);
@@ -128,7 +128,7 @@ fn chosen(recording: &Recording) -> Vec<Row> {
     rows
 }
 
-fn index(recording: &Recording, at: f64) -> f64 {
+fn x_of(recording: &Recording, at: f64) -> f64 {
     LEFT + (at / recording.length()).clamp(0.0, 1.0) * (WIDTH - LEFT - RIGHT)
 }
 
@@ -138,7 +138,7 @@ fn lanes(recording: &Recording) -> (Vec<Bar>, usize) {
     let (mut bars, mut hidden) = (Vec::new(), 0);
     for span in &recording.faults {
         let (from, to) = (recording.at(span.from), span.to.map_or(recording.length(), |to| recording.at(to)));
-        let (left, right) = (index(recording, from), index(recording, to).max(index(recording, from) + 2.0));
+        let (left, right) = (x_of(recording, from), x_of(recording, to).max(x_of(recording, from) + 2.0));
         let mut label: String = span.what.chars().take(LABEL_LETTERS).collect();
         if label.len() < span.what.len() {
             label.push('…');
@@ -180,21 +180,21 @@ fn draw_faults(bars: &[Bar], bottom: f64, svg: &mut Svg) {
 
 /// One path for each colour: thousands of cells stay small and fast.
 fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg: &mut Svg) {
-    let mut paths: BTreeMap<&'static str, String> = BTreeMap::new();
+    let mut paths: BTreeMap<String, String> = BTreeMap::new();
     let line = (height * 0.2).max(2.0);
     let mut names = Svg::default();
     let dense = if height < 13.0 { " dense" } else { "" };
     for (number, row) in rows.iter().enumerate() {
         let y = top + number as f64 * height;
         let (whole, upper) = (height - 2.0, height - 3.0 - line);
-        let mut bar = |class: &'static str, from: f64, to: f64, y: f64, tall: f64| {
-            let path = paths.entry(class).or_default();
+        let mut bar = |class: &str, from: f64, to: f64, y: f64, tall: f64| {
+            let path = paths.entry(class.to_owned()).or_default();
             let _ = write!(path, "M{from:.1} {y:.1}H{to:.1}v{tall:.1}H{from:.1}Z");
         };
         bar("alive", LEFT, WIDTH - RIGHT, y, upper);
         for (from, to, (held, truth)) in runs(recording, row) {
             if let Some(class) = held_class(held) {
-                bar(class, from, to, y, upper);
+                bar(&class, from, to, y, upper);
             }
             match truth {
                 Truth::Up => {}
@@ -215,8 +215,8 @@ fn draw_rows(recording: &Recording, rows: &[Row], (top, height): (f64, f64), svg
 fn runs(recording: &Recording, row: &Row) -> Vec<(f64, f64, (Held, Truth))> {
     let mut runs: Vec<(f64, f64, (Held, Truth))> = Vec::new();
     for (cell, sample) in row.cells.iter().zip(&recording.samples) {
-        let to = index(recording, recording.at(sample.at));
-        let from = index(recording, recording.at(sample.at) - sample.span.as_secs_f64());
+        let to = x_of(recording, recording.at(sample.at));
+        let from = x_of(recording, recording.at(sample.at) - sample.span.as_secs_f64());
         match runs.last_mut() {
             Some(last) if last.2 == *cell => last.1 = to,
             _ => runs.push((from, to, *cell)),
@@ -225,19 +225,15 @@ fn runs(recording: &Recording, row: &Row) -> Vec<(f64, f64, (Held, Truth))> {
     runs
 }
 
-fn held_class(held: Held) -> Option<&'static str> {
-    Some(match held {
+fn held_class(held: Held) -> Option<String> {
+    let (state, by) = match held {
         Held::Alive => return None,
-        Held::Left(Share::Few) => "left k1",
-        Held::Left(Share::Many) => "left k2",
-        Held::Left(Share::Nearly) => "left k3",
-        Held::Suspect(Share::Few) => "suspect k1",
-        Held::Suspect(Share::Many) => "suspect k2",
-        Held::Suspect(Share::Nearly) => "suspect k3",
-        Held::Failed(Share::Few) => "failed k1",
-        Held::Failed(Share::Many) => "failed k2",
-        Held::Failed(Share::Nearly) => "failed k3",
-    })
+        Held::Left(by) => ("left", by),
+        Held::Suspect(by) => ("suspect", by),
+        Held::Failed(by) => ("failed", by),
+    };
+    // The style sheet numbers the shares in their order.
+    Some(format!("{state} k{}", by as u8 + 1))
 }
 
 /// The tooltip of a row.

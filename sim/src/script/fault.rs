@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::demand::{Checked, Pickable, awaited, demand, often, share};
 use crate::clock::DRIFT_MAX;
-use crate::faults::{FaultKind, SORT_NAMES, Shape, sort};
+use crate::faults::{FaultKind, SORTS, Shape, sort};
 use crate::streams::kind;
 
 /// Validates a fault's parameters, except its targets.
@@ -32,7 +32,7 @@ pub(super) fn fault_kind(path: &str, fault_kind: &FaultKind, pickable: Pickable)
             demand(after <= until, format!("{path}.after"), format!("allowed is up to `until`, {most}"))
         }
         FaultKind::DropType { message, .. } => {
-            let allowed = format!("allowed are {}", SORT_NAMES.join(", "));
+            let allowed = format!("allowed are {}", SORTS.map(|(name, _)| name).join(", "));
             demand(sort(message).is_some(), format!("{path}.message"), allowed)
         }
         FaultKind::DropNth { nth, .. } => positive("nth", *nth > 0),

@@ -16,7 +16,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub use self::settings::Settings;
-use crate::defaults::{is_default, is_yes};
+use crate::defaults::{is_default, is_yes, yes};
 use crate::faults::{Core, Fault, Group, Pick};
 use crate::net::Latency;
 use crate::registry::RegistrySettings;
@@ -122,7 +122,7 @@ pub struct Random {
     #[serde(default, skip_serializing_if = "is_default")]
     pub work: usize,
     /// Pieces of work about services.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub registry: usize,
     /// The chance, 0.0 to 1.0, that in the end only a part of the cluster is healed.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -133,10 +133,6 @@ pub struct Random {
     /// The chance, 0.0 to 1.0, that the hosts are dealt to zones with delays between them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub zones: f64,
-}
-
-fn is_zero(number: &usize) -> bool {
-    *number == 0
 }
 
 /// Members whose settings differ from the rest.
@@ -195,10 +191,6 @@ const fn one() -> usize {
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "as serde calls it")]
 const fn is_one(number: &usize) -> bool {
     *number == one()
-}
-
-const fn yes() -> bool {
-    true
 }
 
 impl Script {

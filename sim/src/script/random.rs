@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Random, Route, Script, Settings, Variant};
-use crate::faults::{Core, Fate, Fault, FaultKind, Group, Pick, Shape, draw_members};
+use crate::faults::{Core, Fate, Fault, Group, Pick, Shape, draw_members};
 use crate::net::Latency;
 use crate::rng::{Purpose, SeededRng};
 use crate::workload::{Task, Work};
@@ -107,10 +107,7 @@ impl Script {
 /// Partitions between zones, where there are none, are halves.
 fn without_zones(script: &mut Script) {
     for fault in &mut script.fault {
-        if let FaultKind::Partition { shape } | FaultKind::Flap { shape, .. } | FaultKind::Mend { shape, .. } =
-            &mut fault.what
-            && *shape == Shape::Zones
-        {
+        if let Some(shape @ Shape::Zones) = fault.what.shape_mut() {
             *shape = Shape::Halves;
         }
     }

@@ -31,18 +31,17 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
 
     /// Tries each kind of forgery separately.
     fn fewer_forgeries(&mut self, number: usize) -> bool {
-        let forged = |script: &Script| match &script.fault[number].what {
-            FaultKind::Hostile { lies, .. } => lies.len(),
-            _ => 0,
-        };
-        let mut helped = false;
-        let mut index = 0;
-        while index < forged(&self.best) && forged(&self.best) > 1 {
-            let left_out = self.attempt(|script| {
-                if let FaultKind::Hostile { lies, .. } = &mut script.fault[number].what {
-                    lies.remove(index);
-                }
-            });
+        self.drop_items(|script| match &mut script.fault[number].what {
+            FaultKind::Hostile { lies, .. } => Some(lies),
+            _ => None,
+        })
+    }
+
+    /// Tries to drop each item of a list, down to one item.
+    fn drop_items<T>(&mut self, list: impl Fn(&mut Script) -> Option<&mut Vec<T>>) -> bool {
+        let (mut helped, mut index) = (false, 0);
+        while list(&mut self.best).is_some_and(|items| items.len() > index.max(1)) {
+            let left_out = self.attempt(|script| drop(list(script).map(|items| items.remove(index))));
             helped |= left_out;
             index += usize::from(!left_out);
         }
@@ -59,9 +58,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
             }
         });
         helped |= self.attempt(|script| {
-            if let FaultKind::Partition { shape }
-            | FaultKind::Flap { shape, .. }
-            | FaultKind::Mend { shape, .. } = &mut script.fault[number].what
+            if let Some(shape) = script.fault[number].what.shape_mut()
                 && !matches!(shape, Shape::Apart(_) | Shape::OneWay(_))
             {
                 *shape = Shape::Halves;
@@ -140,17 +137,10 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
                 }
             });
         }
-        let listed = |pick: &Pick| if let Pick::These(hosts) = pick { hosts.len() } else { 0 };
-        let mut index = 0;
-        while index < listed(find(&mut self.best)) && listed(find(&mut self.best)) > 1 {
-            let left_out = self.attempt(|script| {
-                if let Pick::These(hosts) = find(script) {
-                    hosts.remove(index);
-                }
-            });
-            helped |= left_out;
-            index += usize::from(!left_out);
-        }
+        helped |= self.drop_items(|script| match find(script) {
+            Pick::These(hosts) => Some(hosts),
+            _ => None,
+        });
         helped
     }
 }

@@ -1,7 +1,6 @@
 //! Finds the first difference between two traces.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::ops::ControlFlow;
@@ -111,21 +110,17 @@ fn around(
     index: usize,
     context: usize,
 ) -> Result<(Vec<Line>, Vec<Line>), String> {
-    let found = Rc::new(RefCell::new((0, VecDeque::new(), Vec::new())));
-    let sink = found.clone();
+    let found = Rc::new(RefCell::new((Vec::new(), Vec::new())));
+    let (sink, mut seen) = (found.clone(), 0);
     source.each(filter, move |line| {
-        let (seen, before, after) = &mut *sink.borrow_mut();
-        *seen += 1;
-        if *seen <= index {
-            before.push_back(line);
-            if before.len() > context {
-                before.pop_front();
-            }
-        } else {
+        let (before, after) = &mut *sink.borrow_mut();
+        if seen >= index {
             after.push(line);
+        } else if index - seen <= context {
+            before.push(line);
         }
+        seen += 1;
         if after.len() > context { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
-    let (_, before, after) = found.take();
-    Ok((before.into(), after))
+    Ok(found.take())
 }

@@ -109,6 +109,10 @@ fn is_datagram(kind: &str) -> bool {
     DATAGRAMS.contains(&kind)
 }
 
+fn owned(words: &[&str]) -> Vec<String> {
+    words.iter().map(|word| (*word).to_owned()).collect()
+}
+
 /// `ProbeEnded` and `probe_ended` as `probe-ended`.
 fn kebab(word: &str) -> String {
     let mut kebab = String::new();
@@ -128,13 +132,11 @@ fn known<'a>(
 ) -> Result<Vec<String>, String> {
     let find = |word: &String| {
         let kebab = kebab(word);
-        match allowed.clone().find(|known| *known == kebab) {
-            Some(_) => Ok(kebab),
-            None => {
-                let list: Vec<_> = allowed.clone().collect();
-                Err(format!("there is no {what} `{word}`; allowed: {}", list.join(", ")))
-            }
+        if allowed.clone().any(|known| known == kebab) {
+            return Ok(kebab);
         }
+        let list: Vec<_> = allowed.clone().collect();
+        Err(format!("there is no {what} `{word}`; allowed: {}", list.join(", ")))
     };
     words.iter().map(find).collect()
 }
@@ -168,7 +170,6 @@ impl Filter {
                     "there is no invariant `{name}`; allowed: M1 to M16, S1 to S7, R1 to R7, L1 to L9"
                 ));
             };
-            let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
             choices.push(Choice { kinds: owned(sorts), messages: owned(messages) });
         }
         choices.retain(|choice| !choice.is_empty());
@@ -217,14 +218,12 @@ mod tests {
     use super::*;
 
     fn line(member: &str, what: &str, about: &[&str], messages: &[&str]) -> Line {
-        let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         let (about, messages) = (owned(about), owned(messages));
         let (member, what) = (member.to_owned(), what.to_owned());
         Line { at_ns: 5_000_000_000, member, what, about, messages, text: String::new() }
     }
 
     fn filter(members: &[&str], kinds: &[&str], messages: &[&str], invariant: Option<&str>) -> Filter {
-        let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let window = (Duration::ZERO, None);
         Filter::new(&owned(members), &owned(kinds), &owned(messages), invariant, window).expect("a filter")
     }

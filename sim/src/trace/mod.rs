@@ -25,10 +25,8 @@ use crate::world::World;
 
 /// The kind of the line that reports a violation.
 const VIOLATION: &str = "violation";
-/// The pseudo-invariant that stops a run when no more lines are needed.
-const ENOUGH: &str = "enough";
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Line {
     /// When, in nanoseconds of virtual time.
@@ -83,31 +81,23 @@ pub(crate) fn trace(
 ) {
     let each = Rc::new(RefCell::new(each));
     let (sink, mut tracer) = (each.clone(), Tracer { packets: filter.needs_packets(), ..Tracer::default() });
-    let filter = filter.clone();
-    let keen = filter.clone();
+    let own_filter = filter.clone();
     let outcome = run_once(
         script,
         seed,
         |cluster| {
             cluster.watch_from_now(move |world: &World, host: HostId, observed: &Observation<'_>| {
-                let late = keen.is_over(world.now());
-                let line = tracer.line(world, host, observed).filter(|line| !late && keen.passes(line));
+                let late = own_filter.is_over(world.now());
+                let line = tracer.line(world, host, observed).filter(|line| !late && own_filter.passes(line));
                 let over = late || line.is_some_and(|line| (sink.borrow_mut())(line).is_break());
-                over.then(|| Violation {
-                    invariant: ENOUGH.into(),
-                    at: world.now(),
-                    members: Vec::new(),
-                    what: String::new(),
-                })
+                over.then(|| Violation::end(world.now()))
             });
         },
         |_| {},
     );
-    if let Some(found) = outcome.violation.filter(|found| found.invariant != ENOUGH) {
-        let line = Line::violation(&found);
-        if filter.passes(&line) {
-            let _ = (each.borrow_mut())(line);
-        }
+    if let Some(found) = outcome.violation.filter(|found| !found.is_end()) {
+        // A violation passes every filter.
+        let _ = (each.borrow_mut())(Line::violation(&found));
     }
 }
 
@@ -124,14 +114,7 @@ struct Tracer {
 
 impl Tracer {
     fn line(&mut self, world: &World, host: HostId, observed: &Observation<'_>) -> Option<Line> {
-        let mut line = Line {
-            at_ns: world.now().as_nanos(),
-            member: named(world, host),
-            what: String::new(),
-            about: Vec::new(),
-            messages: Vec::new(),
-            text: String::new(),
-        };
+        let mut line = Line { at_ns: world.now().as_nanos(), member: named(world, host), ..Line::default() };
         match observed {
             Observation::Started => line.emit("started", "its process runs".into()),
             Observation::Stopped => line.emit("ended", "its process is about to end".into()),

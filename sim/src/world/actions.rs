@@ -120,10 +120,10 @@ impl<R: Rider> World<R> {
     /// Runs a fault's injector, and applies its effects.
     fn inject_fault(&mut self, number: usize, act: impl FnOnce(&mut Injector<'_, R>)) {
         let now = self.now();
-        let mut injector =
-            Injector::new(&mut self.faults, number, now, &mut self.hosts, &mut self.traffic.net);
+        let (faults, hosts, net) = (&mut self.faults, &mut self.hosts, &mut self.traffic.net);
+        let mut injector = Injector { faults, number, now, hosts, net, effects: Vec::new() };
         act(&mut injector);
-        for effect in injector.into_effects() {
+        for effect in injector.effects {
             self.apply(number, effect);
         }
     }
@@ -208,12 +208,12 @@ impl<R: Rider> World<R> {
 
     /// Does a piece of work once.
     pub(super) fn work(&mut self, number: usize) {
-        let Some(repetition) = self.jobs.next(number, self.seed) else { return };
+        let Some(occurrence) = self.jobs.next(number, self.seed) else { return };
         let selector = self.selector();
-        for action in repetition.what.actions(repetition.repetition, &selector, repetition.draw) {
+        for action in occurrence.what.actions(occurrence.repetition, &selector, occurrence.draw) {
             self.perform_action(action);
         }
-        if let Some(every) = repetition.again {
+        if let Some(every) = occurrence.again {
             self.work_at(self.now() + every, number);
         }
     }

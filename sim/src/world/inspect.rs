@@ -26,9 +26,13 @@ impl<R: Rider> World<R> {
     /// The name of the host that has or dials from an address, or else the address itself.
     pub(crate) fn name_at(&self, addr: SocketAddr) -> String {
         // A stream comes from a port of its own.
+        self.host_at(addr).map_or_else(|| addr.to_string(), |host| self.hosts[host].name().to_owned())
+    }
+
+    /// The host with that address, or else with its IP address: streams come from other ports.
+    pub(crate) fn host_at(&self, addr: SocketAddr) -> Option<HostId> {
         let by_ip = || self.hosts.iter().position(|host| host.addr().ip() == addr.ip());
-        let host = self.net().addresses.get(&addr).copied().or_else(by_ip);
-        host.map_or_else(|| addr.to_string(), |host| self.hosts[host].name().to_owned())
+        self.net().addresses.get(&addr).copied().or_else(by_ip)
     }
 
     /// How a command was answered; `None`: not yet.

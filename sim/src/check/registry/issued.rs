@@ -60,3 +60,7 @@ pub(super) fn of(record: &Record) -> String {
     };
     format!("{:?}{about} of {} on {} as {}", key.kind, key.owner, key.node, record.stamp())
 }
+
+pub(super) fn key_of(owner: &str, node: &str, kind: Kind, id: &str) -> Key {
+    Key { owner: owner.into(), node: node.into(), kind, id: id.into() }
+}

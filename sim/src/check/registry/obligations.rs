@@ -110,8 +110,7 @@ impl Obligations {
 fn know_each_other<R: Rider>(world: &World<R>, a: HostId, b: HostId) -> bool {
     let (a, b) = (world.host(a), world.host(b));
     let holds = |a: &crate::host::Host<R>, b: &crate::host::Host<R>| {
-        let held = a.node().and_then(|node| node.members().get(b.name()));
-        held.is_some_and(|held| held.status() == Status::Alive && held.addr() == b.addr())
+        a.member(b.name()).is_some_and(|held| held.status() == Status::Alive && held.addr() == b.addr())
     };
     a.config().registry.enabled
         && b.config().registry.enabled

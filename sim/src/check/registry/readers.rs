@@ -3,11 +3,11 @@
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::registry::check::Health;
 use tidings_core::registry::command::{Erased, RegistryCommand};
-use tidings_core::registry::record::{Key, Kind, Record};
+use tidings_core::registry::record::{Kind, Record};
 use tidings_core::registry::{NODE_MAINTENANCE, RegistryView, SERVICE_MAINTENANCE};
 use tidings_core::{Node, Status};
 
-use super::issued::of;
+use super::issued::{key_of, of};
 use crate::check::context::CheckContext;
 use crate::watch::Violation;
 
@@ -80,12 +80,7 @@ pub(super) fn own_write(
     view: &RegistryView,
     command: &RegistryCommand,
 ) -> Option<Violation> {
-    let key = |node: &str, kind: Kind, id: &str| Key {
-        owner: cx.name.as_str().into(),
-        node: node.into(),
-        kind,
-        id: id.into(),
-    };
+    let key = |node: &str, kind, id: &str| key_of(cx.name, node, kind, id);
     let own = |kind, id: &str| view.get(&key(cx.name, kind, id));
     let fulfilled = match command {
         RegistryCommand::Register { id, service, checks, .. } => {

@@ -62,21 +62,14 @@ impl RecordHistory {
         if scene.forgotten.contains(owner) {
             self.deleted.remove(owner);
         }
-        match (old, new) {
-            (old, Some(new)) => {
-                if old.is_none() {
-                    *self.owners.entry(owner.clone()).or_default() += 1;
-                }
-                self.on_stored(scene, old, new)
-            }
-            (Some(old), None) => {
-                if let Some(count) = self.owners.get_mut(owner) {
-                    *count -= 1;
-                }
-                self.on_removed(scene, old)
-            }
-            (None, None) => None,
+        let Some(new) = new else {
+            self.owners.entry(owner.clone()).and_modify(|count| *count -= 1);
+            return self.on_removed(scene, old?);
+        };
+        if old.is_none() {
+            *self.owners.entry(owner.clone()).or_default() += 1;
         }
+        self.on_stored(scene, old, new)
     }
 
     fn on_stored(&self, scene: &RecordScene<'_>, old: Option<&Record>, new: &Record) -> Option<Violation> {

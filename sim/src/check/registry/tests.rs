@@ -27,7 +27,7 @@ fn cluster() -> Cluster {
 }
 
 fn key(owner: &str, kind: Kind, id: &str) -> Key {
-    Key { owner: owner.into(), node: owner.into(), kind, id: id.into() }
+    issued::key_of(owner, owner, kind, id)
 }
 
 /// The hash seed of a cluster.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidings_core::registry::check::{Health, Probe};
+use tidings_core::registry::check::{CheckSpec, Health, Probe};
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::record::Record;
 use tidings_core::{Node, Time};
@@ -42,18 +42,22 @@ impl Ttls {
     /// At a host's start, restored checks have at most their full TTL.
     pub(super) fn begin(&mut self, node: &Node, now: Time) {
         for check in node.checks() {
-            if let Probe::Ttl(time) = check.spec.probe {
-                self.refresh(&check.spec.id, time, now);
-            }
+            self.register(&check.spec, now);
         }
         self.checks.values_mut().for_each(|ttl| ttl.restored = true);
     }
 
+    fn register(&mut self, spec: &CheckSpec, now: Time) {
+        match spec.probe {
+            Probe::Ttl(time) => self.refresh(&spec.id, time, now),
+            _ => self.forget(&spec.id),
+        }
+    }
+
     fn refresh(&mut self, id: &Arc<str>, time: Duration, now: Time) {
         let ttl = Ttl { time, refreshed: now, restored: false };
-        if let Some(before) = self.checks.insert(id.clone(), ttl) {
-            self.due.remove(&(before.ends(), id.clone()));
-        }
+        self.forget(id);
+        self.checks.insert(id.clone(), ttl);
         self.due.insert((ttl.ends(), id.clone()));
     }
 
@@ -67,17 +71,9 @@ impl Ttls {
     pub(super) fn on_request(&mut self, at: Time, command: &RegistryCommand, node: &Node) {
         match command {
             RegistryCommand::Register { checks, .. } => {
-                for spec in checks {
-                    match spec.probe {
-                        Probe::Ttl(time) => self.refresh(&spec.id, time, at),
-                        _ => self.forget(&spec.id),
-                    }
-                }
+                checks.iter().for_each(|spec| self.register(spec, at))
             }
-            RegistryCommand::RegisterCheck(spec) => match spec.probe {
-                Probe::Ttl(time) => self.refresh(&spec.id, time, at),
-                _ => self.forget(&spec.id),
-            },
+            RegistryCommand::RegisterCheck(spec) => self.register(spec, at),
             RegistryCommand::Report { check, .. } => {
                 if let Some(Ttl { time, .. }) = self.checks.get(check).copied() {
                     self.refresh(check, time, at);

@@ -7,7 +7,7 @@ use tidings_core::registry::RegistryView;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::record::{Key, Kind, Stamp};
 
-use super::issued::Issued;
+use super::issued::{Issued, key_of};
 use crate::check::context::CheckContext;
 use crate::host::Host;
 use crate::watch::Violation;
@@ -33,12 +33,7 @@ impl Writes {
         let (RegistryCommand::Register { id, .. } | RegistryCommand::Deregister(id)) = command else {
             return;
         };
-        let key = Key {
-            owner: cx.name.as_str().into(),
-            node: cx.name.as_str().into(),
-            kind: Kind::Service,
-            id: id.clone(),
-        };
+        let key = key_of(cx.name, cx.name, Kind::Service, id);
         if let Some(stamp) = issued.last(&key) {
             self.open.insert(token, (key, stamp));
         }
