@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
+
+use crate::mutex::lock;
 
 /// Retry delay when a child that another task awaits blocks the reaping.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -16,17 +18,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The children that other tasks wait for.
 static AWAITED: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
 
-fn awaited() -> MutexGuard<'static, BTreeSet<u32>> {
-    AWAITED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Protects a child from the orphan reaper while a task awaits it.
 pub(crate) struct ChildGuard(Option<u32>);
 
 impl Drop for ChildGuard {
     fn drop(&mut self) {
         if let Some(id) = self.0 {
-            awaited().remove(&id);
+            lock(&AWAITED).remove(&id);
         }
     }
 }
@@ -37,7 +35,7 @@ impl Drop for ChildGuard {
 /// The process cannot be spawned.
 pub(crate) fn spawn(command: &mut Command) -> io::Result<(Child, ChildGuard)> {
     // Locked across the spawn: the child may exit before its ID is recorded.
-    let mut awaited = awaited();
+    let mut awaited = lock(&AWAITED);
     let child = command.spawn()?;
     let id = child.id();
     awaited.extend(id);
@@ -57,7 +55,7 @@ pub(crate) async fn reap_orphans() {
 
 /// Reaps the current zombies. Returns `false` if an awaited child blocks the rest.
 fn reap() -> bool {
-    let awaited = awaited();
+    let awaited = lock(&AWAITED);
     let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
     while let Ok(Some(process)) = waitid(Id::All, flags).map(|status| status.pid()) {
         if awaited.contains(&process.as_raw().cast_unsigned()) {

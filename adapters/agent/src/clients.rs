@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use crate::mutex::lock;
 
 /// All clients that are connected, by host.
 #[derive(Default)]
@@ -25,10 +27,6 @@ pub(crate) struct Client {
 pub(crate) struct ClientSlot {
     clients: Arc<Clients>,
     client: Arc<Client>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The host part of a [`Client::from`].

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
@@ -11,6 +11,7 @@ use tidings_tokio::{Error, Handle, Joined, QueryStream};
 use crate::config::render_tags;
 use crate::files;
 use crate::log::Log;
+use crate::mutex::lock;
 
 /// A shared handle that sends commands to the agent's node, and logs them.
 #[derive(Clone)]
@@ -53,7 +54,7 @@ impl Control {
     /// This member's current tags.
     #[must_use]
     pub fn tags(&self) -> BTreeMap<String, String> {
-        self.0.tags.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.0.tags).clone()
     }
 
     /// Joins a cluster through any of these addresses. An empty list succeeds.
@@ -144,10 +145,8 @@ impl Control {
             format_args!("Requesting user event send: {name}. Coalesced: {coalesce}. Payload: {shown:?}"),
         );
         let result = self.0.node.user_event(name, payload, coalesce).await;
-        if let Err(error) = &result {
-            self.0.log.warn("agent", format_args!("failed to send user event: {error}"));
-        }
         result
+            .inspect_err(|error| self.0.log.warn("agent", format_args!("failed to send user event: {error}")))
     }
 
     /// Sends a query to the cluster.
@@ -158,10 +157,9 @@ impl Control {
         let shown = String::from_utf8_lossy(&params.payload);
         self.0.log.debug("agent", format_args!("Requesting query send: {}. Payload: {shown:?}", params.name));
         let result = self.0.node.query(params).await;
-        if let Err(error) = &result {
-            self.0.log.warn("agent", format_args!("failed to start user query: {error}"));
-        }
-        result
+        result.inspect_err(|error| {
+            self.0.log.warn("agent", format_args!("failed to start user query: {error}"))
+        })
     }
 
     /// Runs a keyring operation on all members.
@@ -225,7 +223,7 @@ impl Control {
         // The change takes effect even if its broadcast times out.
         let in_force = matches!(&result, Ok(_) | Err(Error::Command(CommandError::UpdateTimedOut)));
         if in_force {
-            self.0.tags.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&tags);
+            lock(&self.0.tags).clone_from(&tags);
             self.write_tags(&tags).await?;
         }
         result.map(|_| ()).map_err(|error| error.to_string())

@@ -1,12 +1,13 @@
 //! Publishes events to the clients' streams. A slow stream loses events without affecting the others.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tidings_core::Event;
 use tokio::sync::mpsc;
 
 use crate::handlers::EventFilter;
 use crate::log::Log;
+use crate::mutex::lock;
 
 /// Events that wait for a slow stream; further ones are dropped.
 const STREAM_EVENTS: usize = 512;
@@ -40,7 +41,7 @@ impl Hub {
     pub fn subscribe(&self, filters: Vec<EventFilter>, client: String) -> mpsc::Receiver<Arc<Event>> {
         let (events, receiver) = mpsc::channel(STREAM_EVENTS);
         let subscriber = Subscriber { filters, events, client, lagging: false };
-        let mut streams = self.0.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = lock(&self.0.streams);
         streams.retain(|stream| !stream.events.is_closed());
         streams.push(subscriber);
         receiver
@@ -48,7 +49,7 @@ impl Hub {
 
     /// Sends an event to every stream with a matching filter.
     pub fn publish(&self, event: &Arc<Event>) {
-        let mut streams = self.0.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = lock(&self.0.streams);
         streams.retain_mut(|stream| stream.offer(event, &self.0.log));
     }
 }

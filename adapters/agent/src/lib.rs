@@ -92,6 +92,7 @@ mod hostname;
 mod joining;
 mod listen;
 pub mod log;
+mod mutex;
 mod operations;
 mod output;
 mod persist;

@@ -78,7 +78,7 @@ impl Blued {
         let sent = self.0.control.node().user_event(name, payload, false).await;
         if let Err(error) = sent {
             let problem = "failed to notify Blued agents of";
-            self.0.control.log().warn("agent", format_args!("{problem} '{addr}': {error}"));
+            self.warn(format_args!("{problem} '{addr}': {error}"));
         }
     }
 
@@ -87,10 +87,9 @@ impl Blued {
         while let Some(notice) = events.next().await {
             match notice {
                 Notice::Event(event) => self.on_event(&event).await,
-                Notice::Missed(count) => self.0.control.log().warn(
-                    "agent",
-                    format_args!("{count} events dropped: services of Blued agents may be missing"),
-                ),
+                Notice::Missed(count) => {
+                    self.warn(format_args!("{count} events dropped: services of Blued agents may be missing"))
+                }
                 _ => {}
             }
         }
@@ -133,25 +132,15 @@ impl Blued {
         };
         if let Err(error) = decoded {
             let name = &event.name;
-            self.0.control.log().warn("agent", format_args!("malformed event '{name}': {error}"));
+            self.warn(format_args!("malformed event '{name}': {error}"));
         }
     }
 
     fn on_announcement(&self, event: &UserEvent, announcement: &Announcement) {
         let counts = super::routers::uses_announcements(&self.0.directory.catalog(), &announcement.node);
-        if counts
-            && !self.0.routers.remote.announce(
-                &announcement.node,
-                &announcement.addr,
-                &announcement.services,
-                event.ltime,
-            )
-        {
-            let Announcement { node, addr, .. } = announcement;
-            self.0
-                .control
-                .log()
-                .warn("agent", format_args!("not all services of '{addr}' at '{node}' can be remembered"));
+        let Announcement { node, addr, services } = announcement;
+        if counts && !self.0.routers.remote.announce(node, addr, services, event.ltime) {
+            self.warn(format_args!("not all services of '{addr}' at '{node}' can be remembered"));
         }
     }
 

@@ -1,12 +1,13 @@
 //! The apps registered at this agent, each until its TTL expires.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tidings_core::LamportTime;
 use tokio::time::Instant;
 
 use super::app::App;
+use crate::mutex::lock;
 
 /// Apps at one agent; further ones are refused.
 pub(super) const APPS_MAX: usize = 16_384;
@@ -39,31 +40,27 @@ pub(super) struct LiveApp {
 }
 
 impl Apps {
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// An app that is live now.
     pub(super) fn live(&self, addr: &str, now: Instant) -> Option<LiveApp> {
-        let table = self.lock();
+        let table = lock(&self.0);
         let entry = table.by_addr.get(addr).filter(|entry| entry.deadline > now)?;
         Some(LiveApp { app: Arc::clone(&entry.app), incarnation: entry.incarnation })
     }
 
     /// Looks up an app, even an expired one that is not removed yet.
     pub(super) fn known(&self, addr: &str) -> Option<Arc<App>> {
-        self.lock().by_addr.get(addr).map(|entry| Arc::clone(&entry.app))
+        lock(&self.0).by_addr.get(addr).map(|entry| Arc::clone(&entry.app))
     }
 
     /// Whether there is room for this one.
     pub(super) fn has_room(&self, addr: &str) -> bool {
-        let table = self.lock();
+        let table = lock(&self.0);
         table.by_addr.len() < APPS_MAX || table.by_addr.contains_key(addr)
     }
 
     /// Inserts or replaces an app. Returns whether its deadline is the earliest.
     pub(super) fn put(&self, app: Arc<App>, deadline: Instant, incarnation: u64) -> bool {
-        let mut table = self.lock();
+        let mut table = lock(&self.0);
         let addr: Arc<str> = app.addr.as_str().into();
         let before = table.by_addr.get(&addr).filter(|entry| Arc::ptr_eq(&entry.app, &app));
         let announced = before.and_then(|entry| entry.announced);
@@ -77,37 +74,37 @@ impl Apps {
 
     /// Records this agent's announcement of an app.
     pub(super) fn announced(&self, addr: &str, at: LamportTime) {
-        if let Some(entry) = self.lock().by_addr.get_mut(addr) {
+        if let Some(entry) = lock(&self.0).by_addr.get_mut(addr) {
             entry.announced = entry.announced.max(Some(at));
         }
     }
 
     /// Whether the local app at this address was announced before `at`.
     pub(super) fn has_older(&self, addr: &str, at: LamportTime) -> bool {
-        let table = self.lock();
+        let table = lock(&self.0);
         table.by_addr.get(addr).and_then(|entry| entry.announced).is_some_and(|announced| announced < at)
     }
 
     pub(super) fn remove(&self, addr: &str) -> Option<Arc<App>> {
-        let mut table = self.lock();
+        let mut table = lock(&self.0);
         let (addr, entry) = table.by_addr.remove_entry(addr)?;
         table.by_deadline.remove(&(entry.deadline, addr));
         Some(entry.app)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.lock().by_deadline.first().map(|(deadline, _)| *deadline)
+        lock(&self.0).by_deadline.first().map(|(deadline, _)| *deadline)
     }
 
     /// The app that expired first, if any.
     pub(super) fn expired(&self, now: Instant) -> Option<Arc<str>> {
-        let table = self.lock();
+        let table = lock(&self.0);
         table.by_deadline.first().filter(|(deadline, _)| *deadline <= now).map(|(_, addr)| Arc::clone(addr))
     }
 
     /// All that are live now, by address.
     pub(super) fn list(&self, now: Instant) -> Vec<Arc<App>> {
-        let table = self.lock();
+        let table = lock(&self.0);
         let live = table.by_addr.values().filter(|entry| entry.deadline > now);
         live.map(|entry| Arc::clone(&entry.app)).collect()
     }

@@ -143,7 +143,7 @@ impl Blued {
         let apps = match self.0.file.open(path) {
             Ok(apps) => apps,
             Err(error) => {
-                self.0.control.log().warn("agent", format_args!("apps of an earlier run are lost: {error}"));
+                self.warn(format_args!("apps of an earlier run are lost: {error}"));
                 return;
             }
         };
@@ -163,7 +163,7 @@ impl Blued {
 
     async fn persist(&self) {
         if let Err(error) = self.0.file.write(&self.0.apps).await {
-            self.0.control.log().warn("agent", format_args!("a restart will lose apps: {error}"));
+            self.warn(format_args!("a restart will lose apps: {error}"));
         }
     }
 
@@ -188,12 +188,16 @@ impl Blued {
             }
         }
         if !self.0.routers.remote.replace(&routers) {
-            self.0.control.log().warn("agent", format_args!("not all routers can be remembered"));
+            self.warn(format_args!("not all routers can be remembered"));
         }
     }
 
     fn name(&self) -> &str {
         &self.0.control.node().config().name
+    }
+
+    fn warn(&self, text: std::fmt::Arguments<'_>) {
+        self.0.control.log().warn("agent", text);
     }
 
     /// The lock under which an address is changed.
@@ -247,7 +251,7 @@ impl Blued {
         for provider in providers {
             let command = RegistryCommand::Deregister(app::instance_id(addr, provider));
             if let Err(error) = self.0.control.node().register(command).await {
-                self.0.control.log().warn("agent", format_args!("'{provider}' of '{addr}' stays: {error}"));
+                self.warn(format_args!("'{provider}' of '{addr}' stays: {error}"));
             }
         }
     }

@@ -2,7 +2,7 @@
 //! registry instead.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use tidings_client::protocol::Router;
 use tidings_core::LamportTime;
@@ -10,6 +10,7 @@ use tidings_core::registry::service::Text;
 
 use super::address::ADDR_MAX;
 use super::app::NAME_MAX;
+use crate::mutex::lock;
 
 /// Maximum pairs of address and service; further ones are dropped.
 const PAIRS_MAX: usize = 16_384;
@@ -36,18 +37,14 @@ struct RemoteApp {
 }
 
 impl RemoteApps {
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Differs after every change; 0: nothing was ever received.
     pub(super) fn version(&self) -> u64 {
-        self.lock().version
+        lock(&self.0).version
     }
 
     /// Replaces the services of an address. Returns whether all of them fit.
     pub(super) fn announce(&self, node: &str, addr: &str, services: &[String], at: LamportTime) -> bool {
-        let mut table = self.lock();
+        let mut table = lock(&self.0);
         if table.is_older(addr, at) {
             return true;
         }
@@ -57,14 +54,14 @@ impl RemoteApps {
 
     /// Removes an address, unless it was announced after `at`.
     pub(super) fn withdraw(&self, addr: &str, at: LamportTime) {
-        let mut table = self.lock();
+        let mut table = lock(&self.0);
         if !table.is_older(addr, at) {
             table.remove(addr);
         }
     }
 
     pub(super) fn forget_node(&self, node: &str) {
-        let mut table = self.lock();
+        let mut table = lock(&self.0);
         for addr in table.by_node.get(node).cloned().unwrap_or_default() {
             table.remove(&addr);
         }
@@ -72,7 +69,7 @@ impl RemoteApps {
 
     /// Replaces the table with another agent's routers. Returns whether all of them fit.
     pub(super) fn replace(&self, routers: &[Router]) -> bool {
-        let mut table = self.lock();
+        let mut table = lock(&self.0);
         *table = Table { version: table.version + 1, ..Table::default() };
         let pairs =
             routers.iter().flat_map(|router| router.addrs.iter().map(move |it| (&router.service, it)));
@@ -83,13 +80,13 @@ impl RemoteApps {
 
     /// Nodes and addresses of a service.
     pub(super) fn of(&self, service: &str) -> Vec<(Text, Text)> {
-        let table = self.lock();
+        let table = lock(&self.0);
         let addrs = table.by_service.get(service).into_iter().flatten();
         addrs.filter_map(|addr| Some((table.by_addr.get(addr)?.node.clone(), addr.clone()))).collect()
     }
 
     pub(super) fn services(&self) -> Vec<Text> {
-        self.lock().by_service.keys().cloned().collect()
+        lock(&self.0).by_service.keys().cloned().collect()
     }
 }
 
@@ -175,8 +172,8 @@ mod tests {
         assert_eq!(remote.services(), ["x".into(), "z".into()], "y is removed with its last address");
         remote.forget_node("n");
         remote.forget_node("m");
-        assert_eq!((remote.services().len(), remote.lock().pairs), (0, 0));
-        assert!(remote.lock().by_node.is_empty());
+        assert_eq!((remote.services().len(), lock(&remote.0).pairs), (0, 0));
+        assert!(lock(&remote.0).by_node.is_empty());
     }
 
     #[test]
@@ -213,7 +210,7 @@ mod tests {
         let remote = RemoteApps::default();
         let many: Vec<String> = (0..=PAIRS_MAX).map(|n| n.to_string()).collect();
         assert!(!remote.announce("n", "a", &many, at(1)));
-        assert_eq!(remote.lock().pairs, PAIRS_MAX);
+        assert_eq!(lock(&remote.0).pairs, PAIRS_MAX);
         assert!(!remote.announce("n", &"a".repeat(513), &texts(&["x"]), at(1)));
     }
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::app::App;
 use super::routers::{Checksum, RouterJson};
 use super::{Blued, Refusal, address};
-use crate::catalog::decode::{self, DecodeError, Fields};
+use crate::catalog::decode::{DecodeError, Fields};
 use crate::log::Log;
 use crate::web::access::Access;
 use crate::web::{Answer, Api, Body, Head, Request};
@@ -65,13 +65,8 @@ fn json(status: StatusCode, value: &impl Serialize) -> Answer {
     Answer::new(status, Body::Other("application/json", bytes.into()))
 }
 
-#[derive(Serialize)]
-struct Problem<'a> {
-    error: &'a str,
-}
-
 fn problem(status: StatusCode, error: &str) -> Answer {
-    json(status, &Problem { error })
+    json(status, &serde_json::json!({ "error": error }))
 }
 
 fn no_address() -> Answer {
@@ -96,7 +91,7 @@ async fn register(blued: &Blued, body: &[u8]) -> Answer {
 
 /// Address, providers and consumers; what is absent is empty.
 pub(crate) fn read(body: &[u8]) -> Result<(String, Vec<String>, Vec<String>), DecodeError> {
-    let mut fields = Fields::of(decode::body(body)?, &[])?;
+    let mut fields = Fields::parse(body)?;
     Ok((fields.text(&["addr"])?, fields.texts(&["providers"])?, fields.texts(&["consumers"])?))
 }
 

@@ -1,7 +1,7 @@
 //! Routers: the addresses of each service, from the catalog and from Blued's events.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,6 +15,7 @@ use tidings_core::registry::check::Health;
 use super::address;
 use super::remote_apps::RemoteApps;
 use crate::catalog::LiveCatalog;
+use crate::mutex::lock;
 
 /// The cache of checksums is cleared at this size.
 const CHECKSUMS_MAX: usize = 4096;
@@ -75,7 +76,7 @@ impl Routers {
         let remote = self.remote.version();
         let nodes = if remote == 0 { 0 } else { catalog.nodes_index() };
         let source = (catalog.service_index(service), remote, nodes);
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = lock(&self.cache);
         if let Some((_, sum)) = cache.get(service).filter(|(of, _)| *of == source) {
             return *sum;
         }

@@ -168,6 +168,11 @@ pub(crate) struct Fields {
 }
 
 impl Fields {
+    /// The fields of a request body.
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Fields::of(body(bytes)?, &[])
+    }
+
     /// Wraps an object; `null` counts as an empty one.
     pub(crate) fn of(value: Value, names: Names) -> Result<Self, DecodeError> {
         match value {
@@ -207,19 +212,12 @@ impl Fields {
 
     /// A string; empty if absent.
     pub(crate) fn text(&mut self, names: Names) -> Result<String, DecodeError> {
-        match self.take(names) {
-            None => Ok(String::new()),
-            Some(Value::String(text)) => Ok(text),
-            Some(other) => Err(wrong(&other, names, go::TEXT)),
-        }
+        string(self.take(names).unwrap_or_default(), names)
     }
 
     /// A list of strings; empty if absent.
     pub(crate) fn texts(&mut self, names: Names) -> Result<Vec<String>, DecodeError> {
-        match self.take(names) {
-            None => Ok(Vec::new()),
-            Some(value) => texts(value, names),
-        }
+        self.take(names).map_or(Ok(Vec::new()), |value| texts(value, names))
     }
 
     /// An integer; `None` if absent.
@@ -285,11 +283,7 @@ impl Fields {
 
     /// A map of strings, sorted by key; empty if absent.
     pub(crate) fn pairs(&mut self, names: Names) -> Result<Vec<(String, String)>, DecodeError> {
-        self.entries(names, go::MAP, |value, names| match value {
-            Value::String(text) => Ok(text),
-            Value::Null => Ok(String::new()),
-            other => Err(wrong(&other, names, go::TEXT)),
-        })
+        self.entries(names, go::MAP, string)
     }
 
     /// A map of string lists, sorted by key; empty if absent.
@@ -347,13 +341,15 @@ fn alone(value: Value) -> Value {
 
 fn texts(value: Value, names: Names) -> Result<Vec<String>, DecodeError> {
     let Value::Array(list) = value else { return Err(wrong(&value, names, go::TEXTS)) };
-    list.into_iter()
-        .map(|value| match value {
-            Value::String(text) => Ok(text),
-            Value::Null => Ok(String::new()),
-            other => Err(wrong(&other, names, go::TEXT)),
-        })
-        .collect()
+    list.into_iter().map(|value| string(value, names)).collect()
+}
+
+fn string(value: Value, names: Names) -> Result<String, DecodeError> {
+    match value {
+        Value::String(text) => Ok(text),
+        Value::Null => Ok(String::new()),
+        other => Err(wrong(&other, names, go::TEXT)),
+    }
 }
 
 fn wrong(value: &Value, names: Names, expected_type: &'static str) -> DecodeError {

@@ -12,6 +12,8 @@ use tidings_tokio::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::mutex::lock;
+
 /// A part of the catalog whose changes a request can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Watch {
@@ -64,7 +66,7 @@ impl Touched {
     /// Waits for changed names. Supports one reader.
     pub(crate) async fn next(&self) -> BTreeSet<Text> {
         loop {
-            let names = self.names.lock().unwrap_or_else(PoisonError::into_inner).replace(BTreeSet::new());
+            let names = lock(&self.names).replace(BTreeSet::new());
             if let Some(names) = names.filter(|names| !names.is_empty()) {
                 return names;
             }
@@ -74,12 +76,12 @@ impl Touched {
 
     /// Collects names from now on.
     fn subscribe(self: &Arc<Self>) -> Arc<Self> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+        lock(&self.names).get_or_insert_default();
         Arc::clone(self)
     }
 
     fn add(&self, names: impl IntoIterator<Item = Text>) {
-        if let Some(touched) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(touched) = &mut *lock(&self.names) {
             touched.extend(names);
             self.more.notify_one();
         }
@@ -198,7 +200,7 @@ impl LiveCatalog {
 
     /// Subscribes to changes of this part.
     pub(crate) fn watch(&self, what: Watch) -> watch::Receiver<u64> {
-        let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = lock(&self.0.waiting);
         if waiting.len() == waiting.capacity() {
             // A client may wait for names that are never registered: no change would remove these.
             waiting.retain(|_, sender| sender.receiver_count() > 0);
@@ -231,7 +233,7 @@ impl LiveCatalog {
         }
         self.0.touched.add(changes.nodes.iter().cloned());
         self.0.touched_services.add(changes.services.iter().cloned());
-        let mut waiting = self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = lock(&self.0.waiting);
         let some = |condition: bool, watch: Watch| condition.then_some(watch);
         let parts = changes.services.iter().cloned().map(Watch::Service);
         let parts = parts.chain(changes.nodes.iter().map(|name| Watch::node(name)));

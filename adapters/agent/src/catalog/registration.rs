@@ -428,42 +428,39 @@ fn probe_fields(fields: &mut Fields) -> Result<ProbeFields, RegistrationError> {
 /// Minimum interval of an alias check.
 const ALIAS_INTERVAL: Duration = Duration::from_secs(1);
 
-fn probe(probe_fields: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationError> {
+fn probe(fields: ProbeFields, allowed: Allowed) -> Result<Probe, RegistrationError> {
     let invalid = |what: &str| message(format!("Invalid check: {what}"));
-    let scripted = !probe_fields.script.is_empty();
+    let scripted = !fields.script.is_empty();
     let limit = if scripted { Duration::from_secs(30) } else { Duration::from_secs(10) };
-    let timeout = if probe_fields.timeout.is_zero() { limit } else { probe_fields.timeout };
-    if let Some(action) = probe_fields.alias {
-        let interval = positive(probe_fields.interval).max(ALIAS_INTERVAL);
+    let timeout = if fields.timeout.is_zero() { limit } else { fields.timeout };
+    if let Some(action) = fields.alias {
+        let interval = positive(fields.interval).max(ALIAS_INTERVAL);
         return Ok(Probe::Run { interval, timeout, action: Arc::new(action) });
     }
-    if probe_fields.interval != 0 && probe_fields.ttl != 0 {
+    if fields.interval != 0 && fields.ttl != 0 {
         return Err(invalid("Interval and TTL cannot both be specified"));
     }
-    let tcp = (!probe_fields.tcp.is_empty()).then_some(Action::Tcp { address: probe_fields.tcp });
-    let script = scripted.then_some(Action::Script { args: probe_fields.script });
+    let tcp = (!fields.tcp.is_empty()).then_some(Action::Tcp { address: fields.tcp });
+    let script = scripted.then_some(Action::Script { args: fields.script });
     // Consul's precedence, if several kinds are given.
-    let action = match (script, probe_fields.http, tcp, probe_fields.grpc) {
-        (Some(_), ..) if probe_fields.docker => {
+    let action = match (script, fields.http, tcp, fields.grpc) {
+        (Some(_), ..) if fields.docker => {
             return Err(invalid("checks inside containers are not supported"));
         }
-        (Some(script), ..) if !allowed.scripts => {
-            drop(script);
-            return Err(RegistrationError::ScriptsOff);
-        }
+        (Some(_), ..) if !allowed.scripts => return Err(RegistrationError::ScriptsOff),
         (script, http, tcp, grpc) => http.or(tcp).or(grpc).or(script),
     };
     match action {
-        Some(_) if probe_fields.interval <= 0 => {
+        Some(_) if fields.interval <= 0 => {
             Err(invalid("Interval must be > 0 for Script, HTTP, or TCP checks"))
         }
         Some(action) => Ok(Probe::Run {
-            interval: positive(probe_fields.interval).max(Duration::from_secs(1)),
+            interval: positive(fields.interval).max(Duration::from_secs(1)),
             timeout,
             action: Arc::new(action),
         }),
-        None if probe_fields.ttl <= 0 => Err(invalid("TTL must be > 0 for TTL checks")),
-        None => Ok(Probe::Ttl(positive(probe_fields.ttl))),
+        None if fields.ttl <= 0 => Err(invalid("TTL must be > 0 for TTL checks")),
+        None => Ok(Probe::Ttl(positive(fields.ttl))),
     }
 }
 
@@ -476,9 +473,7 @@ pub(crate) fn own_service(fields: Fields, allowed: Allowed) -> Result<Registrati
     let registration = service(fields, allowed)?;
     let mut seen = BTreeSet::new();
     match registration.checks.iter().find(|spec| !seen.insert(&spec.id)) {
-        Some(spec) => {
-            Err(RegistrationError::Invalid(format!("Invalid check: CheckID \"{}\" is used twice", spec.id)))
-        }
+        Some(spec) => Err(message(format!("Invalid check: CheckID \"{}\" is used twice", spec.id))),
         None => Ok(registration),
     }
 }

@@ -88,13 +88,9 @@ async fn run(program: &str, args: &[String], output_max: usize) -> io::Result<(E
         }
     };
     // Its last output is still in the pipe. A process that inherited the other end may write for ever.
-    let mut left = 16;
-    while left > 0 {
-        match reader.try_read(&mut chunk) {
-            Ok(n @ 1..) => output.push(&chunk[..n]),
-            _ => break,
-        }
-        left -= 1;
+    for _ in 0..16 {
+        let Ok(n @ 1..) = reader.try_read(&mut chunk) else { break };
+        output.push(&chunk[..n]);
     }
     Ok((status, output))
 }

@@ -3,7 +3,7 @@
 use clap::{Args, Parser};
 use serde_json::Value;
 
-use super::terminal::{Failure, Terminal};
+use super::terminal::{Failure, Terminal, require_words};
 use super::web::{HttpFlags, part};
 use crate::quote::EscapedText;
 
@@ -63,9 +63,7 @@ pub(crate) async fn fail(flags: FailFlags, terminal: &mut Terminal<'_>) -> Resul
 impl Report {
     async fn send(self, verb: &str, status: &str, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
         let Report { note, web, words } = self;
-        if words.is_empty() {
-            return Err(Failure::Usage(Some("At least one ID must be given.")));
-        }
+        require_words(&words, "At least one ID must be given.")?;
         let client = web.client(terminal)?;
         let known = client.get("/v1/agent/checks").await?;
         let mut checks = Vec::new();

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::flags::port;
 use super::tag;
-use super::terminal::{Failure, Terminal};
+use super::terminal::{Failure, Terminal, require_words};
 use super::web::{HttpFlags, part};
 use crate::quote::EscapedText;
 
@@ -32,9 +32,7 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    if flags.words.is_empty() {
-        return Err(Failure::Usage(Some("At least one ID must be given.")));
-    }
+    require_words(&flags.words, "At least one ID must be given.")?;
     let (port, meta) = (flags.port, tag::pairs("meta data", &flags.meta)?);
     let client = flags.web.client(terminal)?;
     // The agent accepts unknown IDs, but a typing error should be reported.

@@ -60,11 +60,15 @@ impl From<Error> for Failure {
 
 /// Returns the reason and advice if the store is unavailable. Never returns if it answers or refuses.
 pub(super) async fn unavailability(discovery: &Discovery, name: &str) -> String {
-    let why = match discovery.list(name).await {
-        Err(error) if !error.is_final() => EscapedText(&error.to_string()).to_string(),
+    match discovery.list(name).await {
+        Err(error) if !error.is_final() => with_advice(&error.to_string()),
         _ => std::future::pending().await,
-    };
+    }
+}
+
+/// Escapes the reason why a store is unavailable, and adds advice if no agent listens.
+pub(super) fn with_advice(why: &str) -> String {
     let is_agent = why.starts_with("tidings://") && why.ends_with("connection refused");
     let advice = " (start an agent there with -http-addr or -dev, or name another store with -store)";
-    if is_agent { why + advice } else { why }
+    format!("{}{}", EscapedText(why), if is_agent { advice } else { "" })
 }

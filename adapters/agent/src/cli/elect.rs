@@ -3,14 +3,14 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use serde_json::json;
 use tidings_client::discovery::{Discovery, Election, Leader, Leadership};
 use tokio::time::timeout;
 
 use super::child::{self, Child};
 use super::discovery::{StoreFlag, unavailability};
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::format::Format;
 use super::interrupt::Interrupt;
 use super::leading::{self, End};
@@ -44,16 +44,13 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration::parse)]
     ttl: Duration,
     /// Exit with status 4 if leadership is lost, instead of campaigning again
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     once: bool,
     /// Print the leader and each change, until interrupted
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     observe: bool,
     /// Print progress on stderr
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     verbose: bool,
     #[command(flatten)]
     store: StoreFlag,

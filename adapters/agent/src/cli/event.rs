@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use tidings_client::protocol::Event;
 
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::format::Format;
 use super::rpc::{RpcFlags, operate};
 use super::terminal::{Context as _, Failure, Terminal};
@@ -22,8 +22,7 @@ use crate::operations::announce::{Answer, Request};
 )]
 pub(crate) struct Flags {
     /// Let receivers coalesce events of this name that arrive close together into the newest
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "true")]
+    #[arg(long, switch = true)]
     coalesce: bool,
     /// Output format for -wait: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]

@@ -7,7 +7,7 @@
 use std::ffi::{OsStr, OsString};
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{ArgMatches, Command, Parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
 use crate::go::{self, NoInteger};
 use crate::quote::Quoted;
@@ -161,10 +161,23 @@ fn go_error_text(error: &clap::Error) -> String {
     }
 }
 
+/// Adds the attribute `#[arg(switch = DEFAULT)]`, which clap's derive turns into a method call.
+pub(crate) trait Switch {
+    /// Makes this a boolean flag in Go's grammar: `-x` or `-x=BOOL`.
+    fn switch(self, default: bool) -> Self;
+}
+
+impl Switch for Arg {
+    fn switch(self, default: bool) -> Arg {
+        let flag = self.value_name("BOOL").action(ArgAction::Set).num_args(0..=1).require_equals(true);
+        flag.value_parser(boolean).default_value(if default { "true" } else { "false" })
+    }
+}
+
 /// The reason [`boolean`] gives.
 const NO_BOOLEAN: &str = "no boolean";
 
-pub(crate) fn boolean(text: &str) -> Result<bool, &'static str> {
+fn boolean(text: &str) -> Result<bool, &'static str> {
     go::parse_bool(text).ok_or(NO_BOOLEAN)
 }
 
@@ -213,7 +226,7 @@ pub(crate) fn shown<F: Parser>() -> Vec<FlagHelp> {
 }
 
 #[cfg(test)]
-fn shown_flag(arg: &clap::Arg) -> Option<FlagHelp> {
+fn shown_flag(arg: &Arg) -> Option<FlagHelp> {
     let name = arg.get_long()?.to_owned();
     let is_switch = arg.get_value_parser().type_id() == std::any::TypeId::of::<bool>();
     let value = arg.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
@@ -228,7 +241,6 @@ fn shown_flag(arg: &clap::Arg) -> Option<FlagHelp> {
 
 #[cfg(test)]
 mod tests {
-    use clap::ArgAction;
 
     use super::*;
 
@@ -237,8 +249,7 @@ mod tests {
     #[command(name = "try", about = "Tries flags", override_usage = "try [options]")]
     struct Try {
         /// A switch.
-        #[arg(long, action = ArgAction::Set, num_args = 0..=1, require_equals = true,
-            default_value = "false", value_parser = boolean)]
+        #[arg(long, switch = false)]
         dry_run: bool,
         /// A number.
         #[arg(long, default_value = "0", value_parser = integer, allow_hyphen_values = true)]

@@ -1,11 +1,12 @@
 //! `force-leave`: marks a failed member as left, and reports its status at all members.
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use tidings_client::protocol::MembersFiltered;
 use tidings_client::{Client, Error};
 
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::format::Format;
+use super::info::is_tidings;
 use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::operations::remove::{Answer, Request};
@@ -26,8 +27,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     /// Forget the member at once, instead of after the tombstone time-out
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     prune: bool,
     #[command(flatten)]
     rpc: RpcFlags,
@@ -42,7 +42,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let format = Format::parse(&flags.format)?;
     let mut client = flags.rpc.connect(terminal).await?;
     let mut answer = None;
-    if is_tidings(&client).await.context(FAILED)? {
+    if is_tidings(&client.stats().await.context(FAILED)?) {
         let request = Request { name: node.clone(), prune: flags.prune };
         match client.call("remove", serde_json::to_vec(&request).context(FAILED)?).await {
             Ok(body) => answer = Some(serde_json::from_slice::<Answer>(&body).context(FAILED)?),
@@ -67,12 +67,6 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         (None, Format::Text) => force_leave_unverified(&client, node, flags.prune).await,
     }
-}
-
-async fn is_tidings(client: &Client) -> Result<bool, Error> {
-    let stats = client.stats().await?;
-    let version = stats.get("runtime").and_then(|runtime| runtime.get("version"));
-    Ok(version.is_some_and(|version| version.starts_with("tidings ")))
 }
 
 /// The fallback for agents that do not report the outcome.

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGTSTP, SIGUSR1, SIGUSR2, kill};
 use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
@@ -100,17 +100,9 @@ fn run(target: i32) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let _context = runtime.enter();
     // Signals to the group, from a terminal for instance, are not meant for the guard.
-    for kind in [
-        SignalKind::hangup(),
-        SignalKind::interrupt(),
-        SignalKind::quit(),
-        SignalKind::terminate(),
-        SignalKind::user_defined1(),
-        SignalKind::user_defined2(),
-        SignalKind::from_raw(Signal::SIGTSTP as i32),
-    ] {
+    for name in [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGTSTP] {
         // The handler stays installed after the drop.
-        drop(signal(kind)?);
+        drop(signal(SignalKind::from_raw(name as i32))?);
     }
     let (sender, deadlines) = mpsc::channel();
     std::thread::spawn(move || {
@@ -127,5 +119,5 @@ fn run(target: i32) -> io::Result<()> {
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
-    Ok(kill(Pid::from_raw(target), Signal::SIGKILL)?)
+    Ok(kill(Pid::from_raw(target), SIGKILL)?)
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::format::Format;
 use super::service::check_service;
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpFlags, part, text};
+use super::web::{HttpFlags, items, part, text};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -36,7 +36,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let client = flags.web.client(terminal)?;
     let found = client.get(&path).await?;
     let has_state = |check: &&Value| flags.state == "any" || check["Status"] == flags.state.as_str();
-    let found: Vec<&Value> = found.as_array().into_iter().flatten().filter(has_state).collect();
+    let found: Vec<&Value> = items(&found).filter(has_state).collect();
     let rows: Vec<Vec<String>> = found.iter().copied().map(row).collect();
     let status = format.list(terminal, &found, &rows)?;
     // For JSON, the empty list is answer enough.
@@ -49,11 +49,6 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 fn row(check: &Value) -> Vec<String> {
     let output = text(&check["Output"]);
     let first = output.lines().next().unwrap_or_default().to_owned();
-    vec![
-        text(&check["Node"]),
-        text(&check["CheckID"]),
-        text(&check["Status"]),
-        text(&check["ServiceName"]),
-        first,
-    ]
+    let cells = ["Node", "CheckID", "Status", "ServiceName"].map(|field| text(&check[field]));
+    cells.into_iter().chain([first]).collect()
 }

@@ -37,8 +37,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 
 /// Adds handler statistics. They need a separate request, since the `stats` RPC matches Serf's.
 async fn add_handlers(client: &Client, stats: &mut StatsResponse) {
-    let version = stats.get("runtime").and_then(|runtime| runtime.get("version"));
-    if !version.is_some_and(|version| version.starts_with("tidings ")) {
+    if !is_tidings(stats) {
         return;
     }
     // An older agent does not know this.
@@ -58,4 +57,10 @@ fn text(stats: &StatsResponse) -> String {
         );
     }
     text
+}
+
+/// Whether the statistics are those of a Tidings agent rather than a Serf agent.
+pub(super) fn is_tidings(stats: &StatsResponse) -> bool {
+    let version = stats.get("runtime").and_then(|runtime| runtime.get("version"));
+    version.is_some_and(|version| version.starts_with("tidings "))
 }

@@ -1,10 +1,10 @@
 //! `join`: enters a cluster.
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::rpc::RpcFlags;
-use super::terminal::{Context as _, Failure, Terminal};
+use super::terminal::{Context as _, Failure, Terminal, require_words};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -14,8 +14,7 @@ use super::terminal::{Context as _, Failure, Terminal};
 )]
 pub(crate) struct Flags {
     /// Deliver the user events of the time before the join as well
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     replay: bool,
     #[command(flatten)]
     rpc: RpcFlags,
@@ -24,9 +23,7 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    if flags.words.is_empty() {
-        return Err(Failure::Usage(Some("At least one address to join must be specified.")));
-    }
+    require_words(&flags.words, "At least one address to join must be specified.")?;
     let client = flags.rpc.connect(terminal).await?;
     let joined = client.join(flags.words, flags.replay).await.context("Error joining the cluster")?;
     if joined == 0 {

@@ -1,10 +1,10 @@
 //! `keys`: manages the cluster's encryption keys.
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use tidings_client::protocol::KeyResponse;
 use tidings_client::{Client, Error};
 
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::format::Format;
 use super::rotate::{self, Cluster};
 use super::rpc::RpcFlags;
@@ -22,15 +22,13 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     install: String,
     /// List the keys, with how many members have each
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     list: bool,
     /// Remove a key from every member; the primary key cannot be removed
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
     remove: String,
     /// Install a new primary key on all members, and remove all others
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     rotate: bool,
     /// The new key for -rotate [default: a random one]
     #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]

@@ -9,9 +9,9 @@ use tidings_client::discovery::{Election, Leadership};
 use tokio::time::interval;
 
 use super::child::Child;
+use super::discovery::with_advice;
 use super::signals::Signals;
 use super::terminal::Terminal;
-use crate::quote::EscapedText;
 
 /// How often the guard's deadline is extended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -47,12 +47,6 @@ pub(super) async fn watch(child: &mut Child, leadership: &Leadership, signals: &
 /// Warns once if the store is unavailable for the election.
 pub(super) async fn warn(election: &Election, terminal: &mut Terminal<'_>) -> ! {
     let why = election.trouble().await.to_string();
-    let is_agent = why.starts_with("tidings://") && why.ends_with("connection refused");
-    let advice = " (start an agent there with -http-addr or -dev, or name another store with -store)";
-    terminal.warn(format_args!(
-        "{}{}; waiting for it",
-        EscapedText(&why),
-        if is_agent { advice } else { "" }
-    ));
+    terminal.warn(format_args!("{}; waiting for it", with_advice(&why)));
     std::future::pending().await
 }

@@ -5,13 +5,13 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use nix::sys::signal::Signal;
 use tidings_client::discovery::{Election, Leadership};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::child::Child;
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::leading::{self, End};
 use super::signals::{self, Signals};
 use super::terminal::{Failure, Terminal};
@@ -59,20 +59,16 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration::parse, hide_default_value = true)]
     r#try: Duration,
     /// Let the command read the standard input
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     pass_stdin: bool,
     /// Exit with status 2 if the command fails
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     child_exit_code: bool,
     /// Run the command through $SHELL or /bin/sh, instead of directly
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "true")]
+    #[arg(long, switch = true)]
     shell: bool,
     /// Print progress on stderr
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     verbose: bool,
     /// (not supported) Requests to an unavailable agent are retried while the lock may still be valid
     #[arg(long, value_name = "NUMBER", default_value = "", hide_default_value = true)]

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use serde::Serialize;
 use tidings_client::Client;
 use tidings_client::protocol::{Member, MembersFiltered};
 
 use super::changes::changes;
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::format::Format;
 use super::interrupt::Interrupt;
 use super::rpc::RpcFlags;
@@ -26,8 +26,7 @@ use crate::quote::EscapedText;
 )]
 pub(crate) struct Flags {
     /// Show protocol versions as well (text only)
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     detailed: bool,
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
@@ -45,8 +44,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
     /// Also print each change, until interrupted; in JSON, each line contains all members
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     watch: bool,
     #[command(flatten)]
     rpc: RpcFlags,

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{HttpFlags, text, worst};
+use super::web::{HttpFlags, items, text, worst};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -33,13 +33,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     // Node checks only, without service checks.
     let checks = client.get("/v1/health/state/any?filter=ServiceID%3D%3D%22%22").await?;
     let mut by_node: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for check in checks.as_array().into_iter().flatten() {
+    for check in items(&checks) {
         by_node.entry(text(&check["Node"])).or_default().push(check.clone());
     }
-    let rows: Vec<Vec<String>> = nodes
-        .as_array()
-        .into_iter()
-        .flatten()
+    let rows: Vec<Vec<String>> = items(&nodes)
         .map(|node| {
             let name = text(&node["Node"]);
             let status = by_node.get(&name).map_or("external", |checks| worst(&Value::from(checks.clone())));

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use serde::Serialize;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
 use tidings_client::{Client, Error};
 
 use super::event::name_and_payload;
-use super::flags::{boolean, integer};
+use super::flags::{Switch as _, integer};
 use super::format::Format;
 use super::interrupt::Interrupt;
 use super::json;
@@ -34,8 +34,7 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
     /// Do not request acknowledgements
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     no_ack: bool,
     /// Query only this node; repeatable
     #[arg(long, value_name = "NAME")]

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind};
 use tidings_client::{Client, Subscription};
 
 use super::doctor::{self, Finding};
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::interrupt::Interrupt;
 use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
@@ -22,8 +22,7 @@ use crate::quote::EscapedText;
 )]
 pub(crate) struct Flags {
     /// Show each acknowledgement and how long it took
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     verbose: bool,
     #[command(flatten)]
     rpc: RpcFlags,

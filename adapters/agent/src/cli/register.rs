@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use serde_json::{Map, Value, json};
 use tidings_client::discovery::Registration;
 use tidings_core::Config;
 
 use super::discovery::StoreFlag;
-use super::flags::{self, Order, boolean, port};
+use super::flags::{self, Order, Switch as _, port};
 use super::terminal::{Context as _, Failure, Terminal};
 use super::web::{self, HttpClient, HttpFlags};
 use super::{FlagStyle, keep, tag};
@@ -30,8 +30,7 @@ use crate::text;
 )]
 pub(crate) struct Flags {
     /// Run the command that follows, registered until it exits
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     keep: bool,
     #[command(flatten)]
     store: StoreFlag,

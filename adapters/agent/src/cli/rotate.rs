@@ -122,11 +122,7 @@ impl Cluster {
             let answer = self.client.call("list-keys", "").await?;
             return serde_json::from_slice(&answer).map_err(|error| Error::Agent(error.to_string()));
         }
-        match self.client.list_keys().await {
-            Ok(report) => Ok(as_report(report, String::new())),
-            Err(Error::Keys { error, report }) => Ok(as_report(report, error)),
-            Err(error) => Err(error),
-        }
+        as_report(self.client.list_keys().await)
     }
 
     /// The keys of all members, once all have answered.
@@ -142,11 +138,7 @@ impl Cluster {
                 Step::Use => self.client.use_key(key).await,
                 Step::Remove(key) => self.client.remove_key(key).await,
             };
-            match done {
-                Ok(report) => Ok(as_report(report, String::new())),
-                Err(Error::Keys { error, report }) => Ok(as_report(report, error)),
-                Err(error) => Err(error),
-            }
+            as_report(done)
         };
         self.until_all_answer(act).await.map(drop)
     }
@@ -197,9 +189,14 @@ impl Cluster {
     }
 }
 
-fn as_report(report: KeyResponse, error: String) -> KeyReport {
+fn as_report(response: Result<KeyResponse, Error>) -> Result<KeyReport, Error> {
+    let (report, error) = match response {
+        Ok(report) => (report, String::new()),
+        Err(Error::Keys { error, report }) => (report, error),
+        Err(error) => return Err(error),
+    };
     let number = |n: i64| usize::try_from(n).unwrap_or(0);
-    KeyReport {
+    Ok(KeyReport {
         error,
         num_nodes: number(report.num_nodes),
         num_resp: number(report.num_resp),
@@ -207,7 +204,7 @@ fn as_report(report: KeyResponse, error: String) -> KeyReport {
         messages: report.messages,
         keys: report.keys.into_iter().flatten().map(|(key, have)| (key, number(have))).collect(),
         primary_keys: BTreeMap::new(),
-    }
+    })
 }
 
 /// Why a rotation stopped. It can be resumed.

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::flags::boolean;
+use super::flags::Switch as _;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpClient, HttpFlags, RequestError, list, part, text, worst};
+use super::web::{HttpClient, HttpFlags, RequestError, items, list, part, text, worst};
 use crate::duration;
 use crate::quote::EscapedText;
 
@@ -27,8 +27,7 @@ const FIRST_ANSWER: Duration = Duration::from_secs(2);
 )]
 pub(crate) struct Flags {
     /// Only instances that are passing
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     passing: bool,
     /// Only instances with this tag; repeatable
     #[arg(long, value_name = "TAG")]
@@ -63,7 +62,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             ))
         })?,
     };
-    let rows: Vec<Vec<String>> = found.as_array().into_iter().flatten().map(row).collect();
+    let rows: Vec<Vec<String>> = items(&found).map(row).collect();
     // For JSON, the empty list is answer enough.
     if rows.is_empty() && format == Format::Text {
         check_service(&client, name).await?;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::format::Format;
 use super::store::Store;
 use super::table;
-use super::terminal::{Failure, Terminal, no_words};
+use super::terminal::{Failure, Terminal, no_words, require_words};
 use super::web::{HttpFlags, part, text};
 use crate::duration;
 use crate::quote::EscapedText;
@@ -165,7 +165,7 @@ pub(crate) struct RenewFlags {
 }
 
 pub(crate) async fn renew(flags: RenewFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    some(&flags.words)?;
+    require_words(&flags.words, "At least one ID must be given.")?;
     let store = Store::new(flags.web.client(terminal)?);
     for id in &flags.words {
         let path = format!("renew/{}", part(id));
@@ -193,7 +193,7 @@ pub(crate) struct DestroyFlags {
 }
 
 pub(crate) async fn destroy(flags: DestroyFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    some(&flags.words)?;
+    require_words(&flags.words, "At least one ID must be given.")?;
     let store = Store::new(flags.web.client(terminal)?);
     // The agent accepts unknown IDs, but a typing error should be reported.
     for id in &flags.words {
@@ -205,8 +205,4 @@ pub(crate) async fn destroy(flags: DestroyFlags, terminal: &mut Terminal<'_>) ->
         terminal.line(format_args!("Ended session: {}", EscapedText(id)))?;
     }
     Ok(0)
-}
-
-fn some(words: &[String]) -> Result<(), Failure> {
-    if words.is_empty() { Err(Failure::Usage(Some("At least one ID must be given."))) } else { Ok(()) }
 }

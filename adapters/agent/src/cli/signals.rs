@@ -16,39 +16,28 @@ pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 impl Signals {
     /// Catches SIGINT, SIGTERM and SIGHUP.
     pub(super) fn of_end() -> Result<Signals, Failure> {
-        let ends = [
-            (Signal::SIGINT, SignalKind::interrupt()),
-            (Signal::SIGTERM, SignalKind::terminate()),
-            (Signal::SIGHUP, SignalKind::hangup()),
-        ];
+        let ends = Signals(Vec::new()).and(Signal::SIGINT)?.and(Signal::SIGTERM)?;
         // A process started with SIGHUP ignored, as by `nohup`, is meant to outlive the terminal.
-        let handled = ends.into_iter().filter(|(name, _)| *name != Signal::SIGHUP || !ignores_hang_up());
-        let caught = handled.map(|(name, kind)| Ok((name, signal(kind).context("Cannot catch signals")?)));
-        caught.collect::<Result<_, Failure>>().map(Signals)
+        if ignores_hang_up() { Ok(ends) } else { ends.and(Signal::SIGHUP) }
+    }
+
+    fn and(mut self, name: Signal) -> Result<Signals, Failure> {
+        self.0.push((name, catch(name)?));
+        Ok(self)
     }
 
     /// Also catches the signals whose meaning the child defines.
     pub(super) fn all() -> Result<Signals, Failure> {
-        let Signals(mut caught) = Signals::of_end()?;
-        for (name, kind) in [
-            (Signal::SIGQUIT, SignalKind::quit()),
-            (Signal::SIGUSR1, SignalKind::user_defined1()),
-            (Signal::SIGUSR2, SignalKind::user_defined2()),
-        ] {
-            caught.push((name, signal(kind).context("Cannot catch signals")?));
-        }
+        let all = Signals::of_end()?.and(Signal::SIGQUIT)?.and(Signal::SIGUSR1)?.and(Signal::SIGUSR2)?;
         // Ctrl-Z would suspend only this process, and the running child would lose its leadership or registration. The
         // handler stays installed after the drop.
-        drop(signal(SignalKind::from_raw(Signal::SIGTSTP as i32)).context("Cannot catch signals")?);
-        Ok(Signals(caught))
+        drop(catch(Signal::SIGTSTP)?);
+        Ok(all)
     }
 
     /// Catches the terminating signals and Ctrl-Z, on which the caller must [pause].
     pub(super) fn with_pause() -> Result<Signals, Failure> {
-        let Signals(mut caught) = Signals::of_end()?;
-        let kind = SignalKind::from_raw(Signal::SIGTSTP as i32);
-        caught.push((Signal::SIGTSTP, signal(kind).context("Cannot catch signals")?));
-        Ok(Signals(caught))
+        Signals::of_end()?.and(Signal::SIGTSTP)
     }
 
     /// Waits for the next signal. Cancel safe.
@@ -71,6 +60,10 @@ impl Signals {
             }
         }
     }
+}
+
+fn catch(name: Signal) -> Result<unix::Signal, Failure> {
+    signal(SignalKind::from_raw(name as i32)).context("Cannot catch signals")
 }
 
 /// Suspends this process until SIGCONT.

@@ -107,11 +107,6 @@ pub(super) fn in_path(bytes: impl AsRef<[u8]>) -> Option<String> {
         .filter(|path| path.len() <= PATH_MAX)
 }
 
-/// Whether the condition of a write held.
-fn boolean(reply: Reply) -> Result<bool, RequestError> {
-    reply.success()?.json()
-}
-
 impl Store {
     pub(super) fn new(client: HttpClient) -> Store {
         Store { client, missing: watch::Sender::new(None) }
@@ -252,7 +247,7 @@ impl Store {
             Err(RequestError::Unavailable(why)) if size > VALUE_MAX => Err(RequestError::Refused(format!(
                 "{why}; the value has {size} bytes, agents take {VALUE_MAX}"
             ))),
-            reply => boolean(reply?),
+            reply => reply?.success()?.json(),
         }
     }
 
@@ -285,19 +280,19 @@ impl Store {
             return self.holds(operation).await;
         };
         let condition = index.map(|index| format!("?cas={index}")).unwrap_or_default();
-        boolean(
-            self.request(Method::DELETE, &format!("/v1/kv/{path}{condition}"), "", REQUEST_TIMEOUT).await?,
-        )
+        let path = format!("/v1/kv/{path}{condition}");
+        self.request(Method::DELETE, &path, "", REQUEST_TIMEOUT).await?.success()?.json()
     }
 
     /// Deletes all keys with this prefix.
     pub(super) async fn delete_below(&self, prefix: &str) -> Result<bool, RequestError> {
-        match in_path(prefix) {
-            Some(path) => boolean(
-                self.request(Method::DELETE, &format!("/v1/kv/{path}?recurse="), "", BULK_TIMEOUT).await?,
-            ),
-            None => self.holds(json!({ "Verb": "delete-tree", "Key": prefix })).await,
-        }
+        let Some(path) = in_path(prefix) else {
+            return self.holds(json!({ "Verb": "delete-tree", "Key": prefix })).await;
+        };
+        self.request(Method::DELETE, &format!("/v1/kv/{path}?recurse="), "", BULK_TIMEOUT)
+            .await?
+            .success()?
+            .json()
     }
 
     /// Carries out one operation; false: its condition does not hold.

@@ -8,7 +8,7 @@ use tidings_client::protocol::{Query, QueryRecord, QueryRecordKind, Router};
 use tidings_client::{Client, Error, Limits};
 
 use super::rpc::RpcFlags;
-use super::terminal::{Context as _, Failure, Terminal};
+use super::terminal::{Context as _, Failure, Terminal, require_words};
 use crate::blued::RPC_ADDR;
 
 /// Time-out for each agent; short, since the next one may work.
@@ -29,9 +29,7 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
-    if flags.words.is_empty() {
-        return Err(Failure::Usage(Some("At least one member to sync must be specified.")));
-    }
+    require_words(&flags.words, "At least one member to sync must be specified.")?;
     let client = flags.rpc.connect(terminal).await?;
     let members = client.members().await.context("Error retrieving members")?;
     let query = Query {

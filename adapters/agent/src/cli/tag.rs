@@ -5,20 +5,12 @@ use std::collections::BTreeMap;
 use super::terminal::{Failure, Terminal};
 use crate::text;
 
-/// Splits each text at its first `=`.
-///
-/// # Errors
-/// A text has no `=`, or a key has two different values.
-pub(crate) fn parse(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
-    collect(texts, "tag", "")
-}
-
-/// Like [`parse`], for patterns that must all match.
+/// Like [`pairs`], for patterns that must all match.
 pub(crate) fn patterns(texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     collect(texts, "tag", "; to match one of several values, join them: -tag='KEY=(A|B)'")
 }
 
-/// Like [`parse`], for other pairs; `what` names them in errors.
+/// Splits each text at its first `=`. Fails if there is none, or a key has two values; `what` names the pairs.
 pub(crate) fn pairs(what: &str, texts: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     collect(texts, what, "")
 }

@@ -30,7 +30,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         return Err(Failure::Usage(None));
     }
     no_words(&flags.words)?;
-    let set = tag::parse(&flags.set)?;
+    let set = tag::pairs("tag", &flags.set)?;
     let client = flags.rpc.connect(terminal).await?;
     client.update_tags(set, flags.delete).await.context("Error setting tags")?;
     terminal.line("Successfully updated agent tags")?;

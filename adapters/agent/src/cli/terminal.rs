@@ -88,3 +88,8 @@ pub(crate) fn no_words(words: &[String]) -> Result<(), Failure> {
         None => Ok(()),
     }
 }
+
+/// Fails with `message` and the usage if there is no positional argument.
+pub(crate) fn require_words(words: &[String], message: &'static str) -> Result<(), Failure> {
+    if words.is_empty() { Err(Failure::Usage(Some(message))) } else { Ok(()) }
+}

@@ -25,7 +25,7 @@ use super::interrupt::Interrupt;
 use super::service::row;
 use super::signals::Signals;
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpClient, HttpFlags, RequestError, part, text};
+use super::web::{HttpClient, HttpFlags, RequestError, items, part, text};
 use crate::errors::not_started;
 use crate::quote::EscapedText;
 
@@ -164,8 +164,8 @@ async fn stop(mut process: Child) {
 
 /// What counts as a change of instances: neither the output of checks nor indexes do.
 fn essentials(found: &Value) -> BTreeMap<Vec<String>, [&Value; 3]> {
-    let all = found.as_array().into_iter().flatten();
-    all.map(|it| (row(it), ["Meta", "Weights", "TaggedAddresses"].map(|field| &it["Service"][field])))
+    items(found)
+        .map(|it| (row(it), ["Meta", "Weights", "TaggedAddresses"].map(|field| &it["Service"][field])))
         .collect()
 }
 
@@ -285,15 +285,14 @@ fn key(instance: &Value) -> String {
 
 /// Each instance's state, by node and ID.
 fn instances(found: &Value) -> BTreeMap<String, String> {
-    let all = found.as_array().into_iter().flatten();
-    all.map(|it| (key(it), row(it)[2..].join(" ").trim_end().to_owned())).collect()
+    items(found).map(|it| (key(it), row(it)[2..].join(" ").trim_end().to_owned())).collect()
 }
 
 /// The lines for a change. An instance with the same ID and address on another node has moved to another agent, and
 /// counts as changed.
 fn lines(known: &Value, found: &Value) -> Vec<String> {
     let only_in = |list: &Value, others: &BTreeMap<String, String>| -> BTreeMap<Vec<String>, String> {
-        let all = list.as_array().into_iter().flatten().map(|it| (row(it)[1..3].to_vec(), key(it)));
+        let all = items(list).map(|it| (row(it)[1..3].to_vec(), key(it)));
         all.filter(|(_, key)| !others.contains_key(key)).collect()
     };
     let (mut before, now) = (instances(known), instances(found));

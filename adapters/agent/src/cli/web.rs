@@ -289,15 +289,20 @@ pub(crate) fn text(value: &Value) -> String {
 
 /// Joins a JSON list of strings with commas.
 pub(crate) fn list(value: &Value) -> String {
-    value.as_array().into_iter().flatten().map(text).collect::<Vec<_>>().join(",")
+    items(value).map(text).collect::<Vec<_>>().join(",")
 }
 
 /// The worst status among the checks of an instance.
 pub(crate) fn worst(checks: &Value) -> &'static str {
     const WORDS: [&str; 3] = ["passing", "warning", "critical"];
     let rank = |check: &Value| WORDS.iter().position(|word| check["Status"] == **word);
-    let worst = checks.as_array().into_iter().flatten().filter_map(rank).max();
+    let worst = items(checks).filter_map(rank).max();
     WORDS[worst.unwrap_or(0)]
+}
+
+/// The elements of a JSON array; none for any other value.
+pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
 }
 
 #[cfg(test)]

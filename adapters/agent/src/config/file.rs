@@ -237,7 +237,7 @@ fn problems(mut errors: Vec<String>) -> String {
 /// Checks a value's type and stores it; `null` counts as absent.
 fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     let wrong = |expected: &str| {
-        let shown = if is_secret(key) { "...".to_owned() } else { Plain(value).to_string() };
+        let shown = if is_secret(key) { "...".to_owned() } else { plain(value) };
         format!(
             "'{key}' expected type '{expected}', got unconvertible type '{}', value: '{shown}'",
             kind(value)
@@ -261,9 +261,8 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
         (Slot::Int(_), _) => errors.push(wrong("int")),
         (Slot::Texts(field), Value::Array(items)) => {
             for (index, item) in items.iter().enumerate() {
-                text_item(&format!("{key}[{index}]"), item, errors, |given| {
-                    field.push(text::trimmed(&given).to_owned());
-                });
+                let given = text_item(&format!("{key}[{index}]"), item, errors);
+                field.extend(given.map(|given| text::trimmed(&given).to_owned()));
             }
         }
         (Slot::Handlers(field), Value::Array(items)) => {
@@ -277,7 +276,12 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
             let kind = kind(value).split([' ', '[']).next().unwrap_or("map").to_owned();
             errors.push(format!("'{key}': source data must be an array or slice, got {kind}"));
         }
-        (Slot::Map(field), Value::Object(items)) => fill_map(key, field, items, errors),
+        (Slot::Map(field), Value::Object(items)) => {
+            for (name, item) in items {
+                let text = text_item(&format!("{key}[{name}]"), item, errors);
+                field.extend(text.map(|text| (name.clone(), text)));
+            }
+        }
         (Slot::Map(_) | Slot::Group, _) => {
             errors.push(format!("'{key}' expected a map, got '{}'", kind(value)))
         }
@@ -287,19 +291,6 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
             Err(TimingError::Type(expected)) => errors.push(wrong(expected)),
             Err(TimingError::Value(problem)) => errors.push(problem),
         },
-    }
-}
-
-fn fill_map(
-    key: &str,
-    field: &mut BTreeMap<String, String>,
-    items: &serde_json::Map<String, Value>,
-    errors: &mut Vec<String>,
-) {
-    for (name, item) in items {
-        text_item(&format!("{key}[{name}]"), item, errors, |text| {
-            field.insert(name.clone(), text);
-        });
     }
 }
 
@@ -324,7 +315,7 @@ fn fill_definitions(key: &str, field: &mut Vec<Definition>, value: &Value, error
 /// An event handler is a string, or an object with options.
 fn fill_handler(path: &str, field: &mut Vec<String>, item: &Value, errors: &mut Vec<String>) {
     if !item.is_object() {
-        return text_item(path, item, errors, |given| field.push(text::trimmed(&given).to_owned()));
+        return field.extend(text_item(path, item, errors).map(|given| text::trimmed(&given).to_owned()));
     }
     let text = item.to_string();
     match EventScript::parse(&text) {
@@ -333,16 +324,17 @@ fn fill_handler(path: &str, field: &mut Vec<String>, item: &Value, errors: &mut 
     }
 }
 
-fn text_item(path: &str, item: &Value, errors: &mut Vec<String>, put: impl FnOnce(String)) {
+fn text_item(path: &str, item: &Value, errors: &mut Vec<String>) -> Option<String> {
     match item {
-        Value::String(text) => put(text.clone()),
-        Value::Null => put(String::new()),
+        Value::String(text) => return Some(text.clone()),
+        Value::Null => return Some(String::new()),
         _ => errors.push(format!(
             "'{path}' expected type 'string', got unconvertible type '{}', value: '{}'",
             kind(item),
-            Plain(item)
+            plain(item)
         )),
     }
+    None
 }
 
 /// Whether messages must hide the setting's value.
@@ -363,29 +355,17 @@ fn kind(value: &Value) -> &'static str {
 }
 
 /// Shows a value without quotes, lists as `[a b]`, maps as `map[k:v]`.
-struct Plain<'a>(&'a Value);
-
-impl std::fmt::Display for Plain<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.0 {
-            Value::Null => f.write_str("<nil>"),
-            Value::String(text) => f.write_str(text),
-            Value::Array(items) => {
-                f.write_str("[")?;
-                for (index, item) in items.iter().enumerate() {
-                    write!(f, "{}{}", if index == 0 { "" } else { " " }, Plain(item))?;
-                }
-                f.write_str("]")
-            }
-            Value::Object(items) => {
-                f.write_str("map[")?;
-                for (index, (name, item)) in items.iter().enumerate() {
-                    write!(f, "{}{name}:{}", if index == 0 { "" } else { " " }, Plain(item))?;
-                }
-                f.write_str("]")
-            }
-            other => write!(f, "{other}"),
+fn plain(value: &Value) -> String {
+    match value {
+        Value::Null => "<nil>".to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => format!("[{}]", items.iter().map(plain).collect::<Vec<_>>().join(" ")),
+        Value::Object(items) => {
+            let entries: Vec<_> =
+                items.iter().map(|(name, item)| format!("{name}:{}", plain(item))).collect();
+            format!("map[{}]", entries.join(" "))
         }
+        other => other.to_string(),
     }
 }
 

@@ -133,24 +133,19 @@ impl Flags {
         let wrong = |kind: &str, value: &str| {
             FlagError::Usage(format!("invalid {kind}value {} for flag -{name}: parse error", Quoted(value)))
         };
+        let boolean = || go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value));
         match name {
             "config-file" => self.sources.push(Source::File(PathBuf::from(&value))),
             "config-dir" => self.sources.push(Source::Dir(PathBuf::from(&value))),
-            "check-config" => {
-                self.is_check = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
-            }
+            "check-config" => self.is_check = boolean()?,
             _ => {}
         }
         match self.settings.slot(flag.key) {
             None => {}
             Some(Slot::Text(field) | Slot::Choice(field)) => *field = text::trimmed(&value).to_owned(),
             Some(Slot::Texts(field) | Slot::Handlers(field)) => field.push(text::trimmed(&value).to_owned()),
-            Some(Slot::Bool(field)) => {
-                *field = go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?
-            }
-            Some(Slot::Switch(field)) => {
-                *field = Some(go::parse_bool(&value).ok_or_else(|| wrong("boolean ", &value))?)
-            }
+            Some(Slot::Bool(field)) => *field = boolean()?,
+            Some(Slot::Switch(field)) => *field = Some(boolean()?),
             Some(Slot::Int(field)) => *field = go::parse_int(&value).map_err(|_| wrong("", &value))?,
             Some(Slot::Duration(field)) => {
                 *field =

@@ -8,6 +8,7 @@ use tidings_core::{Member, Status};
 use super::ConsulApi;
 use super::json;
 use crate::log::Level;
+use crate::operations::stats;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
@@ -71,19 +72,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
             },
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
             "consul": { "server": "true", "leader": "true", "known_datacenters": "1" },
-            "serf_lan": {
-                "members": stats.members.to_string(),
-                "failed": stats.failed.to_string(),
-                "left": stats.left.to_string(),
-                "health_score": stats.health_score.to_string(),
-                "member_time": stats.member_time.to_string(),
-                "event_time": stats.event_time.to_string(),
-                "query_time": stats.query_time.to_string(),
-                "intent_queue": stats.intent_queue.to_string(),
-                "event_queue": stats.event_queue.to_string(),
-                "query_queue": stats.query_queue.to_string(),
-                "encrypted": stats.encrypted.to_string(),
-            },
+            "serf_lan": stats::common(&stats),
         },
         "Meta": meta,
     }))
@@ -120,10 +109,7 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
         ("role", "consul"),
         ("segment", ""),
         ("build", BUILD),
-        (
-            "dc",
-            info.map(|it| &*it.datacenter).filter(|dc| !dc.is_empty()).unwrap_or(&api.registry.datacenter),
-        ),
+        ("dc", json::datacenter(info, &api.registry.datacenter)),
         ("id", info.map_or("", |it| &it.id)),
     ] {
         tags.entry(key).or_insert_with(|| json!(value));
@@ -145,8 +131,7 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
 }
 
 pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
-    let params = &request.params;
-    if params.get("wan").is_some_and(|wan| !wan.is_empty()) {
+    if request.params.non_empty("wan").is_some() {
         // There is no WAN pool, as on a Consul client agent.
         return Answer::json(Value::Null);
     }
@@ -157,7 +142,7 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
     let Request { params, argument: address, .. } = request;
     let failed = |what: String| Answer::refused(format!("1 error occurred:\n\t* {what}\n\n"));
-    if params.get("wan").is_some_and(|wan| !wan.is_empty()) {
+    if params.non_empty("wan").is_some() {
         return failed("this agent is in one cluster only: there is no WAN pool to join".to_owned());
     }
     if address.is_empty() {
@@ -195,7 +180,7 @@ pub(super) async fn reload(api: &ConsulApi, _: &Request) -> Answer {
 /// Streams new log lines until the client disconnects.
 pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Answer {
     let params = &request.params;
-    let name = params.get("loglevel").filter(|name| !name.is_empty()).unwrap_or("info");
+    let name = params.non_empty("loglevel").unwrap_or("info");
     let level = if name.eq_ignore_ascii_case("error") { Some(Level::Err) } else { Level::parse(name) };
     let Some(level) = level else {
         return Answer::bad(format!("Bad request: Unknown log level: {name}"));

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::ConsulApi;
 use super::catalog_read::ListFilter;
 use super::json;
-use crate::catalog::decode::{self, DecodeError, Fields};
+use crate::catalog::decode::{DecodeError, Fields};
 use crate::catalog::registration::{self, RegistrationError};
 use crate::catalog::{Watch, warnings};
 use crate::filter::selectors;
@@ -52,26 +52,14 @@ pub(super) fn refusal(api: &ConsulApi, error: &RegistryError) -> Answer {
     }
 }
 
-fn read_fields(body: &[u8]) -> Result<Fields, DecodeError> {
-    Fields::of(decode::body(body)?, &[])
-}
-
-pub(super) async fn register_service(api: &ConsulApi, request: &Request) -> Answer {
-    let Request { params, body, .. } = request;
-    let read = |body| -> Result<_, RegistrationError> {
-        registration::own_service(read_fields(body)?, api.registry.allowed)
-    };
-    match read(body) {
-        Err(bad) => bad.into(),
-        Ok(registration) => {
-            let replace_checks = params.get("replace-existing-checks").is_some_and(is_on);
-            let registration::Registration { id, service, checks } = registration;
-            let warnings = warnings(&service);
-            let answer =
-                run_command(api, RegistryCommand::Register { id, service, checks, replace_checks }).await;
-            warned(api, answer, warnings)
-        }
-    }
+pub(super) async fn register_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
+    let registration::Registration { id, service, checks } =
+        registration::own_service(fields, api.registry.allowed)?;
+    let replace_checks = request.params.get("replace-existing-checks").is_some_and(is_on);
+    let warnings = warnings(&service);
+    let answer = run_command(api, RegistryCommand::Register { id, service, checks, replace_checks }).await;
+    Ok(warned(api, answer, warnings))
 }
 
 /// Adds warnings about a registration to the response, and logs them.
@@ -90,15 +78,10 @@ fn is_on(text: &str) -> bool {
     text.is_empty() || go::parse_bool(text) == Some(true)
 }
 
-pub(super) async fn register_check(api: &ConsulApi, request: &Request) -> Answer {
-    let body = &request.body;
-    let read = |body| -> Result<_, RegistrationError> {
-        registration::lone_check(read_fields(body)?, api.registry.allowed)
-    };
-    match read(body) {
-        Err(bad) => bad.into(),
-        Ok(spec) => run_command(api, RegistryCommand::RegisterCheck(spec)).await,
-    }
+pub(super) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
+    let spec = registration::lone_check(fields, api.registry.allowed)?;
+    Ok(run_command(api, RegistryCommand::RegisterCheck(spec)).await)
 }
 
 pub(super) async fn deregister_service(api: &ConsulApi, request: &Request) -> Answer {
@@ -141,20 +124,15 @@ async fn update_status(api: &ConsulApi, id: &str, status: Health, output: String
 
 /// Parses the status and output of a check update.
 pub(super) fn read_report(body: &[u8]) -> Result<(String, String), DecodeError> {
-    let mut fields = read_fields(body)?;
+    let mut fields = Fields::parse(body)?;
     Ok((fields.text(&["Status"])?, fields.text(&["Output"])?))
 }
 
-pub(super) async fn update_check(api: &ConsulApi, request: &Request) -> Answer {
-    let Request { argument: id, body, .. } = request;
-    let (word, output) = match read_report(body) {
-        Ok(read) => read,
-        Err(error) => return RegistrationError::Body(error).into(),
-    };
-    match Health::from_word(&word) {
-        None => Answer::bad(format!("Invalid check status: '{word}'")),
-        Some(status) => update_status(api, id, status, output).await,
-    }
+pub(super) async fn update_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (word, output) = read_report(&request.body).map_err(RegistrationError::Body)?;
+    let status =
+        Health::from_word(&word).ok_or_else(|| Answer::bad(format!("Invalid check status: '{word}'")))?;
+    Ok(update_status(api, &request.argument, status, output).await)
 }
 
 pub(super) async fn maintain_service(api: &ConsulApi, request: &Request) -> Answer {
@@ -170,12 +148,9 @@ pub(super) async fn maintain_node(api: &ConsulApi, request: &Request) -> Answer 
 
 /// Maintenance of an instance; `None`: of the node.
 async fn maintain(api: &ConsulApi, params: &Params, service: Option<&str>) -> Answer {
-    let enable = match params.get("enable") {
-        None | Some("") => return Answer::bad("Missing value for enable"),
-        Some(text) => match go::parse_bool(text) {
-            Some(enable) => enable,
-            None => return Answer::bad(format!("Invalid value for enable: {text:?}")),
-        },
+    let Some(text) = params.non_empty("enable") else { return Answer::bad("Missing value for enable") };
+    let Some(enable) = go::parse_bool(text) else {
+        return Answer::bad(format!("Invalid value for enable: {text:?}"));
     };
     let reason = enable.then(|| params.get("reason").unwrap_or_default().to_owned());
     run_command(api, RegistryCommand::Maintain { service: service.map(Into::into), reason }).await
@@ -187,8 +162,7 @@ fn own<T>(api: &ConsulApi, reader: impl FnOnce(&Node) -> T) -> Option<T> {
 }
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let params = &request.params;
-    let filter = ListFilter::of(params, selectors::SERVICE)?;
+    let filter = ListFilter::of(&request.params, selectors::SERVICE)?;
     let all = own(api, |node| {
         let services = node.services().filter_map(|shown| {
             let id = &**shown.id();
@@ -259,8 +233,7 @@ async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
 }
 
 pub(super) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let params = &request.params;
-    let filter = ListFilter::of(params, selectors::CHECK)?;
+    let filter = ListFilter::of(&request.params, selectors::CHECK)?;
     let all = own_checks(api).await.into_iter().filter(|(_, check)| filter.passes(check));
     Ok(Answer::json(all.collect::<Map<String, Value>>().into()))
 }

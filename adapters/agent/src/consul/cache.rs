@@ -4,10 +4,11 @@
 //! of its part of the catalog, so that unrelated changes do not invalidate it.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use http::{HeaderName, HeaderValue, StatusCode};
 
+use crate::mutex::lock;
 use crate::web::EncodedJson;
 use crate::web::answer::{Answer, Body};
 
@@ -40,7 +41,7 @@ struct Entry {
 impl Cache {
     /// The cached response, if it is still current.
     pub(super) fn get(&self, stamp: u64, key: &str) -> Option<Answer> {
-        let cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = lock(&self.0);
         let Entry { headers, body, .. } = cached.answers.get(key).filter(|it| it.stamp == stamp)?.clone();
         Some(Answer { headers, ..Answer::new(StatusCode::OK, Body::Written(body)) })
     }
@@ -53,7 +54,7 @@ impl Cache {
             return;
         }
         let entry = Entry { stamp, headers: answer.headers.clone(), body: body.clone() };
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = lock(&self.0);
         if cached.answers.get(&key).is_some_and(|it| it.stamp > stamp) {
             return;
         }

@@ -80,10 +80,7 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
 }
 
 pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let Request { params, argument: name, .. } = request;
-    if name.is_empty() {
-        return Err(Answer::bad("Missing service name"));
-    }
+    let (params, name) = (&request.params, required(request, "service name")?);
     let filter = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
@@ -120,10 +117,7 @@ pub(super) async fn node_services(api: &ConsulApi, request: &Request) -> Result<
 }
 
 fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<Answer, Answer> {
-    let Request { params, argument: name, .. } = request;
-    if name.is_empty() {
-        return Err(Answer::bad("Missing node name"));
-    }
+    let (params, name) = (&request.params, required(request, "node name")?);
     let filter = ListFilter::of(params, selectors::SERVICE)?;
     read(api, params, |catalog| {
         let Some(node) = node_named(catalog, name) else {
@@ -145,10 +139,7 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
 }
 
 pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let Request { params, argument: name, .. } = request;
-    if name.is_empty() {
-        return Err(Answer::bad("Missing node name"));
-    }
+    let (params, name) = (&request.params, required(request, "node name")?);
     health_checks(api, params, |catalog| {
         let node = node_named(catalog, name);
         let index = catalog.node_index(node.map_or(name, |node| node.name()));
@@ -157,22 +148,16 @@ pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<An
 }
 
 pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let Request { params, argument: name, .. } = request;
-    if name.is_empty() {
-        return Err(Answer::bad("Missing service name"));
-    }
+    let (params, name) = (&request.params, required(request, "service name")?);
     health_checks(api, params, |catalog| {
         (catalog.service_index(name), json::checks_of_service(catalog, name))
     })
 }
 
 pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let Request { params, argument: state, .. } = request;
-    if state.is_empty() {
-        return Err(Answer::bad("Missing check state"));
-    }
+    let (params, state) = (&request.params, required(request, "check state")?);
     health_checks(api, params, |catalog| {
-        let checks = match (state.as_str(), Health::from_word(state)) {
+        let checks = match (state, Health::from_word(state)) {
             ("any", _) => json::checks_with_status(catalog, None),
             (_, Some(health)) => json::checks_with_status(catalog, Some(health)),
             _ => Vec::new(),
@@ -197,10 +182,7 @@ fn health_checks(
 
 /// Instances with their nodes and checks: what load balancers read.
 pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let Request { params, argument: name, .. } = request;
-    if name.is_empty() {
-        return Err(Answer::bad("Missing service name"));
-    }
+    let (params, name) = (&request.params, required(request, "service name")?);
     let passing = match params.get("passing") {
         None => false,
         Some("") => true,
@@ -221,4 +203,13 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
         let list = api.parts.health(&found, datacenter, params.has("registered-at"));
         (catalog.service_index(name), list)
     })
+}
+
+/// The argument in the path, which must not be empty.
+fn required<'a>(request: &'a Request, what: &str) -> Result<&'a str, Answer> {
+    if request.argument.is_empty() {
+        Err(Answer::bad(format!("Missing {what}")))
+    } else {
+        Ok(&request.argument)
+    }
 }

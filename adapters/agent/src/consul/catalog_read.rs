@@ -45,13 +45,12 @@ pub(super) fn read(
 pub(super) async fn wait<F: Future<Output = Answer>>(
     api: &ConsulApi,
     watch: Watch,
-    since: u64,
+    mut since: u64,
     end: Instant,
     now: impl Fn() -> F,
 ) -> Answer {
     // Subscribe before the first read, so that no change is missed.
     let mut changed = api.directory.watch(watch);
-    let mut since = since;
     if since > api.directory.catalog().index() {
         let _ = tokio::time::timeout_at(end.min(Instant::now() + PAUSE), changed.changed()).await;
         return now().await;

@@ -10,7 +10,8 @@ use tidings_core::registry::service::{Service, Text};
 
 use super::ConsulApi;
 use super::agent_service::{run_command, warned};
-use crate::catalog::decode::{self, DecodeError, Fields, positive};
+use super::catalog::node_named;
+use crate::catalog::decode::{DecodeError, Fields, positive};
 use crate::catalog::registration::{self, Allowed, RegistrationError};
 use crate::catalog::{warning_of, warnings};
 use crate::web::answer::{Answer, Body};
@@ -20,48 +21,30 @@ fn refused(message: &str) -> RegistrationError {
     RegistrationError::Refused(message.into())
 }
 
-pub(super) async fn register(api: &ConsulApi, request: &Request) -> Answer {
-    let body = &request.body;
-    let (datacenter, write) = match read_write(body) {
-        Ok(read) => read,
-        Err(bad) => return bad.into(),
-    };
-    if let Some(refusal) = api.refuse_datacenter(&datacenter) {
-        return refusal;
-    }
+pub(super) async fn register(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (datacenter, write) = read_write(&request.body)?;
+    api.check_datacenter(&datacenter)?;
     let write = Write { node: as_spelt(api, write.node), ..write };
     let service = write.service.iter().flat_map(|(_, service)| warnings(service));
     let warnings = write.info.iter().filter_map(|info| warning_of(&info.address)).chain(service).collect();
-    warned(api, true_on_success(run_command(api, RegistryCommand::Write(write)).await), warnings)
+    Ok(warned(api, true_on_success(run_command(api, RegistryCommand::Write(write)).await), warnings))
 }
 
-pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Answer {
-    let body = &request.body;
-    let (datacenter, erase) = match read_erase(body) {
-        Ok(read) => read,
-        Err(bad) => return bad.into(),
-    };
-    if let Some(refusal) = api.refuse_datacenter(&datacenter) {
-        return refusal;
-    }
+pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let (datacenter, erase) = read_erase(&request.body)?;
+    api.check_datacenter(&datacenter)?;
     let erase = Erase { node: as_spelt(api, erase.node), ..erase };
     if erase.what != Erased::Node || !has_failed(api, &erase.node) {
-        return true_on_success(run_command(api, RegistryCommand::Erase(erase)).await);
+        return Ok(true_on_success(run_command(api, RegistryCommand::Erase(erase)).await));
     }
     // It cannot leave by itself any more.
-    match api.control.force_leave(erase.node.to_string(), false).await {
-        Ok(()) => Answer::json(json!(true)),
-        Err(error) => Answer::refused(error.to_string()),
-    }
+    let left = api.control.force_leave(erase.node.to_string(), false).await;
+    left.map(|()| Answer::json(json!(true))).map_err(|error| Answer::refused(error.to_string()))
 }
 
 /// A node's name in the catalog's letter case. Names are case-insensitive.
 pub(super) fn as_spelt(api: &ConsulApi, name: Text) -> Text {
-    let catalog = api.directory.catalog();
-    if catalog.node(&name).is_some() {
-        return name;
-    }
-    catalog.node_in_any_spelling(&name.to_lowercase()).map_or(name, |node| node.name().clone())
+    node_named(&api.directory.catalog(), &name).map_or(name, |node| node.name().clone())
 }
 
 fn has_failed(api: &ConsulApi, node: &str) -> bool {
@@ -78,7 +61,7 @@ fn true_on_success(answer: Answer) -> Answer {
 
 /// Parses the data centre and the write.
 pub(super) fn read_write(body: &[u8]) -> Result<(String, Write), RegistrationError> {
-    let mut fields = Fields::of(decode::body(body)?, &[])?;
+    let mut fields = Fields::parse(body)?;
     let (id, node, address) = (fields.text(&["ID"])?, fields.text(&["Node"])?, fields.text(&["Address"])?);
     let datacenter = fields.text(&["Datacenter"])?;
     let tagged = fields.pairs(&["TaggedAddresses", "tagged_addresses"])?;
@@ -226,12 +209,9 @@ fn definition(mut fields: Fields) -> Result<Box<Definition>, DecodeError> {
 
 /// Parses the data centre and the removal.
 pub(super) fn read_erase(body: &[u8]) -> Result<(String, Erase), RegistrationError> {
-    let read = |body| -> Result<_, DecodeError> {
-        let mut fields = Fields::of(decode::body(body)?, &[])?;
-        let datacenter = fields.text(&["Datacenter"])?;
-        Ok((datacenter, fields.text(&["Node"])?, fields.text(&["ServiceID"])?, fields.text(&["CheckID"])?))
-    };
-    let (datacenter, node, service, check) = read(body)?;
+    let mut fields = Fields::parse(body)?;
+    let (datacenter, node) = (fields.text(&["Datacenter"])?, fields.text(&["Node"])?);
+    let (service, check) = (fields.text(&["ServiceID"])?, fields.text(&["CheckID"])?);
     if node.is_empty() {
         return Err(refused("Must provide node"));
     }

@@ -1,6 +1,5 @@
 //! `/v1/coordinate/...` (`adapters/agent/docs/http.md#status-and-coordinates`).
 
-use std::sync::PoisonError;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -12,11 +11,12 @@ use tokio::time::Instant;
 use super::catalog_write::as_spelt;
 use super::external_coordinates::EXTERNAL_MAX;
 use super::{ConsulApi, catalog_read, json};
-use crate::catalog::decode::{self, Fields};
+use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
+use crate::mutex::lock;
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
-use crate::web::params::{Params, Since};
+use crate::web::params::Params;
 use crate::web::request::Request;
 
 /// Interval at which blocking queries, together, poll the coordinates. These change with every probe, without notice.
@@ -24,8 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets the coordinate of an external node; members measure their own.
 pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let body = &request.body;
-    let (node, coordinate) = read(body).map_err(Answer::from)?;
+    let (node, coordinate) = read(&request.body)?;
     let external = |name: &str| {
         let view = api.control.node().view();
         api.directory.catalog().node(name).is_some() && view.get(name).is_none()
@@ -43,7 +42,7 @@ pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
 }
 
 pub(super) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationError> {
-    let mut fields = Fields::of(decode::body(body)?, &[])?;
+    let mut fields = Fields::parse(body)?;
     let node = fields.text(&["Node"])?;
     let mut reported = fields.object(&["Coord"])?.unwrap_or_default();
     let number = |value: Option<Value>| value.as_ref().map_or(Some(0.0), Value::as_f64);
@@ -75,7 +74,7 @@ async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<Value> {
 
 /// All coordinates and their index, cached for up to `max_age`.
 async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
-    let latest = || api.positions.latest.lock().unwrap_or_else(PoisonError::into_inner);
+    let latest = || lock(&api.positions.latest);
     {
         let latest = latest();
         if latest.at.is_some_and(|at| at.elapsed() < max_age) {
@@ -101,10 +100,7 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
 async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answer> {
     let waiting = params.waiting().map_err(Answer::bad)?;
     let mut max_age = Duration::ZERO;
-    let known = waiting.and_then(|waiting| match waiting.since {
-        Since::Index(index) => Some((index, waiting.end())),
-        Since::Hash(_) => None,
-    });
+    let known = waiting.and_then(|waiting| Some((waiting.index()?, waiting.end())));
     loop {
         let (index, all) = current(api, max_age).await;
         match known {
@@ -119,8 +115,7 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answe
 }
 
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let params = &request.params;
-    let (index, all) = awaited(api, params).await?;
+    let (index, all) = awaited(api, &request.params).await?;
     Ok(catalog_read::state(index, Body::Written(EncodedJson::new(all))))
 }
 

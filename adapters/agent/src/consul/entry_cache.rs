@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hasher as _};
 use std::io::Write as _;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use foldhash::fast::RandomState;
@@ -14,6 +14,7 @@ use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::service::Text;
 
 use super::json;
+use crate::mutex::lock;
 use crate::web::answer::WRITABLE;
 
 /// Bytes of all entries.
@@ -40,7 +41,7 @@ struct Part {
 impl EntryCache {
     /// The health of these instances, as a list in JSON. `with_times`: each entry has `RegisteredAt` as well.
     pub(super) fn health(&self, instances: &[Instance<'_>], datacenter: &str, with_times: bool) -> Bytes {
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = lock(&self.0);
         let mut out = Vec::with_capacity(2048 * instances.len() + 2);
         out.push(b'[');
         for instance in instances {

@@ -2,7 +2,7 @@
 //! with `consul:event:` (`adapters/agent/docs/http.md#events`).
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,6 +15,7 @@ use tidings_tokio::Notice;
 use tokio::sync::watch;
 
 use crate::catalog::LiveCatalog;
+use crate::mutex::lock;
 
 /// The prefix of event names in gossip.
 pub(super) const PREFIX: &str = "consul:event:";
@@ -130,10 +131,6 @@ impl EventLog {
         EventLog(Arc::new(Inner { recent: Mutex::default(), changed: watch::Sender::new(()) }))
     }
 
-    fn recent(&self) -> MutexGuard<'_, VecDeque<Fired>> {
-        self.0.recent.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Subscribes to new events.
     pub(super) fn subscribe(&self) -> watch::Receiver<()> {
         self.0.changed.subscribe()
@@ -146,7 +143,7 @@ impl EventLog {
             let Notice::Event(event) = notice else { continue };
             let Event::User(event) = &*event else { continue };
             if let Some(fired) = Fired::decode(event).filter(|fired| fired.is_for(&directory)) {
-                let mut recent = self.recent();
+                let mut recent = lock(&self.0.recent);
                 if recent.len() == EVENTS_MAX {
                     recent.pop_front();
                 }
@@ -159,7 +156,7 @@ impl EventLog {
 
     /// The events with this name, or all, and the index of the last one.
     pub(super) fn read(&self, name: &str) -> (u64, Value) {
-        let recent = self.recent();
+        let recent = lock(&self.0.recent);
         let matching: Vec<&Fired> = recent.iter().filter(|it| name.is_empty() || it.name == name).collect();
         let index = matching.last().map_or(1, |last| index_of(&last.id));
         (index, matching.into_iter().map(Fired::shown).collect())

@@ -6,7 +6,6 @@ use tokio::time::Instant;
 use super::ConsulApi;
 use super::event_log::{Fired, PREFIX};
 use crate::web::answer::Answer;
-use crate::web::params::Since;
 use crate::web::request::Request;
 
 pub(super) async fn fire(api: &ConsulApi, request: &Request) -> Answer {
@@ -38,17 +37,11 @@ pub(super) async fn fire(api: &ConsulApi, request: &Request) -> Answer {
     }
 }
 
-pub(super) async fn list(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn list(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let params = &request.params;
     let name = params.get("name").unwrap_or_default();
-    let waiting = match params.waiting() {
-        Ok(waiting) => waiting,
-        Err(message) => return Answer::bad(message),
-    };
-    let known = waiting.and_then(|waiting| match waiting.since {
-        Since::Index(index) => Some((index, Instant::now() + waiting.wait)),
-        Since::Hash(_) => None,
-    });
+    let waiting = params.waiting().map_err(Answer::bad)?;
+    let known = waiting.and_then(|waiting| Some((waiting.index()?, Instant::now() + waiting.wait)));
     let mut changed = api.events.subscribe();
     loop {
         let (index, events) = api.events.read(name);
@@ -59,7 +52,7 @@ pub(super) async fn list(api: &ConsulApi, request: &Request) -> Answer {
             _ => true,
         };
         if over {
-            return Answer::json(events).with("x-consul-index", index);
+            return Ok(Answer::json(events).with("x-consul-index", index));
         }
     }
 }

@@ -1,11 +1,13 @@
 //! Coordinates of external nodes, and the last polled state of all coordinates.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use tidings_core::Coordinate;
 use tokio::time::Instant;
+
+use crate::mutex::lock;
 
 /// Maximum external nodes with a coordinate.
 pub(super) const EXTERNAL_MAX: usize = 16 << 10;
@@ -28,11 +30,11 @@ pub(super) struct Latest {
 
 impl ExternalCoordinates {
     pub(super) fn all(&self) -> BTreeMap<String, Coordinate> {
-        self.reported.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.reported).clone()
     }
 
     pub(super) fn put(&self, node: String, coordinate: Coordinate) -> bool {
-        let mut all = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.reported);
         let fits = all.len() < EXTERNAL_MAX || all.contains_key(&node);
         if fits {
             all.insert(node, coordinate);
@@ -42,6 +44,6 @@ impl ExternalCoordinates {
 
     /// Drops the coordinates of unknown nodes.
     pub(super) fn retain(&self, known: impl Fn(&str) -> bool) {
-        self.reported.lock().unwrap_or_else(PoisonError::into_inner).retain(|node, _| known(node));
+        lock(&self.reported).retain(|node, _| known(node));
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::session::New;
 use super::{agent_service, catalog_write, coordinates, event_log, query as prepared, session, txn};
-use crate::catalog::decode::{self, Fields};
+use crate::catalog::decode::Fields;
 use crate::catalog::registration::{Allowed, lone_check, own_service};
 use crate::filter::{Filter, selectors};
 use crate::web::params::{Params, argument};
@@ -27,7 +27,7 @@ pub(crate) fn body(bytes: &[u8]) {
         return;
     }
     let allowed = Allowed { scripts: call & 8 != 0, ..Allowed::default() };
-    let fields = || Fields::of(decode::body(body)?, &[]);
+    let fields = || Fields::parse(body);
     match call % 8 {
         0 => {
             if let Ok(Ok(registration)) = fields().map(|fields| own_service(fields, allowed)) {

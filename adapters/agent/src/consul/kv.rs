@@ -15,7 +15,7 @@ use super::catalog_read;
 use crate::quote::Quoted;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::web::answer::{self, Answer, Body};
-use crate::web::params::{self, Params};
+use crate::web::params::Params;
 use crate::web::request::{Head, Request};
 use crate::web::routing::{cleaned, moved, not_allowed};
 use crate::web::{EncodedJson, Limits};
@@ -136,10 +136,8 @@ pub(super) async fn read_store(
     what: ReadTarget,
 ) -> Result<ReadResult, Answer> {
     let stale = params.consistency().map_err(Answer::bad)? == "stale";
-    let since = params.waiting().map_err(Answer::bad)?.and_then(|waiting| match waiting.since {
-        params::Since::Index(index) => Some(WaitOptions { index, end: waiting.end() }),
-        params::Since::Hash(_) => None,
-    });
+    let waiting = params.waiting().map_err(Answer::bad)?;
+    let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
     Ok(api.keeper()?.read(what, since, stale).await?)
 }
 

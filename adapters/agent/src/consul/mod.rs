@@ -109,8 +109,8 @@ impl ConsulApi {
     }
 
     /// Refuses a request for another data centre. An empty name means the local one.
-    fn refuse_datacenter(&self, datacenter: &str) -> Option<Answer> {
+    fn check_datacenter(&self, datacenter: &str) -> Result<(), Answer> {
         let elsewhere = !datacenter.is_empty() && datacenter != self.registry.datacenter;
-        elsewhere.then(|| Answer::refused("No path to datacenter"))
+        if elsewhere { Err(Answer::refused("No path to datacenter")) } else { Ok(()) }
     }
 }

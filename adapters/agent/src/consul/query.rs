@@ -14,10 +14,10 @@ use super::json;
 use super::near::Near;
 use super::query_store::QUERIES_MAX;
 use super::template;
-use crate::catalog::decode::{self, Fields};
+use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
 use crate::web::answer::{self, Answer};
-use crate::web::params::{Params, Since};
+use crate::web::params::Params;
 use crate::web::request::Request;
 use crate::web::routing::not_allowed;
 
@@ -93,7 +93,7 @@ fn with_index(value: Value, index: u64) -> Answer {
 async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) -> Result<Answer, Answer> {
     let mut changed = api.queries.changed.subscribe();
     if let Some(waiting) = params.waiting().map_err(Answer::bad)?
-        && let Since::Index(index) = waiting.since
+        && let Some(index) = waiting.index()
     {
         let end = waiting.end();
         // On time-out, return the current value. A higher index is another agent's.
@@ -104,7 +104,7 @@ async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) 
 }
 
 async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
-    let query = read(body).map_err(Answer::from)?;
+    let query = read(body)?;
     let id = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
     let answer = Answer::json(json!({ "ID": id }));
     let done = api.queries.change(move |all, index| {
@@ -117,7 +117,7 @@ async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
 }
 
 async fn update(api: &ConsulApi, id: &str, body: &[u8]) -> Result<Answer, Answer> {
-    let query = read(body).map_err(Answer::from)?;
+    let query = read(body)?;
     let done = api.queries.change(|all, index| {
         let created = all.get(id).ok_or_else(|| missing(id))?["CreateIndex"].as_u64().unwrap_or(index);
         put(all, id.to_owned(), query, created, index)
@@ -151,7 +151,7 @@ fn put(
 /// Parses a query, and fills in the defaults.
 pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
     let invalid = |message: &str| RegistrationError::Refused(format!("Invalid prepared query: {message}"));
-    let mut fields = Fields::of(decode::body(body)?, &[])?;
+    let mut fields = Fields::parse(body)?;
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
     if !fields.text(&["Session"])?.is_empty() {
         return Err(invalid("sessions need a consistent store, which this agent does not have"));
@@ -212,17 +212,15 @@ pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
 }
 
 async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer, Answer> {
-    let limit = match params.get("limit").filter(|text| !text.is_empty()) {
-        None => usize::MAX,
-        Some(text) => match text.parse() {
-            Ok(0) => usize::MAX,
-            Ok(limit) => limit,
-            Err(_) => return Err(Answer::bad(format!("Invalid limit {text:?}: it must be a number"))),
-        },
+    let text = params.non_empty("limit").unwrap_or("0");
+    let limit = match text.parse() {
+        Ok(0) => usize::MAX,
+        Ok(limit) => limit,
+        Err(_) => return Err(Answer::bad(format!("Invalid limit {text:?}: it must be a number"))),
     };
     let query = resolved(api, name)?;
     let criteria = &query["Service"];
-    let near = params.get("near").filter(|near| !near.is_empty()).or_else(|| criteria["Near"].as_str());
+    let near = params.non_empty("near").or_else(|| criteria["Near"].as_str());
     let near = Near::to(api, near.unwrap_or_default()).await;
     let service = criteria["Service"].as_str().unwrap_or_default();
     let only_passing = params.has("passing-only") || criteria["OnlyPassing"] == true;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::template::is_template;
 use crate::files;
+use crate::mutex::lock;
 use crate::rng::SharedRng;
 
 pub(super) const QUERIES_MAX: usize = 4096;
@@ -46,7 +47,7 @@ impl Queries {
     }
 
     pub(super) fn all(&self) -> BTreeMap<String, Value> {
-        self.stored.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.stored).clone()
     }
 
     /// Finds a query by ID, then by name, then the template with the longest matching prefix. Names are
@@ -55,7 +56,7 @@ impl Queries {
         if name.is_empty() {
             return None;
         }
-        let stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let stored = lock(&self.stored);
         let named = |query: &&Value| own_name(query).eq_ignore_ascii_case(name);
         let covers = |query: &&Value| {
             let begins = |head: &str| head.eq_ignore_ascii_case(own_name(query));
@@ -77,7 +78,7 @@ impl Queries {
             let list: Vec<&Value> = all.values().collect();
             files::replace(path, json!(list).to_string()).await.map_err(|error| error.to_string())?;
         }
-        *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = all;
+        *lock(&self.stored) = all;
         self.changed.send_replace(index);
         Ok(())
     }

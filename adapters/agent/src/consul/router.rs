@@ -157,10 +157,10 @@ fn refuse_method(request: &Request, method: &Method) -> Option<Answer> {
 }
 
 fn refuse_params(api: &ConsulApi, params: &Params) -> Option<Answer> {
-    if params.get("ns").is_some_and(|namespace| !namespace.is_empty()) {
+    if params.non_empty("ns").is_some() {
         return Some(Answer::bad(
             "Bad request: Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature",
         ));
     }
-    params.get("dc").and_then(|dc| api.refuse_datacenter(dc))
+    params.get("dc").and_then(|dc| api.check_datacenter(dc).err())
 }

@@ -10,6 +10,7 @@ use tidings_core::store::{Behavior, Session, SessionId};
 use tokio::time::Instant;
 
 use super::ConsulApi;
+use super::catalog::node_named;
 use super::catalog_write::as_spelt;
 use super::kv::{NO_UUID, read_store, with_index};
 use crate::catalog::decode::{self, DecodeError, Fields};
@@ -151,8 +152,7 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
 /// Validates a session's node and checks: all must exist, and none may be critical.
 fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Answer> {
     let catalog = api.directory.catalog();
-    let node = catalog.node(&session.node);
-    let node = node.or_else(|| catalog.node_in_any_spelling(&session.node.to_lowercase()));
+    let node = node_named(&catalog, &session.node);
     let node = node.ok_or_else(|| Answer::refused("Missing node registration"))?;
     session.node = node.name().to_string();
     for id in session.all_checks() {
@@ -201,10 +201,7 @@ fn lease(session: Session, text: String) -> Result<Session, RegistrationError> {
 /// # Errors
 /// The request is invalid. Messages are those that Consul clients expect.
 pub(super) fn read(body: &[u8]) -> Result<New, RegistrationError> {
-    let mut fields = match body {
-        [] => Fields::default(),
-        _ => Fields::of(decode::body(body)?, &[])?,
-    };
+    let mut fields = if body.is_empty() { Fields::default() } else { Fields::parse(body)? };
     let (name, node) = (fields.text(&["Name"])?, fields.text(&["Node"])?);
     let lock_delay = lock_delay(&mut fields)?;
     let behavior = match &*fields.text(&["Behavior"])? {

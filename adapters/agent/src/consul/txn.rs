@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tidings_core::store::{Condition, Operation};
 
 use super::kv::{EntryJson, NO_UUID, number};
@@ -182,25 +182,17 @@ fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
     fields.done(&["Namespace", "Partition", "LockIndex", "CreateIndex", "ModifyIndex"])?;
     let put = |key, condition| Operation::Put { key, value, flags, condition };
     let holder = session.parse();
+    let no_uuid = |_| Operation::Invalid(NO_UUID.into());
     let operation = match &*verb {
         "set" => put(key, Condition::Always),
         "cas" => put(key, Condition::Index(index)),
         "lock" | "unlock" if session.is_empty() => Operation::Invalid("missing session".into()),
-        "lock" => match holder {
-            Ok(session) => put(key, Condition::Lock(session)),
-            Err(_) => Operation::Invalid(NO_UUID.into()),
-        },
-        "unlock" => match holder {
-            Ok(session) => put(key, Condition::Unlock(session)),
-            Err(_) => Operation::Invalid(NO_UUID.into()),
-        },
+        "lock" => holder.map_or_else(no_uuid, |session| put(key, Condition::Lock(session))),
+        "unlock" => holder.map_or_else(no_uuid, |session| put(key, Condition::Unlock(session))),
         "get" => Operation::Get { key },
         "get-tree" => Operation::GetTree { prefix: key },
         "check-index" => Operation::CheckIndex { key, index },
-        "check-session" => match holder {
-            Ok(session) => Operation::CheckSession { key, session },
-            Err(_) => Operation::Invalid(NO_UUID.into()),
-        },
+        "check-session" => holder.map_or_else(no_uuid, |session| Operation::CheckSession { key, session }),
         "check-not-exists" => Operation::CheckNotExists { key },
         "delete" => Operation::Delete { key, index: None },
         "delete-cas" => Operation::Delete { key, index: Some(index) },
@@ -234,9 +226,4 @@ fn unsigned(fields: &mut Fields, names: Names) -> Result<u64, DecodeError> {
             expected_type: "uint64",
         }),
     }
-}
-
-/// The fields of an object, each under its own name.
-pub(super) fn field_map(fields: Option<Fields>) -> Map<String, Value> {
-    fields.map(Fields::into_map).unwrap_or_default()
 }

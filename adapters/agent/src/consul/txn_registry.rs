@@ -11,7 +11,6 @@ use super::ConsulApi;
 use super::agent_service::{refusal, run_command};
 use super::catalog_write::{as_spelt, read_erase, read_write};
 use super::json as shown;
-use super::txn::field_map;
 use crate::catalog::RegistrationError;
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::quote::Quoted;
@@ -47,11 +46,12 @@ pub(super) fn read(fields: &mut Fields) -> Result<Option<Step>, DecodeError> {
     };
     let verb = outer.text(&["Verb"])?;
     let of_service = if kind == Kind::Service { outer.text(&["Node"])? } else { String::new() };
-    let object = field_map(outer.object(match kind {
+    let object = outer.object(match kind {
         Kind::Node => &["Node"],
         Kind::Service => &["Service"],
         Kind::Check => &["Check"],
-    })?);
+    })?;
+    let object = object.unwrap_or_default().into_map();
     let mut names = Fields::from_map(object.clone());
     let index = names.number(&["ModifyIndex"])?.unwrap_or(0).max(0).unsigned_abs();
     let node = if kind == Kind::Service { of_service } else { names.text(&["Node"])? };

@@ -66,7 +66,7 @@ pub(super) struct Lookup<'a> {
     /// The domain of the question, which names in the answer use too.
     pub(super) domain: &'a Domain,
     pub(super) config: &'a DnsConfig,
-    pub(super) dice: &'a SharedRng,
+    pub(super) rng: &'a SharedRng,
     /// Records that could ever fit into the answer.
     pub(super) records_max: usize,
 }
@@ -136,7 +136,7 @@ impl Lookup<'_> {
         let named = |node: &Node| self.domain.node(node.name());
         let mut servers: Vec<Name> = others.filter_map(named).take(OTHER_SERVERS).collect();
         servers.extend(self.domain.node(agent));
-        self.dice.shuffle(&mut servers);
+        self.rng.shuffle(&mut servers);
         let ttl = self.config.node_ttl;
         let record =
             |name: &Name| Record { owner: self.domain.name.clone(), ttl, data: Data::Ns(name.clone()) };
@@ -232,7 +232,7 @@ impl Lookup<'_> {
         let instances = self.catalog.service(service).filter(tagged);
         let usable = instances.map(|instance| Usable { health: instance.health(), instance });
         let mut found: Vec<_> = usable.filter(|usable| usable.health <= worst).collect();
-        self.dice.shuffle(&mut found);
+        self.rng.shuffle(&mut found);
         found
     }
 

@@ -5,10 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Counts DNS queries by kind.
 #[derive(Debug, Default)]
 pub struct Counts {
-    domain: AtomicU64,
-    reverse: AtomicU64,
-    others: AtomicU64,
-    refused: AtomicU64,
+    /// Indexed by `QueryKind`.
+    by_kind: [AtomicU64; 4],
 }
 
 /// What a question is counted as.
@@ -25,23 +23,17 @@ pub(super) enum QueryKind {
 
 impl Counts {
     pub(super) fn count(&self, kind: QueryKind) {
-        let count = match kind {
-            QueryKind::Name => &self.domain,
-            QueryKind::Address => &self.reverse,
-            QueryKind::Others => &self.others,
-            QueryKind::Refused => &self.refused,
-        };
-        count.fetch_add(1, Ordering::Relaxed);
+        self.by_kind[kind as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// The counts by name; the first two are Consul's.
     pub(crate) fn named(&self) -> [(&'static str, u64); 4] {
-        let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        let of = |kind: QueryKind| self.by_kind[kind as usize].load(Ordering::Relaxed);
         [
-            ("dns.domain_query", of(&self.domain)),
-            ("dns.ptr_query", of(&self.reverse)),
-            ("dns.recursor_query", of(&self.others)),
-            ("dns.refused", of(&self.refused)),
+            ("dns.domain_query", of(QueryKind::Name)),
+            ("dns.ptr_query", of(QueryKind::Address)),
+            ("dns.recursor_query", of(QueryKind::Others)),
+            ("dns.refused", of(QueryKind::Refused)),
         ]
     }
 }

@@ -67,14 +67,14 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
     let zone = Zone::new("consul", Some("alt.test"), "dc1", "fuzzed").expect("short names");
     let config = config(mode);
     let room = SizeLimit::of(request, transport, &config);
-    let dice = SharedRng::new(u64::from(mode));
+    let rng = SharedRng::new(u64::from(mode));
     let domain = zone.domain_of(&request.name);
     let lookup = Lookup {
         catalog: catalog(),
         zone: &zone,
         domain,
         config: &config,
-        dice: &dice,
+        rng: &rng,
         records_max: room.records(),
     };
     let (Outcome::Reply(reply) | Outcome::NotAuthoritative(reply)) =

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::answer::{Lookup, Outcome, is_address_query, soa};
-use super::counts::{self, Counts};
+use super::counts::{Counts, QueryKind};
 use super::encode::Style;
 use super::name::Name;
 use super::record::{Data, Rcode, Record, Reply, kind};
@@ -26,7 +26,7 @@ pub(super) struct Responder {
     pub(super) directory: LiveCatalog,
     pub(super) zone: Zone,
     pub(super) config: DnsConfig,
-    pub(super) dice: Arc<SharedRng>,
+    pub(super) rng: Arc<SharedRng>,
     pub(super) recursors: Arc<Recursors>,
     pub(super) counts: Arc<Counts>,
 }
@@ -63,48 +63,45 @@ impl Responder {
         let request = match parse(bytes) {
             Parsed::Nothing => return Response::Nothing,
             Parsed::Refused(head) => {
-                self.counts.count(counts::QueryKind::Refused);
+                self.counts.count(QueryKind::Refused);
                 return Response::Ready(head.to_vec());
             }
             Parsed::Request(request) => request,
         };
         let reverse = request.kind == kind::PTR;
         let (response, counted) = self.answered(request, transport);
-        let usual = if reverse { counts::QueryKind::Address } else { counts::QueryKind::Name };
+        let usual = if reverse { QueryKind::Address } else { QueryKind::Name };
         self.counts.count(counted.unwrap_or(usual));
         response
     }
 
     /// The answer to a question, and its metrics category if it was not answered from the catalog.
-    fn answered(&self, request: Request, transport: Transport) -> (Response, Option<counts::QueryKind>) {
+    fn answered(&self, request: Request, transport: Transport) -> (Response, Option<QueryKind>) {
         if request.edns.as_ref().is_some_and(|edns| edns.version > 0) {
             let refusal = self.ready(&request, transport, Reply::failed(Rcode::BadVers));
-            return (refusal, Some(counts::QueryKind::Refused));
+            return (refusal, Some(QueryKind::Refused));
         }
         let records_max = self.room(&request, transport).records();
         let outcome = {
             let catalog = &self.directory.catalog();
-            let (zone, config, dice) = (&self.zone, &self.config, &*self.dice);
+            let (zone, config, rng) = (&self.zone, &self.config, &*self.rng);
             let domain = zone.domain_of(&request.name);
-            let lookup = Lookup { catalog, zone, domain, config, dice, records_max };
+            let lookup = Lookup { catalog, zone, domain, config, rng, records_max };
             lookup.answer(&request.name, request.kind)
         };
         let others = !self.recursors.is_empty();
+        let later = |request, known| Response::Later(PendingQuestion { request, transport, known });
         match outcome {
-            Outcome::Reply(_) if !self.directory.is_synced() => {
-                (Response::Later(PendingQuestion { request, transport, known: Resolution::Early }), None)
+            Outcome::Reply(_) if !self.directory.is_synced() => (later(request, Resolution::Early), None),
+            Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => {
+                (later(request, Resolution::Reply(reply)), None)
             }
-            Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => (
-                Response::Later(PendingQuestion { request, transport, known: Resolution::Reply(reply) }),
-                None,
-            ),
             Outcome::Reply(reply) => (self.ready(&request, transport, reply), None),
             Outcome::NotAuthoritative(_) if others => {
-                let pending = PendingQuestion { request, transport, known: Resolution::NotAuthoritative };
-                (Response::Later(pending), Some(counts::QueryKind::Others))
+                (later(request, Resolution::NotAuthoritative), Some(QueryKind::Others))
             }
             Outcome::NotAuthoritative(reply) => {
-                let counted = (reply.rcode == Rcode::Refused).then_some(counts::QueryKind::Refused);
+                let counted = (reply.rcode == Rcode::Refused).then_some(QueryKind::Refused);
                 (self.ready(&request, transport, reply), counted)
             }
         }

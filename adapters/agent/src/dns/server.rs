@@ -183,7 +183,7 @@ impl Server {
             return Ok(());
         }
         let (directory, rng, counts) =
-            (before.directory.clone(), Arc::clone(&before.dice), Arc::clone(&before.counts));
+            (before.directory.clone(), Arc::clone(&before.rng), Arc::clone(&before.counts));
         let responder = responder(directory, config, (&self.domain, &self.datacenter), rng, counts)?;
         *self.serving.responder.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(responder);
         Ok(())
@@ -211,7 +211,7 @@ fn responder(
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, dice: rng, recursors, counts })
+    Ok(Responder { directory, zone, config, rng: rng, recursors, counts })
 }
 
 struct Serving {

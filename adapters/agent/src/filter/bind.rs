@@ -93,18 +93,13 @@ fn resolve(selector: &Selector, fields: Fields) -> Result<(Vec<Step>, Kind), Pro
 fn check(kind: Kind, written: Match) -> Result<Check, Problem> {
     use Operator::{Equal, In, IsEmpty, IsNotEmpty, Matches, NotEqual, NotIn, NotMatches};
     let Match { selector, operator, value } = written;
+    let invalid = |reason| Problem::Value { value: value.clone(), selector: selector.text(), reason };
     Ok(match (kind, operator) {
         (Kind::Text, Equal | NotEqual) => Check::Text(value),
         (Kind::Text, In | NotIn) => Check::Part(value),
         (Kind::Text, Matches | NotMatches) => Check::Pattern(pattern(value)?),
-        (Kind::Number, Equal | NotEqual) => match coerce::number(&value) {
-            Ok(number) => Check::Number(number),
-            Err(reason) => return Err(Problem::Value { value, selector: selector.text(), reason }),
-        },
-        (Kind::Bool, Equal | NotEqual) => match coerce::boolean(&value) {
-            Ok(boolean) => Check::Bool(boolean),
-            Err(reason) => return Err(Problem::Value { value, selector: selector.text(), reason }),
-        },
+        (Kind::Number, Equal | NotEqual) => Check::Number(coerce::number(&value).map_err(invalid)?),
+        (Kind::Bool, Equal | NotEqual) => Check::Bool(coerce::boolean(&value).map_err(invalid)?),
         (Kind::Texts, In | NotIn) => Check::Element(value),
         (Kind::Map(_), In | NotIn) => Check::Key(value),
         (Kind::Texts | Kind::Map(_) | Kind::Objects(_), IsEmpty | IsNotEmpty) => Check::Empty,
@@ -113,13 +108,7 @@ fn check(kind: Kind, written: Match) -> Result<Check, Problem> {
 }
 
 fn pattern(pattern: String) -> Result<Regex, Problem> {
-    match filter::compile(&pattern) {
-        Ok(regex) => Ok(regex),
-        Err(error) => {
-            let reason = in_go(&error, &pattern);
-            Err(Problem::Pattern { pattern, reason })
-        }
-    }
+    filter::compile(&pattern).map_err(|error| Problem::Pattern { reason: in_go(&error, &pattern), pattern })
 }
 
 /// A regular expression's error, in Go's wording where there is a simple equivalent.

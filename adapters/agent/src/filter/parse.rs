@@ -188,14 +188,11 @@ impl Parser<'_> {
         let mut parts = vec![first];
         loop {
             let start = self.scan.at();
-            let part = if self.scan.text(".") { self.identifier() } else { None };
-            let part = match part {
-                Some(part) => Some(part),
-                None => {
-                    self.scan.back_to(start);
-                    self.index()?
-                }
-            };
+            let mut part = if self.scan.text(".") { self.identifier() } else { None };
+            if part.is_none() {
+                self.scan.back_to(start);
+                part = self.index()?;
+            }
             match part {
                 Some(part) => parts.push(part),
                 None => return Ok(Some(Selector(parts))),

@@ -125,7 +125,7 @@ impl<'a> Scanner<'a> {
         self.at += bytes;
     }
 
-    fn take(&mut self, fits: bool, bytes: usize, candidates: ExpectedToken) -> bool {
+    fn take(&mut self, fits: bool, bytes: usize, token: ExpectedToken) -> bool {
         if fits {
             self.at += bytes;
         } else if self.at >= self.furthest {
@@ -133,8 +133,8 @@ impl<'a> Scanner<'a> {
                 self.candidates.clear();
                 self.furthest = self.at;
             }
-            if !self.candidates.contains(&candidates) {
-                self.candidates.push(candidates);
+            if !self.candidates.contains(&token) {
+                self.candidates.push(token);
             }
         }
         fits
@@ -155,7 +155,7 @@ impl<'a> Scanner<'a> {
         let mut expected: Vec<String> = self
             .candidates
             .iter()
-            .filter_map(|candidates| match candidates {
+            .filter_map(|token| match token {
                 ExpectedToken::Text(text) => Some(format!("{text:?}")),
                 ExpectedToken::Class(shown) => Some((*shown).to_owned()),
                 ExpectedToken::End => None,

@@ -13,19 +13,14 @@ pub(super) enum Expr<L> {
 impl<L> Expr<L> {
     /// The same tree with other leaves, made from left to right.
     pub(super) fn try_map<M, E>(self, make: &mut impl FnMut(L) -> Result<M, E>) -> Result<Expr<M>, E> {
+        let mut all =
+            |terms: Vec<Self>| terms.into_iter().map(|it| it.try_map(make)).collect::<Result<_, E>>();
         Ok(match self {
-            Expr::And(terms) => Expr::And(Expr::try_map_all(terms, make)?),
-            Expr::Or(terms) => Expr::Or(Expr::try_map_all(terms, make)?),
+            Expr::And(terms) => Expr::And(all(terms)?),
+            Expr::Or(terms) => Expr::Or(all(terms)?),
             Expr::Not(term) => Expr::Not(Box::new(term.try_map(make)?)),
             Expr::Leaf(leaf) => Expr::Leaf(make(leaf)?),
         })
-    }
-
-    fn try_map_all<M, E>(
-        terms: Vec<Expr<L>>,
-        make: &mut impl FnMut(L) -> Result<M, E>,
-    ) -> Result<Vec<Expr<M>>, E> {
-        terms.into_iter().map(|term| term.try_map(make)).collect()
     }
 }
 

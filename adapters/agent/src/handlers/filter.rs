@@ -25,17 +25,9 @@ enum Kind {
 
 impl Kind {
     fn parse(word: &str) -> Option<Kind> {
-        Some(match word {
-            "*" => Kind::All,
-            "member-join" => Kind::Members(MemberEventKind::Join),
-            "member-leave" => Kind::Members(MemberEventKind::Leave),
-            "member-failed" => Kind::Members(MemberEventKind::Failed),
-            "member-update" => Kind::Members(MemberEventKind::Update),
-            "member-reap" => Kind::Members(MemberEventKind::Reap),
-            "user" => Kind::User,
-            "query" => Kind::Query,
-            _ => return None,
-        })
+        use MemberEventKind::{Failed, Join, Leave, Reap, Update};
+        let members = [Join, Leave, Failed, Update, Reap].map(Kind::Members);
+        members.into_iter().chain([Kind::All, Kind::User, Kind::Query]).find(|kind| kind.as_str() == word)
     }
 
     const fn as_str(self) -> &'static str {
@@ -76,15 +68,12 @@ impl EventFilter {
     }
 
     fn parse(word: &str) -> Result<EventFilter, InvalidFilter> {
-        let named = word.strip_prefix("user:").map(|name| (Kind::User, name));
-        let named = named.or_else(|| word.strip_prefix("query:").map(|name| (Kind::Query, name)));
-        if let Some((kind, name)) = named {
-            return Ok(EventFilter { kind, name: name.to_owned() });
-        }
-        match Kind::parse(word) {
-            Some(kind) => Ok(EventFilter { kind, name: String::new() }),
-            None => Err(InvalidFilter(word.to_owned())),
-        }
+        let (kind, name) = match word.split_once(':') {
+            Some(("user", name)) => (Kind::User, name),
+            Some(("query", name)) => (Kind::Query, name),
+            _ => (Kind::parse(word).ok_or_else(|| InvalidFilter(word.to_owned()))?, ""),
+        };
+        Ok(EventFilter { kind, name: name.to_owned() })
     }
 
     /// Whether the filter selects the event.

@@ -241,13 +241,9 @@ impl Fields {
     fn number(&mut self, key: &str, range: RangeInclusive<usize>) -> Result<Option<usize>, String> {
         let Some(value) = self.take(key) else { return Ok(None) };
         let number = value.as_u64().and_then(|number| usize::try_from(number).ok());
-        match number.filter(|number| range.contains(number)) {
-            Some(number) => Ok(Some(number)),
-            None => {
-                let (least, most) = range.into_inner();
-                Err(format!("'{key}' is {value}, but must be a number from {least} to {most}"))
-            }
-        }
+        let (least, most) = (range.start(), range.end());
+        let invalid = || format!("'{key}' is {value}, but must be a number from {least} to {most}");
+        number.filter(|number| range.contains(number)).map(Some).ok_or_else(invalid)
     }
 
     fn duration(&mut self, key: &str) -> Result<Option<Duration>, String> {

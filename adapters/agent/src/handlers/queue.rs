@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidings_core::{Event, Member};
@@ -21,6 +21,7 @@ use super::socket::Socket;
 use super::webhook::Webhook;
 use crate::duration;
 use crate::log::Log;
+use crate::mutex::lock;
 use crate::quote::EscapedText;
 
 /// Bytes of script output that are retained.
@@ -94,19 +95,15 @@ impl Queue {
         Queue { plan, sink, context, state: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn counts(&self) -> Counts {
-        let state = self.lock();
+        let state = lock(&self.state);
         let (waiting, running) = (state.waiting.len(), state.running);
         Counts { waiting, running, ..state.counts.clone() }
     }
 
     /// Enqueues an event.
     pub(super) fn push(self: &Arc<Self>, queued: QueuedEvent) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         if state.is_closed {
             return;
         }
@@ -151,7 +148,7 @@ impl Queue {
     /// Drops queued events and accepts no more. Current runs finish.
     pub(super) fn close(&self) {
         let forgotten = {
-            let mut state = self.lock();
+            let mut state = lock(&self.state);
             state.is_closed = true;
             std::mem::take(&mut state.waiting)
         };
@@ -172,7 +169,7 @@ impl Queue {
     }
 
     fn next(&self) -> Option<QueuedEvent> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let next = state.waiting.pop_front();
         if next.is_none() {
             state.running -= 1;
@@ -201,7 +198,7 @@ impl Queue {
             // A response after the query's deadline is useless.
             let is_over = matches!(trigger.event(), Some(Event::Query(query))
                 if self.context.node.time_until(query.deadline) < gap);
-            if left == 0 || is_over || self.lock().is_closed {
+            if left == 0 || is_over || lock(&self.state).is_closed {
                 return;
             }
             let (action, pause) = (&self.plan.action, duration::format(gap));
@@ -214,7 +211,7 @@ impl Queue {
     }
 
     fn count(&self, outcome: &Outcome, took: Duration) {
-        self.lock().counts.add(outcome, took);
+        lock(&self.state).counts.add(outcome, took);
         let Totals { runs, failures, .. } = &self.context.totals;
         runs.fetch_add(1, Ordering::Relaxed);
         failures.fetch_add(outcome.failure.is_some().into(), Ordering::Relaxed);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,7 @@ use super::queue::{HandlerContext, Queue, QueuedEvent, Totals};
 use super::services::{self, Subscription};
 use crate::catalog::LiveCatalog;
 use crate::log::Log;
+use crate::mutex::lock;
 
 /// Handlers that clients may add.
 const ADDED_MAX: usize = 256;
@@ -101,7 +102,7 @@ impl Handlers {
         if self.lacks_catalog_for(&scripts) {
             self.context.log.warn("agent", format_args!("{NO_CATALOG}"));
         }
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.configured = scripts;
         state.arrange(&self.context);
     }
@@ -112,12 +113,12 @@ impl Handlers {
 
     /// Runs handlers on the changes of services in this catalog, until they are dropped.
     pub(crate) fn follow_services(&self, directory: LiveCatalog, datacenter: String) {
-        tokio::spawn(services::follow(directory, datacenter, self.lock().subscriptions.subscribe()));
+        tokio::spawn(services::follow(directory, datacenter, lock(&self.state).subscriptions.subscribe()));
     }
 
     /// Queues an event for each matching handler.
     pub fn offer(&self, job: Job) {
-        let state = self.lock();
+        let state = lock(&self.state);
         // Once per matching filter element, as in Serf.
         let matching: Vec<&Arc<Queue>> = state
             .listed
@@ -143,7 +144,7 @@ impl Handlers {
 
     /// All handlers, in the order in which they answer queries.
     pub(crate) fn list(&self) -> Vec<Report> {
-        self.lock().listed.iter().map(HandlerEntry::report).collect()
+        lock(&self.state).listed.iter().map(HandlerEntry::report).collect()
     }
 
     /// Counters since start-up, by metric name.
@@ -159,13 +160,13 @@ impl Handlers {
 
     /// The number of queued events.
     pub(crate) fn waiting(&self) -> usize {
-        self.lock().listed.iter().map(|it| it.queue.counts().waiting).sum()
+        lock(&self.state).listed.iter().map(|it| it.queue.counts().waiting).sum()
     }
 
     /// The run count and total duration of each handler.
     pub(crate) fn times(&self) -> BTreeMap<String, (u64, Duration)> {
         let mut times: BTreeMap<String, (u64, Duration)> = BTreeMap::new();
-        for listed in &self.lock().listed {
+        for listed in &lock(&self.state).listed {
             let Counts { runs, seconds, .. } = listed.queue.counts();
             if runs > 0 {
                 let (count, time) = times.entry(listed.queue.plan.action.to_string()).or_default();
@@ -192,7 +193,7 @@ impl Handlers {
                     .to_owned(),
             );
         }
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let new_entries: Vec<EventScript> = entries.into_iter().filter(|entry| !state.has(entry)).collect();
         if state.added.len() + new_entries.len() > ADDED_MAX {
             return Err(format!(
@@ -215,19 +216,15 @@ impl Handlers {
     /// # Errors
     /// The filter is invalid.
     pub(crate) fn remove(&self, filter: Option<&str>, plan: &HandlerSpec) -> Result<Vec<Report>, String> {
-        let filters = match filter {
-            Some(filter) => Some(EventScript::list(filter, plan)?),
-            None => None,
-        };
+        let filters = filter.map(|filter| EventScript::list(filter, plan)).transpose()?;
         let is_meant = |entry: &EventScript| {
             let filters = filters.as_ref();
             entry.plan().is_meant_by(plan)
                 && filters.is_none_or(|filters| filters.iter().any(|it| it.filter == entry.filter))
         };
-        let mut state = self.lock();
-        let meant: Vec<EventScript> =
-            state.configured.iter().chain(&state.added).filter(|entry| is_meant(entry)).cloned().collect();
-        let plans: Vec<HandlerSpec> = meant.iter().map(EventScript::plan).collect();
+        let mut state = lock(&self.state);
+        let meant = state.configured.iter().chain(&state.added).filter(|entry| is_meant(entry));
+        let plans: Vec<HandlerSpec> = meant.map(EventScript::plan).collect();
         let mut removed: Vec<Report> = state
             .listed
             .iter()
@@ -246,10 +243,6 @@ impl Handlers {
         state.added.retain(|entry| !is_meant(entry));
         state.arrange(&self.context);
         Ok(removed)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::duration;
 use crate::errors::reason;
+use crate::mutex::lock;
 
 /// The first reconnect delay; it doubles up to [`LONGEST_GAP`].
 const FIRST_GAP: Duration = Duration::from_millis(50);
@@ -58,7 +59,7 @@ impl Socket {
             let delivery = timeout_at(deadline, delivery).await;
             match delivery {
                 Ok(Ok(answer)) => {
-                    self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(stream);
+                    lock(&self.idle).push(stream);
                     return Ok(answer);
                 }
                 // The listener has closed the connection since the last event, and has not read all of this one.
@@ -74,7 +75,7 @@ impl Socket {
 
     /// An idle connection that is still open.
     fn idle(&self) -> Option<UnixStream> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = lock(&self.idle);
         std::iter::from_fn(|| idle.pop()).find(is_quiet)
     }
 

@@ -1,12 +1,13 @@
 //! Lasting conditions, such as a reached limit. Each is logged when it begins and ends, not once per request.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::Log;
+use crate::mutex::lock;
 
 /// A condition that was not met for this long has ended.
 const QUIET: Duration = Duration::from_secs(10);
@@ -33,10 +34,6 @@ impl ConditionLog {
         ConditionLog { log, source, current: Arc::default() }
     }
 
-    fn current(&self) -> MutexGuard<'_, HashMap<String, Condition>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A request was refused for this reason.
     pub(crate) fn on_refusal(&self, reason: &str) {
         if !self.count(reason, Instant::now()) {
@@ -53,7 +50,7 @@ impl ConditionLog {
 
     /// Returns whether the condition begins with this refusal.
     fn count(&self, reason: &str, now: Instant) -> bool {
-        let mut current = self.current();
+        let mut current = lock(&self.current);
         if let Some(condition) = current.get_mut(reason) {
             condition.last_met = now;
             condition.refusals += 1;
@@ -69,7 +66,7 @@ impl ConditionLog {
     /// Reports the end of a condition, if it has ended. Returns whether it has.
     fn end(&self, reason: &str, now: Instant) -> bool {
         let refusals = {
-            let mut current = self.current();
+            let mut current = lock(&self.current);
             let Some(condition) = current.get(reason) else { return true };
             if now < condition.last_met + QUIET {
                 return false;
@@ -120,6 +117,6 @@ mod tests {
         for nth in 0..2 * CONDITIONS_MAX {
             conditions.on_refusal(&nth.to_string());
         }
-        assert_eq!(conditions.current().len(), CONDITIONS_MAX);
+        assert_eq!(lock(&conditions.current).len(), CONDITIONS_MAX);
     }
 }

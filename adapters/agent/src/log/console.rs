@@ -1,9 +1,11 @@
 //! Standard output, written by a dedicated thread: a stalled reader must not block the node.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
+
+use crate::mutex::lock;
 
 /// Bytes that may wait to be written; further lines are dropped and counted.
 const WAITING_BYTES_MAX: usize = 1 << 20;
@@ -61,7 +63,7 @@ impl Console {
 
     /// Waits until everything is written, but no longer than `timeout`.
     pub fn finish(&self, timeout: Duration) {
-        let mut state = self.0.lock();
+        let mut state = lock(&self.0.state);
         state.closed = true;
         self.0.changed.notify_all();
         let busy = |state: &mut State| state.writing || !state.waiting.is_empty();
@@ -70,7 +72,7 @@ impl Console {
     }
 
     fn push(&self, prefix: &str, text: &str) {
-        let mut state = self.0.lock();
+        let mut state = lock(&self.0.state);
         if state.waiting.len() + text.len() > WAITING_BYTES_MAX {
             state.dropped += 1;
             return;
@@ -91,23 +93,13 @@ impl Console {
 impl Shared {
     /// Waits for text; `None`: there will be no more.
     fn take(&self) -> Option<String> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.writing = false;
         self.changed.notify_all();
-        loop {
-            if !state.waiting.is_empty() {
-                state.writing = true;
-                return Some(std::mem::take(&mut state.waiting));
-            }
-            if state.closed {
-                return None;
-            }
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        let is_idle = |state: &mut State| state.waiting.is_empty() && !state.closed;
+        state = self.changed.wait_while(state, is_idle).unwrap_or_else(PoisonError::into_inner);
+        state.writing = !state.waiting.is_empty();
+        state.writing.then(|| std::mem::take(&mut state.waiting))
     }
 }
 

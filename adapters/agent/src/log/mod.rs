@@ -10,7 +10,7 @@ mod syslog;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::mpsc;
 
@@ -20,6 +20,7 @@ pub use self::console::Console;
 pub use self::render::Renderer;
 pub use self::syslog::Facility;
 pub(crate) use self::syslog::Syslog;
+use crate::mutex::lock;
 use crate::quote::LogText;
 
 /// Lines kept for monitors that start later.
@@ -86,6 +87,7 @@ struct Inner {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     clock: Clock,
     ring: VecDeque<Line>,
@@ -114,16 +116,8 @@ impl Log {
     /// A log that shows lines of at least `level` on `console` once [`Log::release`] was called.
     #[must_use]
     pub fn new(level: Level, console: Option<Console>) -> Log {
-        Log(Arc::new(Inner {
-            level: AtomicU8::new(level as u8),
-            console,
-            state: Mutex::new(State {
-                clock: Clock::default(),
-                ring: VecDeque::new(),
-                subscribers: Vec::new(),
-                held: Some(VecDeque::new()),
-            }),
-        }))
+        let state = Mutex::new(State { held: Some(VecDeque::new()), ..State::default() });
+        Log(Arc::new(Inner { level: AtomicU8::new(level as u8), console, state }))
     }
 
     /// Changes the lowest level shown. Monitors have their own.
@@ -138,7 +132,7 @@ impl Log {
 
     /// Shows what was held back, and from now on every line at once.
     pub fn release(&self) {
-        let mut state = self.state();
+        let mut state = lock(&self.0.state);
         for line in state.held.take().into_iter().flatten() {
             self.show(&line);
         }
@@ -147,7 +141,7 @@ impl Log {
     /// Adds a line.
     pub fn write(&self, level: Level, source: &str, text: fmt::Arguments<'_>) {
         let text = text.to_string();
-        let mut state = self.state();
+        let mut state = lock(&self.0.state);
         let text = state.clock.line(level, source, format_args!("{}", LogText(&text)));
         let lagging = self.add(&mut state, Line { level, text: text.into() });
         for name in lagging {
@@ -181,7 +175,7 @@ impl Log {
     #[must_use]
     pub fn subscribe(&self, level: Level, name: String) -> Subscription {
         let (lines, live) = mpsc::channel(SUBSCRIBER_LINES);
-        let mut state = self.state();
+        let mut state = lock(&self.0.state);
         let backlog = state.ring.iter().filter(|line| line.level >= level).cloned().collect();
         state.subscribers.push(Subscriber { level, name, lines, lagging: false });
         Subscription { backlog, live }
@@ -213,10 +207,6 @@ impl Log {
         {
             console.detail(&line.text);
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

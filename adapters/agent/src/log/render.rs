@@ -1,11 +1,12 @@
 //! Renders a node's events as log lines, worded as in Serf and memberlist.
 
+use std::fmt::Arguments;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use tidings_core::{Decision, Event, Member, MemberEvent, MemberEventKind, ProbeResult, State, Trace};
 
-use super::Log;
+use super::{Level, Log};
 use crate::quote::EscapedText;
 
 /// Lines about refused input within one [`WINDOW`]; more are only counted.
@@ -96,15 +97,13 @@ impl Renderer {
 
     /// Logs protocol decisions that explain why a member failed.
     pub fn decision(&self, trace: &Trace) {
+        let swim = |level, text: Arguments<'_>| self.log.write(level, "memberlist", text);
         match &trace.decision {
             Decision::ProbeLate { target, .. } => {
-                self.log.debug(
-                    "memberlist",
-                    format_args!("Failed ping: {} (timeout reached)", EscapedText(target)),
-                );
+                swim(Level::Debug, format_args!("Failed ping: {} (timeout reached)", EscapedText(target)));
             }
-            Decision::ProbeEnded { target, result: ProbeResult::AckedByStream, .. } => self.log.warn(
-                "memberlist",
+            Decision::ProbeEnded { target, result: ProbeResult::AckedByStream, .. } => swim(
+                Level::Warn,
                 format_args!(
                     "Was able to connect to {} over TCP but UDP probes failed, network may be \
                      misconfigured",
@@ -112,40 +111,34 @@ impl Renderer {
                 ),
             ),
             Decision::ProbeEnded { target, result: ProbeResult::Failed { .. }, .. } => {
-                self.log.info(
-                    "memberlist",
+                swim(
+                    Level::Info,
                     format_args!("Suspect {} has failed, no acks received", EscapedText(target)),
                 );
             }
-            Decision::PortClosed { member, from } => self.log.info(
-                "memberlist",
+            Decision::PortClosed { member, from } => swim(
+                Level::Info,
                 format_args!(
                     "The gossip port of {} is closed (found by {})",
                     EscapedText(member),
                     EscapedText(from)
                 ),
             ),
-            Decision::SuspicionOver { member, confirmations } => self.log.info(
-                "memberlist",
+            Decision::SuspicionOver { member, confirmations } => swim(
+                Level::Info,
                 format_args!(
                     "Marking {} as failed, suspect timeout reached ({confirmations} peer confirmations)",
                     EscapedText(member)
                 ),
             ),
             Decision::Refuted { from, accusation: State::Suspect, .. } => {
-                self.log.warn(
-                    "memberlist",
-                    format_args!("Refuting a suspect message (from: {})", EscapedText(from)),
-                );
+                swim(Level::Warn, format_args!("Refuting a suspect message (from: {})", EscapedText(from)));
             }
             Decision::Refuted { from, accusation: State::Dead, .. } => {
-                self.log.warn(
-                    "memberlist",
-                    format_args!("Refuting a dead message (from: {})", EscapedText(from)),
-                );
+                swim(Level::Warn, format_args!("Refuting a dead message (from: {})", EscapedText(from)));
             }
             Decision::Refuted { .. } => {
-                self.log.warn("memberlist", format_args!("Refuting an alive message about this agent"));
+                swim(Level::Warn, format_args!("Refuting an alive message about this agent"));
             }
             Decision::KeyQuery { operation } => {
                 self.log.info("serf", format_args!("Received {operation} query"));

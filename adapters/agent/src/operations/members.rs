@@ -1,6 +1,6 @@
 //! Lists of members, encoded once for each view.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use regex::bytes::Regex;
@@ -9,6 +9,8 @@ use tidings_core::serf::filter;
 use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_core::{Member, View};
 
+use crate::mutex::lock;
+
 /// The last list of all members, to be sent again while nothing changes.
 #[derive(Default)]
 pub(crate) struct MembersCache(Mutex<Option<(Arc<View>, Bytes)>>);
@@ -16,7 +18,7 @@ pub(crate) struct MembersCache(Mutex<Option<(Arc<View>, Bytes)>>);
 impl MembersCache {
     /// The body of a `members` response for this view.
     pub(crate) fn encoded(&self, view: Arc<View>) -> Bytes {
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = lock(&self.0);
         if let Some((known, body)) = &*cached
             && (Arc::ptr_eq(known, &view) || known.same(&view))
         {

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 /// The bytes of a request that has `payload` or `payload_base64`.
 ///
@@ -22,11 +22,12 @@ pub(super) fn read(text: String, base64: &str) -> Result<Bytes, String> {
 }
 
 /// Puts bytes into a record.
-pub(super) fn write(record: &mut Map<String, Value>, payload: &[u8]) {
+pub(super) fn attach(mut record: Value, payload: &[u8]) -> Value {
     match str::from_utf8(payload) {
-        Ok(text) => record.insert("payload".to_owned(), text.into()),
-        Err(_) => record.insert("payload_base64".to_owned(), STANDARD.encode(payload).into()),
-    };
+        Ok(text) => record["payload"] = text.into(),
+        Err(_) => record["payload_base64"] = STANDARD.encode(payload).into(),
+    }
+    record
 }
 
 #[cfg(test)]
@@ -36,8 +37,7 @@ mod tests {
     #[test]
     fn payloads_survive_a_round_trip() {
         for bytes in [&b""[..], b"v1.2", "\u{e4}\0\n".as_bytes(), &[0xff, 0x00]] {
-            let mut record = Map::new();
-            write(&mut record, bytes);
+            let record = attach(serde_json::json!({}), bytes);
             let text = |name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
             assert_eq!(read(text("payload"), &text("payload_base64")).unwrap(), bytes);
         }

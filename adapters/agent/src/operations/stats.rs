@@ -40,20 +40,24 @@ fn runtime() -> BTreeMap<String, String> {
 }
 
 /// The processor's name as Go writes it.
-const fn arch() -> &'static str {
-    if cfg!(target_arch = "x86_64") {
-        "amd64"
-    } else if cfg!(target_arch = "aarch64") {
-        "arm64"
-    } else if cfg!(target_arch = "x86") {
-        "386"
-    } else {
-        std::env::consts::ARCH
+fn arch() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        "x86" => "386",
+        other => other,
     }
 }
 
 fn serf(stats: &Stats) -> BTreeMap<String, String> {
-    let mut out = group([
+    let mut out = common(stats);
+    out.extend(stats.coordinate_resets.map(|resets| ("coordinate_resets".to_owned(), resets.to_string())));
+    out
+}
+
+/// The gossip statistics that both Serf's RPC and Consul's HTTP API report.
+pub(crate) fn common(stats: &Stats) -> BTreeMap<String, String> {
+    group([
         ("members", stats.members.to_string()),
         ("failed", stats.failed.to_string()),
         ("left", stats.left.to_string()),
@@ -65,11 +69,7 @@ fn serf(stats: &Stats) -> BTreeMap<String, String> {
         ("event_queue", stats.event_queue.to_string()),
         ("query_queue", stats.query_queue.to_string()),
         ("encrypted", stats.encrypted.to_string()),
-    ]);
-    if let Some(resets) = stats.coordinate_resets {
-        out.insert("coordinate_resets".to_owned(), resets.to_string());
-    }
-    out
+    ])
 }
 
 fn group<const N: usize>(entries: [(&str, String); N]) -> BTreeMap<String, String> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use tidings_core::{Event, QueryParams};
 use tidings_tokio::QueryItem;
 use tokio::sync::mpsc;
@@ -131,41 +131,29 @@ fn line(record: Value) -> Bytes {
 }
 
 fn event_record(event: &Arc<Event>) -> Option<Value> {
-    let mut record = Map::new();
-    match &**event {
+    Some(match &**event {
         Event::Members(event) => {
-            record.insert("event".to_owned(), event.kind.as_str().into());
             let members = event.members.iter().map(|it| super::serf::Member::from(to_protocol(it)));
-            record.insert("members".to_owned(), members.map(|it| json!(it)).collect());
+            json!({"event": event.kind.as_str(), "members": members.collect::<Vec<_>>()})
         }
         Event::User(event) => {
-            record.insert("event".to_owned(), "user".into());
-            record.insert("name".to_owned(), (&*event.name).into());
-            record.insert("ltime".to_owned(), event.ltime.0.into());
-            record.insert("coalesce".to_owned(), event.coalesce.into());
-            payload::write(&mut record, &event.payload);
+            let (name, ltime) = (&*event.name, event.ltime.0);
+            let record = json!({"event": "user", "name": name, "ltime": ltime, "coalesce": event.coalesce});
+            payload::attach(record, &event.payload)
         }
         Event::Query(query) => {
-            record.insert("event".to_owned(), "query".into());
-            record.insert("name".to_owned(), (&*query.name).into());
-            record.insert("ltime".to_owned(), query.id.ltime.0.into());
-            record.insert("id".to_owned(), query_id(query.id).into());
-            payload::write(&mut record, &query.payload);
+            let (name, ltime, id) = (&*query.name, query.id.ltime.0, query_id(query.id));
+            payload::attach(json!({"event": "query", "name": name, "ltime": ltime, "id": id}), &query.payload)
         }
         _ => return None,
-    }
-    Some(record.into())
+    })
 }
 
 fn answer_record(item: QueryItem) -> Option<Value> {
     Some(match item {
         QueryItem::Ack { from } => json!({"type": "ack", "from": &*from}),
         QueryItem::Response { from, payload } => {
-            let mut record = Map::new();
-            record.insert("type".to_owned(), "response".into());
-            record.insert("from".to_owned(), (&*from).into());
-            payload::write(&mut record, &payload);
-            record.into()
+            payload::attach(json!({"type": "response", "from": &*from}), &payload)
         }
         QueryItem::Missed(count) => json!({"type": "missed", "count": count}),
         QueryItem::Done { .. } => json!({"type": "done"}),

@@ -44,11 +44,8 @@ impl Connection<'_> {
                 let shared = self.shared.clone();
                 self.later(seq, async move {
                     let stats = shared.control.node().stats().await;
-                    done(
-                        stats.map(|stats| {
-                            encoded(&stats::response(&shared.control, &shared.handlers, &stats))
-                        }),
-                    )
+                    let stats = stats.map(|it| stats::response(&shared.control, &shared.handlers, &it));
+                    done(stats.map(|stats| encoded(&stats)))
                 });
             }
             other => self.operate(seq, other),
@@ -122,10 +119,8 @@ impl Connection<'_> {
     }
 
     fn members_filtered(&mut self, seq: u64, request: &MembersFiltered) -> Result<(), Close> {
-        let filter = Filter::new(request).map_err(|error| {
-            self.log_error(format_args!("Failed to evaluate request: {error}"));
-            Close
-        })?;
+        let filter = Filter::new(request)
+            .map_err(|error| self.close_on(format_args!("Failed to evaluate request: {error}")))?;
         if filter.is_empty() {
             self.members(seq);
         } else {

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Shared;
-use super::records::{self, PendingQueries, Record, RecordStream, RecordStreams};
+use super::records::{self, PendingQueries, RecordStream, RecordStreams};
 use crate::clients::Client;
 use crate::log::Level;
 use crate::socket::Socket;
@@ -164,8 +164,7 @@ impl<'a> Connection<'a> {
         let others = all.fetch_add(bytes, Ordering::Relaxed).saturating_sub(before);
         all.fetch_sub(before, Ordering::Relaxed);
         if bytes > before && bytes > AHEAD_BYTES_MAX && others + bytes > UNFINISHED_BYTES_MAX {
-            self.log_error(format_args!("no room for so many unfinished requests, closing"));
-            return Err(Close);
+            return Err(self.close_on(format_args!("no room for so many unfinished requests, closing")));
         }
         Ok(())
     }
@@ -201,12 +200,11 @@ impl<'a> Connection<'a> {
             result = read(socket, &mut self.inbox), if may_read => {
                 self.ending = result.map_err(|_| Close)? == 0;
             }
-            done = finished(&mut self.pending), if self.pending.is_some() => {
-                let (seq, done) = done;
+            (seq, done) = finished(&mut self.pending), if self.pending.is_some() => {
                 self.pending = None;
                 self.finish(seq, done);
             }
-            (seq, record) = next_record(&mut self.streams), if room => {
+            (seq, record) = std::future::poll_fn(|context| self.streams.poll(context)), if room => {
                 records::encode(seq, record, &mut self.queries, &mut self.out);
             }
             text = passed(deadline) => {
@@ -243,10 +241,7 @@ impl<'a> Connection<'a> {
             let end = match self.inbox.next_object() {
                 Ok(None) => return,
                 Ok(Some(object)) => self.on_object(&object),
-                Err(error) => {
-                    self.log_error(format_args!("failed to decode request: {error}"));
-                    Err(Close)
-                }
+                Err(error) => Err(self.close_on(format_args!("failed to decode request: {error}"))),
             };
             if end.is_err() {
                 // Earlier responses are still sent; the remaining input is discarded.
@@ -262,21 +257,13 @@ impl<'a> Connection<'a> {
         let Some(command) = self.awaiting.take() else { return self.on_header(object) };
         match command.decode_request(object) {
             Ok(request) => self.execute(self.header.seq, request),
-            Err(error) => {
-                self.log_error(format_args!("decode of {} failed: {error}", command.as_str()));
-                Err(Close)
-            }
+            Err(error) => Err(self.close_on(format_args!("decode of {} failed: {error}", command.as_str()))),
         }
     }
 
     fn on_header(&mut self, object: &[u8]) -> Result<(), Close> {
-        let header = match RequestHeader::decode(object) {
-            Ok(header) => header,
-            Err(error) => {
-                self.log_error(format_args!("failed to decode request header: {error}"));
-                return Err(Close);
-            }
-        };
+        let header = RequestHeader::decode(object)
+            .map_err(|error| self.close_on(format_args!("failed to decode request header: {error}")))?;
         if !header.command.is_empty() || header.seq != 0 {
             self.header = header;
         }
@@ -355,8 +342,10 @@ impl<'a> Connection<'a> {
         self.left = done.left;
     }
 
-    pub(super) fn log_error(&self, problem: Arguments<'_>) {
+    /// Logs why the connection must be closed.
+    pub(super) fn close_on(&self, problem: Arguments<'_>) -> Close {
         self.shared.client_log.write(Level::Err, format_args!("{problem} client={}", self.from));
+        Close
     }
 }
 
@@ -368,13 +357,9 @@ async fn read(socket: &Socket, inbox: &mut ObjectBuffer) -> std::io::Result<usiz
 
 /// Waits for the deadline, if any, and returns its message.
 async fn passed(deadline: Option<(Instant, &'static str)>) -> &'static str {
-    match deadline {
-        Some((deadline, text)) => {
-            tokio::time::sleep_until(deadline).await;
-            text
-        }
-        None => std::future::pending().await,
-    }
+    let Some((deadline, text)) = deadline else { return std::future::pending().await };
+    tokio::time::sleep_until(deadline).await;
+    text
 }
 
 /// Waits for the pending request; not to be called without one.
@@ -383,8 +368,4 @@ async fn finished(pending: &mut Option<(u64, RequestFuture)>) -> (u64, Done) {
         Some((seq, pending)) => (*seq, pending.as_mut().await),
         None => std::future::pending().await,
     }
-}
-
-async fn next_record(streams: &mut RecordStreams) -> (u64, Record) {
-    std::future::poll_fn(|context| streams.poll(context)).await
 }

@@ -1,10 +1,11 @@
 //! A rate-limited log of misbehaving clients.
 
 use std::fmt::Arguments;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::log::{Level, Log};
+use crate::mutex::lock;
 
 /// Lines per window; further ones are only counted.
 const LINES_MAX: u64 = 10;
@@ -26,7 +27,7 @@ impl RateLimitedLog {
     /// Writes a line, unless the window's limit is reached.
     pub(super) fn write(&self, level: Level, text: Arguments<'_>) {
         let number = {
-            let mut count = self.count.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut count = lock(&self.count);
             *count += 1;
             *count
         };
@@ -44,7 +45,7 @@ impl RateLimitedLog {
 
     /// Closes the window, and logs the number of suppressed lines.
     fn sum_up(&self) {
-        let count = std::mem::take(&mut *self.count.lock().unwrap_or_else(PoisonError::into_inner));
+        let count = std::mem::take(&mut *lock(&self.count));
         if count > LINES_MAX {
             let (more, seconds) = (count - LINES_MAX, WINDOW.as_secs());
             self.log.warn("agent.ipc", format_args!("{more} more complaints about clients in {seconds} s"));

@@ -1,13 +1,14 @@
 //! The server's certificate and key, reloaded with the configuration.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use rustls::ServerConfig;
 use tidings_net::tls::{certificates, private_key, provider};
 
 use super::CertificateError;
 use super::clients::Clients;
+use crate::mutex::lock;
 
 /// The certificate that the HTTP server presents. Clones of its `Arc` share it.
 #[derive(Debug)]
@@ -56,11 +57,11 @@ impl Certificates {
 
     /// Uses the [reloaded](Self::read_again) configuration for new connections.
     pub(crate) fn show(&self, reloaded: Arc<ServerConfig>) {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = reloaded;
+        *lock(&self.current) = reloaded;
     }
 
     pub(crate) fn current(&self) -> Arc<ServerConfig> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.current).clone()
     }
 }
 

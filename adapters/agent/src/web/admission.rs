@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http::StatusCode;
@@ -16,6 +16,7 @@ use super::answer::Answer;
 use crate::clients::{Client, ClientSlot, Clients};
 use crate::listen::{Files, files_left};
 use crate::log::{ConditionLog, Log};
+use crate::mutex::lock;
 use crate::socket::Socket;
 
 /// Maximum connections accepted only to report a lack of file descriptors. Further ones are closed.
@@ -79,10 +80,6 @@ impl Admission {
         })
     }
 
-    fn addresses(&self) -> MutexGuard<'_, HashMap<IpAddr, Usage>> {
-        self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Admits a connection, evicting an idle one if descriptors are short. `None`: close it.
     pub(super) fn admit(self: &Arc<Self>, stream: &Socket, from: SocketAddr) -> Option<Admitted> {
         let mut files = files_left(stream);
@@ -107,7 +104,7 @@ impl Admission {
 
     /// Changes what an address uses, unless `change` returns `false`.
     fn change(&self, ip: IpAddr, change: impl FnOnce(&mut Usage) -> bool) -> bool {
-        let mut addresses = self.addresses();
+        let mut addresses = lock(&self.addresses);
         let mut usage = addresses.get(&ip).copied().unwrap_or_default();
         let is_changed = change(&mut usage);
         if is_changed && usage == Usage::default() {
@@ -146,7 +143,7 @@ impl Admitted {
         self.slot.on_activity(true);
         if !self.is_counted.load(Ordering::Relaxed) {
             let most = 2 * admission.waiting_max;
-            let is_full = admission.addresses().get(&ip).is_some_and(|usage| usage.connections >= most);
+            let is_full = lock(&admission.addresses).get(&ip).is_some_and(|usage| usage.connections >= most);
             if is_full && admission.clients.evict_idle(Some(&self.slot.from), IDLE_MIN).is_none() {
                 let reason = format!("{ip} has {most} connections in use (limits.http_max_conns_per_client)");
                 admission.conditions.on_refusal(&reason);

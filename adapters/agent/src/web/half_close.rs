@@ -8,13 +8,15 @@
 use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
 use tidings_net::tls::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::mutex::lock;
 
 /// How every response begins.
 const PREFIX: &[u8] = b"HTTP/1.";
@@ -51,20 +53,16 @@ impl ClientStream {
         }))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits until the client has hung up. Only for the time between a complete request and its response.
     pub(super) async fn hung_up(&self) {
-        poll_fn(|cx| self.state().poll_input_closed(cx)).await;
+        poll_fn(|cx| lock(&self.0).poll_input_closed(cx)).await;
         // Lets the server write what it has buffered of an earlier response.
         tokio::task::yield_now().await;
         for pause in PAUSES {
             if pause > 0 {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
             }
-            if poll_fn(|cx| self.state().poll_probe(cx)).await.is_err() {
+            if poll_fn(|cx| lock(&self.0).poll_probe(cx)).await.is_err() {
                 return;
             }
         }
@@ -73,14 +71,14 @@ impl ClientStream {
 
     /// Sets whether the current response goes on until the client closes the connection.
     pub(super) fn set_endless(&self, is_endless: bool) {
-        self.state().is_endless = is_endless;
+        lock(&self.0).is_endless = is_endless;
     }
 
     /// Waits until the client of an endless response closes its side: there are no bytes left to probe with. It is to be
     /// polled after the server each time, since [`set_endless`](Self::set_endless) wakes no task.
     pub(super) async fn unsubscribed(&self) {
         poll_fn(|cx| {
-            let mut state = self.state();
+            let mut state = lock(&self.0);
             if state.is_endless { state.poll_input_closed(cx) } else { Poll::Pending }
         })
         .await;
@@ -113,7 +111,7 @@ impl State {
 
 impl AsyncRead for &ClientStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         if state.read_ahead.is_empty() && !state.is_input_closed {
             return Pin::new(&mut state.stream).poll_read(cx, buf);
         }
@@ -134,7 +132,7 @@ impl AsyncWrite for &ClientStream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         state.is_writing = true;
         if state.sent_ahead > 0 {
             let skipped = state.sent_ahead.min(slices.iter().map(|slice| slice.len()).sum());
@@ -145,16 +143,16 @@ impl AsyncWrite for &ClientStream {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.state().stream.is_write_vectored()
+        lock(&self.0).stream.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut state = self.state();
+        let mut state = lock(&self.0);
         state.is_writing = false;
         Pin::new(&mut state.stream).poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.state().stream).poll_shutdown(cx)
+        Pin::new(&mut lock(&self.0).stream).poll_shutdown(cx)
     }
 }

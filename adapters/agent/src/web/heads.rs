@@ -6,7 +6,7 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::drain::Drain;
 use super::progress::Progress;
+use crate::mutex::lock;
 
 /// The position in a client's request stream. Clones share it.
 #[derive(Clone, Debug)]
@@ -51,13 +52,9 @@ impl ParserState {
         ParserState { state: Arc::default(), pause_max }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The parser has read the head of a request whose body has this length; `None`: unknown.
     pub(super) fn head_was_read(&self, body: Option<u64>) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         if let Part::Behind(passed) = state.part {
             state.part = match body.and_then(|len| len.checked_sub(passed)) {
                 Some(0) => Part::Line,
@@ -69,18 +66,18 @@ impl ParserState {
 
     /// The deadline for progress on an incomplete request head; `None` if there is none.
     pub(super) fn head_deadline(&self) -> Option<Instant> {
-        self.state().head.map(|head| head.deadline())
+        lock(&self.state).head.map(|head| head.deadline())
     }
 
     /// Whether all that the client has sent was read, and no request has begun.
     fn is_between_requests(&self) -> bool {
-        let state = self.state();
+        let state = lock(&self.state);
         state.part == Part::Line && state.head.is_none()
     }
 
     /// Advances over these bytes. Returns their replacement if any must be escaped.
     fn follow(&self, bytes: &[u8]) -> Option<Vec<u8>> {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let mut escaped: Option<Vec<u8>> = None;
         let mut done = 0;
         while done < bytes.len() {

@@ -32,6 +32,11 @@ pub(crate) struct BlockingQuery {
 }
 
 impl BlockingQuery {
+    /// The index that the client knows, unless it waits on a hash.
+    pub(crate) const fn index(&self) -> Option<u64> {
+        if let Since::Index(index) = self.since { Some(index) } else { None }
+    }
+
     /// The deadline, with a jitter of up to a sixteenth, so that clients that began together do not return together.
     pub(crate) fn end(&self) -> Instant {
         let mut bytes = [0; 4];
@@ -100,12 +105,17 @@ impl Params {
         self.get(name).is_some()
     }
 
+    /// The first value of a parameter, unless it is empty.
+    pub(crate) fn non_empty(&self, name: &str) -> Option<&str> {
+        self.get(name).filter(|value| !value.is_empty())
+    }
+
     /// The blocking query that the parameters request, if any.
     ///
     /// # Errors
     /// A parameter is invalid.
     pub(crate) fn waiting(&self) -> Result<Option<BlockingQuery>, String> {
-        let wait = match self.get("wait").filter(|wait| !wait.is_empty()) {
+        let wait = match self.non_empty("wait") {
             None => WAIT,
             Some(text) => {
                 let nanos = duration::parse_nanos(text).map_err(|_| "Invalid wait time".to_owned())?;
@@ -114,10 +124,10 @@ impl Params {
         };
         // Zero means the default.
         let wait = if wait.is_zero() { WAIT } else { wait.min(WAIT_MAX) };
-        if let Some(hash) = self.get("hash").filter(|hash| !hash.is_empty()) {
+        if let Some(hash) = self.non_empty("hash") {
             return Ok(Some(BlockingQuery { since: Since::Hash(hash.to_owned()), wait }));
         }
-        let index = match self.get("index").filter(|index| !index.is_empty()) {
+        let index = match self.non_empty("index") {
             None => 0,
             Some(text) => text.parse().map_err(|_| "Invalid index".to_owned())?,
         };
@@ -136,7 +146,7 @@ impl Params {
         if cached && consistent {
             return Err("Cannot specify ?cached with ?consistent, conflicting semantics.".into());
         }
-        if let Some(text) = self.get("max_stale").filter(|text| !text.is_empty()) {
+        if let Some(text) = self.non_empty("max_stale") {
             duration::parse_nanos(text).map_err(|_| format!("Invalid max_stale value {text:?}"))?;
         }
         Ok(if consistent {

@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyper::body::{Body as _, Incoming};
@@ -22,6 +22,7 @@ use super::half_close::ClientStream;
 use super::heads::{EscapingReader, ParserState};
 use super::limits::Limits;
 use super::request::{Api, Peer};
+use crate::mutex::lock;
 use crate::socket::{Listener, Socket};
 use crate::tls::Certificates;
 
@@ -117,7 +118,7 @@ async fn connection<A: Api>(
             let sent = respond(&*api, admitted, stream, from, limits, style, request).await;
             let (response, last) = sent.ok_or(io::ErrorKind::ConnectionReset)?;
             if last.is_some() {
-                *exit_guard.lock().unwrap_or_else(PoisonError::into_inner) = last;
+                *lock(exit_guard) = last;
             }
             Ok::<_, io::Error>(response)
         }

@@ -18,11 +18,7 @@ pub(crate) struct EncodedJson {
 
 impl EncodedJson {
     pub(crate) fn new(plain: Bytes) -> Arc<EncodedJson> {
-        Arc::new(EncodedJson {
-            plain,
-            indented: OnceLock::new(),
-            compressed: [OnceLock::new(), OnceLock::new()],
-        })
+        Arc::new(EncodedJson { plain, indented: OnceLock::new(), compressed: Default::default() })
     }
 
     pub(crate) const fn plain(&self) -> &Bytes {

@@ -1,8 +1,8 @@
 //! `kv delete`: deletes a key, or all that begin with a prefix.
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 
-use super::super::flags::boolean;
+use super::super::flags::Switch as _;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::HttpFlags;
@@ -17,12 +17,10 @@ use crate::quote::EscapedText;
 )]
 pub(crate) struct Flags {
     /// Delete all keys with the prefix; `/` deletes every key
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     recurse: bool,
     /// Delete only if the key has not changed since -modify-index
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     cas: bool,
     /// Index of the last change that -cas expects
     #[arg(long, value_name = "INDEX")]

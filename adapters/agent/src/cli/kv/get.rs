@@ -1,9 +1,9 @@
 //! `kv get`: shows a value, an entry, or all that begins with a prefix.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use clap::{ArgAction, Parser};
+use clap::Parser;
 
-use super::super::flags::boolean;
+use super::super::flags::Switch as _;
 use super::super::format::Format;
 use super::super::store::{Entry, Store};
 use super::super::table;
@@ -20,27 +20,22 @@ use crate::quote::EscapedText;
 )]
 pub(crate) struct Flags {
     /// All keys that begin with the prefix, with their values
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     recurse: bool,
     /// Only the keys with the prefix, each truncated after the next separator
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     keys: bool,
     /// Separator for -keys; empty: no truncation
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
     /// Also show indexes, flags and the session that holds the key
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     detailed: bool,
     /// Values in base64
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     base64: bool,
     /// Only the value, without a trailing newline
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     raw: bool,
     #[command(flatten)]
     web: HttpFlags,

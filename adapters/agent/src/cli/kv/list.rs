@@ -1,8 +1,8 @@
 //! `kv list`: lists keys as one lists a folder.
 
-use clap::{ArgAction, Parser};
+use clap::Parser;
 
-use super::super::flags::boolean;
+use super::super::flags::Switch as _;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::HttpFlags;
@@ -16,8 +16,7 @@ use super::key;
 )]
 pub(crate) struct Flags {
     /// Include keys in subfolders
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     recurse: bool,
     /// Folder separator
     #[arg(long, value_name = "TEXT", default_value = "/")]

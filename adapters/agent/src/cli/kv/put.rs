@@ -6,9 +6,9 @@ use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt as _;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use clap::{ArgAction, Parser};
+use clap::Parser;
 
-use super::super::flags::boolean;
+use super::super::flags::Switch as _;
 use super::super::store::{Condition, Store, VALUE_MAX};
 use super::super::terminal::{Failure, Terminal};
 use super::super::web::HttpFlags;
@@ -28,8 +28,7 @@ const INPUT_MAX: u64 = 32 << 20;
 )]
 pub(crate) struct Flags {
     /// Write only if the key has not changed since -modify-index, or does not exist
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     cas: bool,
     /// Index of the last change that -cas expects; 0: there is no such key
     #[arg(long, value_name = "INDEX")]
@@ -38,19 +37,16 @@ pub(crate) struct Flags {
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     flags: u64,
     /// The value is given in base64
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     base64: bool,
     /// Session for -acquire and -release
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     session: String,
     /// Lock the key for the session
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     acquire: bool,
     /// Unlock the key, which the session must hold
-    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1,
-        require_equals = true, value_parser = boolean, default_value = "false")]
+    #[arg(long, switch = false)]
     release: bool,
     #[command(flatten)]
     web: HttpFlags,

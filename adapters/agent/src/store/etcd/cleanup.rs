@@ -122,12 +122,11 @@ impl Backend {
         let ranges = vec![prefix(layout.sessions()), prefix(layout.nodes()), holds];
         let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
         let [sessions, nodes, holds] = &found.ranges[..] else { return Ok(()) };
-        let names = nodes.iter().filter_map(|kv| layout.name(b"n/", &kv.key));
-        let names = names.map(|node| String::from_utf8_lossy(node).into_owned()).collect();
         let nodes: BTreeMap<&[u8], i64> = nodes
             .iter()
             .filter_map(|kv| layout.name(b"n/", &kv.key).map(|node| (node, kv.create_revision)))
             .collect();
+        let names = nodes.keys().map(|node| String::from_utf8_lossy(node).into_owned()).collect();
         let mut destroyed: BTreeSet<SessionId> =
             holds.iter().filter_map(|kv| layout.hold_at(&kv.key).map(|(id, _)| id)).collect();
         let (mut living, mut left_over) = (Vec::new(), BTreeMap::new());

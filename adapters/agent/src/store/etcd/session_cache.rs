@@ -2,12 +2,13 @@
 //! scan.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use tidings_core::registry::catalog::Catalog;
 use tidings_core::store::{Session, SessionId};
 use tokio::sync::Notify;
 
+use crate::mutex::lock;
 use crate::store::nodes::Nodes;
 
 /// Supports one waiting consumer.
@@ -30,7 +31,7 @@ struct State {
 
 impl SessionCache {
     fn with<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut lock(&self.state))
     }
 
     pub(super) fn replace(&self, sessions: &[Session], nodes: BTreeSet<String>) {

@@ -1,11 +1,13 @@
 //! Merges identical concurrent reads into one request.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
+
+use crate::mutex::lock;
 
 /// Reads that further clients can join, by request. Clones share them.
 pub(super) struct SharedReads<T>(Arc<Mutex<OpenReads<T>>>);
@@ -51,7 +53,7 @@ impl<T> Default for SharedReads<T> {
 impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
     /// Joins the read that is under way for this request, if there is one.
     pub(super) fn join(&self, request: &Bytes) -> Option<ReadHandle<T>> {
-        let read = self.open().reads.get(request).and_then(|(_, read)| read.upgrade())?;
+        let read = lock(&self.0).reads.get(request).and_then(|(_, read)| read.upgrade())?;
         Some(ReadHandle { read, is_first: false })
     }
 
@@ -60,7 +62,7 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let mut open = self.open();
+        let mut open = lock(&self.0);
         let number = open.next;
         open.next += 1;
         let reading = read(JoinWindow { reads: self.clone(), request: request.clone(), number });
@@ -76,12 +78,6 @@ impl<T: Clone + Send + Sync + 'static> SharedReads<T> {
     }
 }
 
-impl<T> SharedReads<T> {
-    fn open(&self) -> MutexGuard<'_, OpenReads<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl<T: Clone> ReadHandle<T> {
     /// Waits for the result; `None`: the runtime ends.
     pub(super) async fn result(&self) -> Option<T> {
@@ -93,7 +89,7 @@ impl<T: Clone> ReadHandle<T> {
 
 impl<T> Drop for JoinWindow<T> {
     fn drop(&mut self) {
-        let mut open = self.reads.open();
+        let mut open = lock(&self.reads.0);
         if open.reads.get(&self.request).is_some_and(|(number, _)| *number == self.number) {
             open.reads.remove(&self.request);
         }
@@ -141,7 +137,7 @@ mod tests {
         assert_eq!((first.result().await, second.result().await), (Some(7), Some(7)));
         assert!(reads.join(&request).is_some());
         drop((first, second, third));
-        while !reads.open().reads.is_empty() {
+        while !lock(&reads.0).reads.is_empty() {
             tokio::task::yield_now().await;
         }
     }
