@@ -198,7 +198,7 @@ fn story(seed: u64) -> World {
     world
 }
 
-fn main() {
+pub(crate) fn main() {
     let world = story(7);
     let crash = Time::ZERO + Duration::from_secs(20);
     println!("{} datagrams, {} of them lost", world.datagrams, world.lost);

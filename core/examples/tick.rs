@@ -202,7 +202,7 @@ fn run(devices: &mut [Device; 2], rings: &mut [Ring; 2], now: &mut Time, until: 
     }
 }
 
-fn main() {
+pub(crate) fn main() {
     let addrs: [SocketAddr; 2] = [([10, 0, 0, 1], 7946).into(), ([10, 0, 0, 2], 7946).into()];
     let mut devices = [Device::new("one", addrs, 0), Device::new("two", [addrs[1], addrs[0]], 1)];
     let mut rings = [Ring::new(), Ring::new()];

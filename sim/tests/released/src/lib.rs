@@ -10,3 +10,5 @@
 mod docs;
 mod names;
 mod programs;
+mod unchanged;
+mod v915e74c;

@@ -1,13 +1,19 @@
 //! The examples. Those that wait for Ctrl-C are only compiled.
 
 #[expect(dead_code, reason = "it runs until Ctrl-C")]
+#[path = "../../../../../adapters/tokio/examples/embed.rs"]
 mod embed;
 #[expect(dead_code, reason = "it runs until Ctrl-C")]
+#[path = "../../../../../core/examples/mio.rs"]
 mod mio;
+#[path = "../../../../../core/examples/own_simulator.rs"]
 mod own_simulator;
 #[expect(dead_code, reason = "it runs until Ctrl-C")]
+#[path = "../../../../../adapters/tokio/examples/remember.rs"]
 mod remember;
+#[path = "../../../../../sim/examples/rider.rs"]
 mod rider;
+#[path = "../../../../../core/examples/tick.rs"]
 mod tick;
 
 #[test]
