@@ -1,9 +1,11 @@
-//! A program that uses the library by the paths and types of earlier versions.
+//! Programs that use the library and the commands as released versions offered them.
 #![expect(deprecated)]
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::sync::Arc;
 
+use crate::support::Process;
 use crate::support::web::ask;
 use tidings::agent::{Agent, Control};
 use tidings::config::{Flags, resolve};
@@ -58,4 +60,20 @@ async fn errors_of_the_start_become_texts() {
     assert_eq!(failed(start(&["-profile=x"]).await), "Unknown profile: x");
     let error = failed(start(&["-bind=127.0.0.1:0", &rpc_addr]).await);
     assert!(error.starts_with("Error starting RPC listener: listen tcp 127.0.0.1:"), "{error}");
+}
+
+#[test]
+fn a_script_uses_keys_sessions_and_locks() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data", "-store"]);
+    let output = Command::new("sh")
+        .args([
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/store.sh"),
+            env!("CARGO_BIN_EXE_tidings"),
+        ])
+        .env("TIDINGS_HTTP_ADDR", agent.shown::<String>("HTTP addr"))
+        .env("SHELL", "/bin/sh")
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

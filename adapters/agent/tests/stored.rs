@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +12,10 @@ use crate::support::Process;
 use crate::support::web::request;
 use serde_json::{Value, json};
 use tidings_core::registry::check::{Action, CheckSpec, Health, Probe};
-use tidings_core::{Config, Node, Restored, Time};
+use tidings_core::serf::told::DeliveredEvents;
+use tidings_core::{Config, LamportTime, Node, Restored, Time};
 
-/// Written by the agent of commit da6d756.
+/// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
 /// JSON without the numbers of changes, which begin anew with each run.
@@ -210,4 +212,51 @@ fn checks_go_on_as_they_were_defined() {
         (shop.probe, shop.deregister_after),
         (Probe::Ttl(Duration::from_secs(60)), Duration::from_nanos(1))
     );
+}
+
+/// A file that the agent of commit 915e74c wrote.
+fn from_915e74c(name: &str) -> Vec<u8> {
+    fs::read(Path::new(STORED).join("915e74c").join(name)).unwrap()
+}
+
+#[test]
+fn an_agent_serves_the_keys_sessions_and_apps_of_915e74c() {
+    let dir = tempfile::tempdir().unwrap();
+    for file in fs::read_dir(Path::new(STORED).join("915e74c/data")).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+    }
+    let agent = Process::alpha(
+        dir.path(),
+        &["-data-dir=.", "-store", "-http-addr=127.0.0.1:0", "-rest-addr=127.0.0.1:0"],
+    );
+    let addr: SocketAddr = agent.shown("HTTP addr");
+    let get = |path: &str| request(addr, "GET", path, "").json();
+    let recorded = |name: &str| serde_json::from_slice::<Value>(&from_915e74c(name)).unwrap();
+    let keys = recorded("answers/disk-keys.json");
+    assert_eq!(get("/v1/kv/?recurse"), keys);
+    assert_eq!(get("/v1/session/list"), recorded("answers/disk-sessions.json"));
+    assert_eq!(fs::read(dir.path().join("store-id")).unwrap(), from_915e74c("data/store-id"));
+
+    let app = request(agent.shown("Rest addr"), "GET", "/msd/fetch/aHR0cDovLzEwLjAuMC4xOjgw", "").json();
+    assert_eq!(app["routers"][0]["service"], "shop");
+    assert!(get("/v1/agent/services").get("from-file").is_none(), "its file is no longer configured");
+
+    let (flag, export) = (format!("-http-addr={addr}"), format!("@{STORED}/915e74c/export.json"));
+    let import = ["kv", "import", &flag, "-prefix=copy/", &export].map(String::from);
+    assert_eq!(Process::start(dir.path(), &import).end().0, Some(0));
+    let copies = get("/v1/kv/copy/?recurse");
+    for (at, key) in keys.as_array().unwrap().iter().enumerate() {
+        assert_eq!((&copies[at]["Flags"], &copies[at]["Value"]), (&key["Flags"], &key["Value"]));
+    }
+}
+
+#[test]
+fn a_snapshot_of_915e74c_lists_the_delivered_events() {
+    let snapshot = from_915e74c("snapshot");
+    let restored = Restored::read(&snapshot, false, 10);
+    assert_eq!((restored.alive.len(), restored.event_clock, restored.ignored), (1, LamportTime(3), 0));
+    let delivered = DeliveredEvents::read(&snapshot, false);
+    assert!(delivered.contains(LamportTime(2), "deploy", b"v1"));
+    assert!(delivered.contains(LamportTime(3), "deploy", b"v2"));
+    assert!(!delivered.contains(LamportTime(3), "deploy", b"v1"));
 }

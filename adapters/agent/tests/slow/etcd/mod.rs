@@ -6,6 +6,7 @@ mod proxy;
 mod recorded;
 mod same;
 pub(crate) mod server;
+mod stored;
 mod tls;
 mod trouble;
 
