@@ -1,4 +1,4 @@
-//! Telling others: packets filled from a long queue, and events heard again and again.
+//! Gossip: packets filled from a long queue, and duplicate events.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use tidings_core::{Config, Input, LamportTime, Output};
 
 /// One round of gossip to three members, with this many updates waiting.
 ///
-/// Every packet takes the least told updates that fit, so its cost must not follow the queue.
+/// Every packet takes the least transmitted updates that fit, so its cost must not follow the queue.
 fn fill(c: &mut Criterion) {
     let mut group = c.benchmark_group("gossip/round with queued updates");
     for queued in [10, 100, 1_000, 10_000] {
@@ -47,22 +47,22 @@ fn fill(c: &mut Criterion) {
     group.finish();
 }
 
-/// Deciding whether an event was heard before, with a full buffer of 512 times.
+/// Deciding whether an event was received before, with a full buffer of 512 times.
 fn dedup(c: &mut Criterion) {
     let mut group = c.benchmark_group("gossip/event dedup");
     let mut buffer = EventBuffer::new(512, 4 << 20);
     let mut clock = 0;
     for _ in 0..512 {
-        assert!(matches!(hear_fresh(&mut buffer, &mut clock), DedupResult::Fresh(_)));
+        assert!(matches!(receive_new(&mut buffer, &mut clock), DedupResult::Fresh(_)));
     }
-    group.bench_function("fresh", |b| b.iter(|| hear_fresh(&mut buffer, &mut clock)));
+    group.bench_function("fresh", |b| b.iter(|| receive_new(&mut buffer, &mut clock)));
     let mut back = 0;
     group.bench_function("heard before", |b| {
         b.iter(|| {
             back = (back + 97) % 500;
-            let heard =
+            let received =
                 buffer.offer(LamportTime(clock), LamportTime(clock - 1 - back), black_box(NAME), PAYLOAD);
-            assert_eq!(heard, DedupResult::Duplicate);
+            assert_eq!(received, DedupResult::Duplicate);
         });
     });
     // Half a cluster sends at the same moment, and each event comes a dozen times.
@@ -75,8 +75,8 @@ fn dedup(c: &mut Criterion) {
     group.bench_function(BenchmarkId::new("heard before, of one moment", names.len()), |b| {
         b.iter(|| {
             next = (next + 97) % names.len();
-            let heard = buffer.offer(now, moment, black_box(&names[next]), PAYLOAD);
-            assert_eq!(heard, DedupResult::Duplicate);
+            let received = buffer.offer(now, moment, black_box(&names[next]), PAYLOAD);
+            assert_eq!(received, DedupResult::Duplicate);
         });
     });
     group.finish();
@@ -88,17 +88,17 @@ fn query_dedup(c: &mut Criterion) {
     let limits = Config::lan("n", ([10, 0, 0, 1], 7946).into()).queries;
     let mut buffer = QueryBuffer::new(limits.buffer, limits.per_time_max);
     let mut clock = 0;
-    let mut hear_fresh = |buffer: &mut QueryBuffer| {
+    let mut receive_new = |buffer: &mut QueryBuffer| {
         clock += 1;
-        let heard = buffer.offer(LamportTime(clock), LamportTime(clock - 1), black_box(clock as u32));
-        assert_eq!(heard, DedupResult::Fresh(()));
+        let received = buffer.offer(LamportTime(clock), LamportTime(clock - 1), black_box(clock as u32));
+        assert_eq!(received, DedupResult::Fresh(()));
         LamportTime(clock)
     };
     for _ in 0..limits.buffer {
-        hear_fresh(&mut buffer);
+        receive_new(&mut buffer);
     }
-    group.bench_function("fresh", |b| b.iter(|| hear_fresh(&mut buffer)));
-    let now = hear_fresh(&mut buffer);
+    group.bench_function("fresh", |b| b.iter(|| receive_new(&mut buffer)));
+    let now = receive_new(&mut buffer);
     let mut back = 0;
     group.bench_function("heard before", |b| {
         b.iter(|| {
@@ -128,7 +128,7 @@ const NAME: &str = "deploy";
 const PAYLOAD: &[u8] = b"web 2.31.4";
 
 /// An event later than all before.
-fn hear_fresh(buffer: &mut EventBuffer, clock: &mut u64) -> DedupResult<EventBody> {
+fn receive_new(buffer: &mut EventBuffer, clock: &mut u64) -> DedupResult<EventBody> {
     *clock += 1;
     buffer.offer(LamportTime(*clock), LamportTime(*clock - 1), black_box(NAME), PAYLOAD)
 }

@@ -8,7 +8,7 @@ use std::hint::black_box;
 
 use gungraun::prelude::*;
 use tidings_benches::node::Bench;
-use tidings_benches::packets::{Packet, fresh_updates, pings, pings_with_old_news};
+use tidings_benches::packets::{Packet, new_updates, pings, pings_with_old_news};
 use tidings_core::serf::dedup::EventBuffer;
 use tidings_core::{Input, LamportTime, Output};
 
@@ -26,7 +26,7 @@ fn with_old_news(members: usize) -> Prepared {
 }
 
 fn with_fresh_updates(members: usize) -> Prepared {
-    (Bench::quiet(members), fresh_updates(99, 2))
+    (Bench::quiet(members), new_updates(99, 2))
 }
 
 /// The first half of the packets has been handled, so that buffers have their sizes.
@@ -73,7 +73,7 @@ fn with_queued(updates: usize) -> Bench {
         config.gossip.fixed_limit = Some(u32::MAX);
         config.gossip.eager = false;
     });
-    for (from, update) in fresh_updates(updates, 1) {
+    for (from, update) in new_updates(updates, 1) {
         bench.datagram(from, &update);
     }
     gossip(bench, 10)

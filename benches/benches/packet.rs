@@ -5,7 +5,7 @@ use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use tidings_benches::node::Bench;
-use tidings_benches::packets::{fresh_updates, pings, pings_with_old_news};
+use tidings_benches::packets::{new_updates, pings, pings_with_old_news};
 
 const SIZES: [usize; 3] = [100, 1_000, 10_000];
 /// Packets prepared for a bench, from as many members as there are at most.
@@ -49,7 +49,7 @@ fn ping_with_old_news(c: &mut Criterion) {
     group.finish();
 }
 
-/// An update that is news: applied to the view and queued to be told on.
+/// A new update: applied to the view and queued for gossip.
 fn news(c: &mut Criterion) {
     let mut group = c.benchmark_group("packet/one fresh update");
     for members in SIZES {
@@ -62,7 +62,7 @@ fn news(c: &mut Criterion) {
                 while left > 0 {
                     incarnation += 1;
                     let some = left.min(64.min(members as u64 - 1));
-                    let updates = fresh_updates(some as usize, incarnation);
+                    let updates = new_updates(some as usize, incarnation);
                     let start = std::time::Instant::now();
                     for (from, update) in &updates {
                         bench.datagram(*from, black_box(update));

@@ -32,7 +32,7 @@ fn known(c: &mut Criterion) {
     group.finish();
 }
 
-/// What it costs a newcomer to learn everybody.
+/// What it costs a newcomer to learn all members.
 fn newcomer(c: &mut Criterion) {
     let mut group = c.benchmark_group("sync/push-pull, everything new");
     group.sample_size(10);

@@ -1,5 +1,5 @@
-//! Many nodes in this process that have been members of one cluster for a while, each on sockets of its
-//! own. They probe, gossip and answer as those of agents do; nobody has to sit through their joins.
+//! Many nodes in this process that have been members of one cluster for a while, each on sockets of its own. They probe,
+//! gossip and answer as those of agents do; their joins are skipped.
 
 use std::collections::HashMap;
 use std::io;
@@ -44,12 +44,12 @@ struct Member {
     accepted: u64,
     /// What is to be written on each stream. Without its sender a stream is closed.
     streams: HashMap<StreamId, UnboundedSender<Bytes>>,
-    heard: UnboundedReceiver<(StreamId, Heard)>,
-    hear: UnboundedSender<(StreamId, Heard)>,
+    notices: UnboundedReceiver<(StreamId, StreamNotice)>,
+    notify: UnboundedSender<(StreamId, StreamNotice)>,
 }
 
 /// What happens to a stream.
-enum Heard {
+enum StreamNotice {
     Connected,
     Data(Vec<u8>),
     Closed,
@@ -63,9 +63,9 @@ impl Member {
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&i.to_le_bytes());
         let node = Node::converged(config, seed, Time::ZERO, view).map_err(io::Error::other)?;
-        let (hear, heard) = unbounded_channel();
+        let (notify, notices) = unbounded_channel();
         let (origin, streams) = (Instant::now(), HashMap::new());
-        Ok(Member { node, origin, udp, tcp, accepted: 0, streams, heard, hear })
+        Ok(Member { node, origin, udp, tcp, accepted: 0, streams, notices, notify })
     }
 
     async fn live(mut self) {
@@ -82,22 +82,22 @@ impl Member {
                     self.open(id, async { Ok(socket) });
                     self.input(Input::Stream { id, event: StreamEvent::Accepted { from } });
                 }
-                Some((id, heard)) = self.heard.recv() => self.stream(id, &heard),
+                Some((id, notices)) = self.notices.recv() => self.stream(id, &notices),
                 () = sleep_until(self.origin + due) => self.input(Input::Timeout),
             }
         }
     }
 
-    fn stream(&mut self, id: StreamId, heard: &Heard) {
-        // Of a stream that it has closed the node wants to hear nothing.
+    fn stream(&mut self, id: StreamId, notices: &StreamNotice) {
+        // The node expects no events for a stream that it has closed.
         if !self.streams.contains_key(&id) {
             return;
         }
-        let event = match heard {
-            Heard::Connected => StreamEvent::Connected,
-            Heard::Data(bytes) => StreamEvent::Data(bytes),
-            Heard::Closed => StreamEvent::Closed,
-            Heard::Failed(why) => StreamEvent::Failed(why),
+        let event = match notices {
+            StreamNotice::Connected => StreamEvent::Connected,
+            StreamNotice::Data(bytes) => StreamEvent::Data(bytes),
+            StreamNotice::Closed => StreamEvent::Closed,
+            StreamNotice::Failed(why) => StreamEvent::Failed(why),
         };
         self.input(Input::Stream { id, event });
     }
@@ -111,7 +111,7 @@ impl Member {
                 Output::Datagram { to, payload } => drop(self.udp.try_send_to(&payload, to)),
                 Output::Stream { id, action: StreamAction::Connect { to } } => self.dial(id, to),
                 Output::Stream { id, action: StreamAction::Send(bytes) } => {
-                    // One that has failed says so itself.
+                    // One that has failed reports that itself.
                     let _ = self.streams.get(&id).map(|stream| stream.send(bytes));
                 }
                 Output::Stream { id, .. } => drop(self.streams.remove(&id)),
@@ -121,10 +121,10 @@ impl Member {
     }
 
     fn dial(&mut self, id: StreamId, to: SocketAddr) {
-        let hear = self.hear.clone();
+        let notify = self.notify.clone();
         self.open(id, async move {
             let socket = TcpStream::connect(to).await?;
-            let _ = hear.send((id, Heard::Connected));
+            let _ = notify.send((id, StreamNotice::Connected));
             Ok(socket)
         });
     }
@@ -132,11 +132,11 @@ impl Member {
     fn open(&mut self, id: StreamId, socket: impl Future<Output = io::Result<TcpStream>> + Send + 'static) {
         let (sender, pending) = unbounded_channel();
         self.streams.insert(id, sender);
-        let hear = self.hear.clone();
+        let notify = self.notify.clone();
         tokio::spawn(async move {
-            let outcome = async { carry(id, socket.await?, pending, &hear).await }.await;
+            let outcome = async { carry(id, socket.await?, pending, &notify).await }.await;
             if let Err(error) = outcome {
-                let _ = hear.send((id, Heard::Failed(error.to_string())));
+                let _ = notify.send((id, StreamNotice::Failed(error.to_string())));
             }
         });
     }
@@ -147,7 +147,7 @@ async fn carry(
     id: StreamId,
     mut socket: TcpStream,
     mut pending: UnboundedReceiver<Bytes>,
-    hear: &UnboundedSender<(StreamId, Heard)>,
+    notify: &UnboundedSender<(StreamId, StreamNotice)>,
 ) -> io::Result<()> {
     let (mut reader, mut writer) = socket.split();
     let mut buffer = vec![0; 1 << 16];
@@ -161,8 +161,8 @@ async fn carry(
             size = reader.read(&mut buffer), if open => {
                 let size = size?;
                 open = size > 0;
-                let heard = if open { Heard::Data(buffer[..size].to_vec()) } else { Heard::Closed };
-                let _ = hear.send((id, heard));
+                let notices = if open { StreamNotice::Data(buffer[..size].to_vec()) } else { StreamNotice::Closed };
+                let _ = notify.send((id, notices));
             }
         }
     }

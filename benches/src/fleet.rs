@@ -1,4 +1,4 @@
-//! Real agents on this machine: started, joined, asked over RPC, and ended by their numbers.
+//! Real agents on this machine: started, joined, queried over RPC, and ended by process ID.
 
 use std::env;
 use std::fmt;
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::usage::{self, Usage};
 
-/// Agents at most, whatever is asked for: they share one machine.
+/// Agents at most, whatever is requested: they share one machine.
 pub const AGENTS_MAX: usize = 1_000;
 /// A started agent must answer within this time.
 const START_TIME: Duration = Duration::from_secs(20);
@@ -24,7 +24,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(10);
 /// Why a measurement did not come about, in words for the user.
 pub type Failure = String;
 
-/// What the command line asks for: numbers, and whose agent.
+/// The command line's arguments: numbers, and which agent to run.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The numbers, with defaults filled in.
@@ -187,7 +187,7 @@ impl Agent {
     /// Bytes of memory it takes, where what it shares with others counts in part.
     ///
     /// # Errors
-    /// When it has ended, or the kernel does not tell.
+    /// When it has ended, or the kernel does not report it.
     pub fn proportional(&self) -> Result<u64, Failure> {
         usage::proportional(self.process.0.id())
             .map_err(|error| format!("memory of {}: {error}", self.gossip))
@@ -250,7 +250,7 @@ pub async fn start(options: &Options, count: usize, at_a_time: usize) -> Result<
 /// # Errors
 /// An agent that does not answer.
 pub async fn agree(agents: &[Agent]) -> Result<(), Failure> {
-    // One after another: whoever has come so far stays there, and asking all costs their time.
+    // One after another: an agent that has converged stays so, and polling all costs their time.
     for agent in agents {
         while agent.alive().await? != agents.len() {
             tokio::time::sleep(LOOK_AGAIN).await;
@@ -267,8 +267,8 @@ pub fn usage(agents: &[Agent]) -> Result<Vec<Usage>, Failure> {
     agents.iter().map(Agent::usage).collect()
 }
 
-/// Lets this process open as many files as it may, and those that it starts with it. Whoever may not open
-/// enough hears so when they are needed.
+/// Lets this process open as many files as it may, and those that it starts with it. A limit that is too low shows as an
+/// error later.
 pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });

@@ -32,7 +32,7 @@ pub fn alive(i: usize, incarnation: u32) -> Vec<u8> {
     out
 }
 
-/// A ping from the `i`-th member to the node under test, with everything a real peer says.
+/// A ping from the `i`-th member to the node under test, with everything a real peer sends.
 #[must_use]
 pub fn ping(i: usize, seq: u32) -> Vec<u8> {
     let mut out = Vec::new();
@@ -50,7 +50,7 @@ pub struct Bench {
 }
 
 impl Bench {
-    /// A node that knows `members` members, itself included, and has nothing to tell.
+    /// A node that knows `members` members, itself included, and has nothing to gossip.
     #[must_use]
     pub fn quiet(members: usize) -> Bench {
         let mut bench = Bench::alone(|_| {});
@@ -66,7 +66,7 @@ impl Bench {
     #[must_use]
     pub fn alone(change: impl FnOnce(&mut Config)) -> Bench {
         let mut config = Config::lan(name(0), address(0));
-        // Nobody is there to answer probes and exchanges.
+        // No peer answers probes and exchanges.
         config.probe.interval = std::time::Duration::from_secs(1 << 20);
         config.push_pull.interval = None;
         change(&mut config);
@@ -84,7 +84,7 @@ impl Bench {
     /// Any input, and everything that comes of it.
     ///
     /// # Panics
-    /// If the node says that the law of its use was broken.
+    /// If the node reports a misuse.
     pub fn input(&mut self, input: Input<'_>) -> usize {
         self.now = Time::from_nanos(self.now.as_nanos() + 1_000);
         self.node.handle_input(self.now, input).expect("a lawful input");

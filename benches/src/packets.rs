@@ -36,8 +36,8 @@ pub fn pings_with_old_news(count: usize, members: usize) -> Vec<Packet> {
     pings(count, members).into_iter().enumerate().map(packet).collect()
 }
 
-/// An update of so many members that is news to all, each in a packet of its own.
+/// An update of so many members that is new to all, each in a packet of its own.
 #[must_use]
-pub fn fresh_updates(count: usize, incarnation: u32) -> Vec<Packet> {
+pub fn new_updates(count: usize, incarnation: u32) -> Vec<Packet> {
     (1..=count).map(|i| (1, alive(i, incarnation))).collect()
 }

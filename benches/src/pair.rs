@@ -36,11 +36,11 @@ impl Pair {
         Pair { nodes, now, on_its_way: VecDeque::new(), streams: HashMap::new(), accepted: 0 }
     }
 
-    /// The second joins through the first, and both say all they have to say without waiting for a
-    /// deadline. Returns the bytes of it.
+    /// The second joins through the first, and both send all their output without waiting for a deadline. Returns the
+    /// bytes of it.
     ///
     /// # Panics
-    /// If a node says that the law of its use was broken.
+    /// If a node reports a misuse.
     pub fn join(&mut self) -> usize {
         let command = Command::Join { addresses: vec![address(0).to_string()], replay: false };
         self.input(1, Input::Command { token: Token(0), command });

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 /// Questions ahead of their answers.
 const AHEAD: u16 = 64;
-/// A question without an answer for so long is lost, and asked again.
+/// A question without an answer for so long is lost, and resent.
 const LOST: Duration = Duration::from_millis(200);
 
-/// What came of asking one question again and again.
+/// The result of repeating one query.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counted {
     /// Answers that came.
@@ -20,10 +20,10 @@ pub struct Counted {
     pub lost: u64,
 }
 
-/// Asks a server for the SRV records of a name, for so long.
+/// Queries a server for the SRV records of a name, for so long.
 ///
 /// # Errors
-/// What the system says of the socket.
+/// The socket's I/O error.
 pub fn count(server: SocketAddr, name: &str, span: Duration) -> io::Result<Counted> {
     let own = if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let socket = UdpSocket::bind(own)?;

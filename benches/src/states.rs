@@ -9,7 +9,7 @@ use tidings_core::{Config, Input, LamportTime, State, StreamEvent, StreamId, Ver
 
 use crate::node::{Bench, META, address, name};
 
-/// What a push/pull says of members 1 and up, who have these names.
+/// The push/pull state of members 1 and up, with these names.
 pub fn nodes(names: &[String]) -> impl Iterator<Item = PushNode<'_>> + Clone {
     names.iter().enumerate().map(|(i, name)| PushNode {
         name,

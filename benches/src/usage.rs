@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::time::Duration;
 
-/// The kernel's tick, in which processor time is told: 100 a second.
+/// The kernel's tick, in which processor time is reported: 100 a second.
 const TICK: Duration = Duration::from_millis(10);
 
 /// What one process uses.
@@ -14,7 +14,7 @@ pub struct Usage {
     pub cpu: Duration,
     /// Bytes in memory, program and libraries included.
     pub resident: u64,
-    /// Bytes in memory of its own: heap and stacks. 0 where the kernel does not tell.
+    /// Bytes in memory of its own: heap and stacks. 0 where the kernel does not report it.
     pub anonymous: u64,
 }
 
@@ -22,7 +22,7 @@ impl Usage {
     /// What the process with this number uses now.
     ///
     /// # Errors
-    /// When it is gone, or the kernel tells it in no form known here.
+    /// When it has exited, or the kernel reports it in no form known here.
     pub fn of(pid: u32) -> io::Result<Usage> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
@@ -34,13 +34,13 @@ impl Usage {
 /// Bytes in memory, where each page that several processes share counts for its share of it.
 ///
 /// # Errors
-/// When the process is gone, or the kernel does not tell.
+/// When the process has exited, or the kernel does not report it.
 pub fn proportional(pid: u32) -> io::Result<u64> {
     let rollup = fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;
     kib(&rollup, "Pss:").ok_or_else(|| io::Error::other("no Pss in smaps_rollup"))
 }
 
-/// Bytes that this machine has sent to itself; `None`: the kernel does not tell.
+/// Bytes that this machine has sent to itself; `None`: the kernel does not report it.
 #[must_use]
 pub fn loopback() -> Option<u64> {
     let devices = fs::read_to_string("/proc/net/dev").ok()?;

@@ -24,7 +24,7 @@ pub struct Connection {
 pub struct Answered {
     /// The status, such as 200.
     pub status: u16,
-    /// The count at which what was read changed last; 0 if none was told.
+    /// The index of the last change of what was read; 0 if the response had none.
     pub index: u64,
     /// Bytes of head and body.
     pub bytes: usize,
@@ -45,12 +45,12 @@ impl Connection {
         Ok(Connection { stream, buffer: Vec::with_capacity(BUFFER) })
     }
 
-    /// Asks, and waits for the whole answer.
+    /// Sends a request, and waits for the complete response.
     ///
     /// # Errors
     /// The connection broke, or what came is no answer.
     pub async fn call(&mut self, method: &str, path: &str, body: &str) -> io::Result<Answered> {
-        self.ask(method, path, body).await?;
+        self.send(method, path, body).await?;
         self.answer().await
     }
 
@@ -58,7 +58,7 @@ impl Connection {
     ///
     /// # Errors
     /// The connection broke.
-    pub async fn ask(&mut self, method: &str, path: &str, body: &str) -> io::Result<()> {
+    pub async fn send(&mut self, method: &str, path: &str, body: &str) -> io::Result<()> {
         let length = body.len();
         let request =
             format!("{method} {path} HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n{body}");

@@ -65,8 +65,8 @@ const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
 }
 
-/// A cluster that came together in a storm and has had nothing to tell since, until what it
-/// remembers of its beginnings (intents that came too early) is forgotten.
+/// A cluster that came together in a storm and has had nothing to gossip since, until what it remembers of its
+/// beginnings (intents that came too early) is forgotten.
 ///
 /// Coordinates are off: each one remembered takes about 200 bytes, as many as the configuration
 /// allows.
@@ -122,13 +122,13 @@ fn views_together_take_as_much_as_one() {
 #[test]
 fn a_ping_is_answered_without_an_allocation() {
     let cluster = settled();
-    let asker: SocketAddr = address(1);
+    let caller: SocketAddr = address(1);
     let mut node = node(&cluster, 0).clone();
     let pings: Vec<_> = (0..256).map(|seq| wire::ping(seq, "n0")).collect();
     let round = |node: &mut Node| {
         let before = ALLOCATIONS.get();
         for payload in &pings {
-            node.handle_input(cluster.now(), Input::Datagram { from: asker, payload }).unwrap();
+            node.handle_input(cluster.now(), Input::Datagram { from: caller, payload }).unwrap();
             let mut acks = 0;
             while let Some(output) = node.poll_output() {
                 acks += usize::from(matches!(output, Output::Datagram { .. }));
@@ -173,8 +173,8 @@ fn text_bytes(view: &RegistryView) -> usize {
     texts.iter().map(|text| text.len()).sum()
 }
 
-/// Carries what two nodes say to each other on the streams that the first one dials, whoever they are
-/// meant for, until both are silent.
+/// Carries what two nodes send each other on the streams that the first one dials, whatever their address, until both
+/// are silent.
 fn talk(dialler: &mut Node, accepter: &mut Node, now: Time) {
     // The other side's number of a stream is its place here.
     let mut dialled: Vec<StreamId> = Vec::new();
@@ -190,7 +190,7 @@ fn talk(dialler: &mut Node, accepter: &mut Node, now: Time) {
                 accepter.handle_input(now, Input::Stream { id: accepted, event }).unwrap();
                 dialler.handle_input(now, Input::Stream { id, event: StreamEvent::Connected }).unwrap();
             } else if let Some(place) = dialled.iter().position(|known| *known == id) {
-                hear(accepter, StreamId::accepted(place as u64), &action, now);
+                receive(accepter, StreamId::accepted(place as u64), &action, now);
             }
         }
         while let Some(output) = accepter.poll_output() {
@@ -198,7 +198,7 @@ fn talk(dialler: &mut Node, accepter: &mut Node, now: Time) {
             let Output::Stream { id, action } = output else { continue };
             let place = (0..dialled.len()).find(|place| StreamId::accepted(*place as u64) == id);
             if let Some(place) = place {
-                hear(dialler, dialled[place], &action, now);
+                receive(dialler, dialled[place], &action, now);
             }
         }
         if silent {
@@ -207,7 +207,7 @@ fn talk(dialler: &mut Node, accepter: &mut Node, now: Time) {
     }
 }
 
-fn hear(node: &mut Node, id: StreamId, action: &StreamAction, now: Time) {
+fn receive(node: &mut Node, id: StreamId, action: &StreamAction, now: Time) {
     let event = match action {
         StreamAction::Send(bytes) => StreamEvent::Data(bytes),
         StreamAction::Close => StreamEvent::Closed,
@@ -217,7 +217,7 @@ fn hear(node: &mut Node, id: StreamId, action: &StreamAction, now: Time) {
     let _ = node.handle_input(now, Input::Stream { id, event });
 }
 
-/// Whoever joins learns ten thousand instances of a thousand agents from another.
+/// A joining node learns ten thousand instances of a thousand agents from another.
 #[test]
 fn an_instance_takes_400_bytes_beside_its_texts_indexes_included() {
     let configs: Vec<Config> = (0..OWNERS)

@@ -22,7 +22,7 @@ fn encrypted_datagrams_are_taken_or_refused() {
 }
 
 #[test]
-fn streams_say_the_same_in_slices() {
+fn streams_decode_the_same_in_slices() {
     replay("stream", fuzz::stream);
 }
 

@@ -1,8 +1,8 @@
 //! The law of use: what a node may rely on, what its driver may do, and that nothing is left to chance.
 //!
-//! Most tests give a node of a busy cluster a double: it is handed the same inputs, but driven in another
-//! way, and has to put out the same. That equal seeds tell equal stories, and the same in every build, is
-//! shown in `sim/tests/determinism.rs`.
+//! Most tests give a node of a busy cluster a double: it is handed the same inputs, but driven in another way, and has
+//! to put out the same. That equal seeds give equal runs, and the same in every build, is shown in
+//! `sim/tests/determinism.rs`.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -55,8 +55,7 @@ impl Double {
     }
 }
 
-/// Gives a host's node a double. `before` and `after` drive it around each input; the first is told when
-/// that comes.
+/// Gives a host's node a double. `before` and `after` drive it around each input; the first gets its time.
 fn double(
     cluster: &mut Cluster,
     host: HostId,
@@ -85,8 +84,8 @@ fn double(
     double
 }
 
-/// Five nodes on a bad network: joins, an event, a query, tags, a node that freezes, one that crashes, one
-/// that leaves. Host 2's double is driven as [`double`] says.
+/// Five nodes on a bad network: joins, an event, a query, tags, a node that freezes, one that crashes, one that leaves.
+/// Host 2's double is driven by [`double`].
 fn busy(
     seed: u64,
     before: impl Fn(&mut Double, Time) + Clone + 'static,
@@ -109,8 +108,8 @@ fn busy(
     cluster.freeze(3).run(secs(6)).thaw(3).run(secs(6)).crash(4).run(secs(40));
     cluster.leave(1);
     cluster.run(secs(10));
-    let told = double.borrow().expected.len();
-    assert!(told > 500, "{told} outputs are no story");
+    let emitted = double.borrow().expected.len();
+    assert!(emitted > 500, "{emitted} outputs are no story");
     double.borrow_mut().assert_equal();
 }
 
@@ -283,10 +282,10 @@ fn configurations_that_cannot_work_are_refused() {
         ("key size", |c| c.security.keys = vec![vec![0; 17].into()]),
         ("512 bytes", |c| c.tags.insert("k", "v".repeat(600))),
     ];
-    for (says, edit) in edits {
+    for (message, edit) in edits {
         let mut config = Config::lan("a", address(0));
         edit(&mut config);
         let error = Node::new(config, [1; 32], Time::ZERO).unwrap_err().to_string();
-        assert!(error.contains(says), "{says}: {error}");
+        assert!(error.contains(message), "{message}: {error}");
     }
 }

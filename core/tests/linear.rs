@@ -299,7 +299,7 @@ mod tests {
         calls.push((2, 3, write(1), Answer::Done(0)));
         let answers = [7, 1, 9].map(read);
         calls.extend((4..).step_by(2).zip(answers).map(|(at, (read, answer))| (at, at + 1, read, answer)));
-        // 1 was overwritten when 7 was read, and nobody has written it again.
+        // 1 was overwritten when 7 was read, and no client has written it again.
         assert!(history(&calls).is_err());
         calls.remove(calls.len() - 2);
         assert!(history(&calls).is_ok());

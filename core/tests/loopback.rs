@@ -1,5 +1,5 @@
-//! Places on the loopback that one test alone has, for tests that come back to a port, take one by its number, or want
-//! nobody to be there.
+//! Addresses on the loopback that one test alone has, for tests that come back to a port, take one by its number, or
+//! need it closed.
 //!
 //! A port that was free a moment ago may be another test's by now: the system draws ports for connections, too. It draws
 //! none below 32768, and connections come from 127.0.0.1. So an address of one's own has all of these ports free.
@@ -8,12 +8,12 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Mutex;
 
-/// Whoever holds this port of an address has the address, until its process ends.
+/// The process that binds this port owns the address until it exits.
 const CLAIM: u16 = 20_000;
 
 static CLAIMS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
-/// Takes the first place that nobody has, and keeps it.
+/// Reserves the first free address.
 fn claim<T>(places: impl IntoIterator<Item = (SocketAddr, T)>) -> T {
     let is_free = |(claim, place)| UdpSocket::bind(claim).ok().map(|socket| (socket, place));
     let (socket, place) = places.into_iter().find_map(is_free).expect("a place is free");
@@ -21,7 +21,7 @@ fn claim<T>(places: impl IntoIterator<Item = (SocketAddr, T)>) -> T {
     place
 }
 
-/// An address that nobody else has, neither in this process nor in others.
+/// An address that no other test has, neither in this process nor in others.
 pub(crate) fn own_ip() -> Ipv4Addr {
     // Processes begin at different places, so that they seldom meet.
     let ips = (0..1 << 22).map(|n| {
@@ -36,7 +36,7 @@ pub(crate) fn own_addr() -> SocketAddr {
     SocketAddr::from((own_ip(), CLAIM + 1))
 }
 
-/// A port that nobody else has, at an address that others use: 127.0.0.1 or `::1`.
+/// A port that no other test has, at an address that others use: 127.0.0.1 or `::1`.
 pub(crate) fn own_port(ip: impl Into<IpAddr>) -> SocketAddr {
     let ip = ip.into();
     // The port before it is the claim.

@@ -84,8 +84,8 @@ fn open(cluster: &mut Cluster, bytes: &[u8]) {
     cluster.stream_event(0, id, StreamEvent::Data(bytes));
 }
 
-/// That something large-named of an owner is gone.
-fn told(owner: &str, i: u64) -> V {
+/// A tombstone for an owner's record with a long name.
+fn tombstone(owner: &str, i: u64) -> V {
     let id = wire::raw(format!("{i:>900}"));
     V::Array(vec![wire::raw(owner), V::Nil, V::U(1), id, V::U(1 << 60), V::U(i), V::Nil])
 }
@@ -156,7 +156,7 @@ const ATTACKS: [(&str, Attack, usize); 14] = [
         |c| {
             flood(c, 40_000, |i| {
                 let owner = if i % 2 == 0 { format!("stranger{i}") } else { "n0".into() };
-                registry(0, &[told(&owner, i)])
+                registry(0, &[tombstone(&owner, i)])
             });
         },
         8,
@@ -165,7 +165,7 @@ const ATTACKS: [(&str, Attack, usize); 14] = [
         "notices of records nobody has",
         |c| {
             flood(c, 40_000, |i| {
-                registry(1, &[wire::raw(format!("holder{i}")), V::U(100_000), told("n0", i)])
+                registry(1, &[wire::raw(format!("holder{i}")), V::U(100_000), tombstone("n0", i)])
             });
         },
         8,
@@ -175,7 +175,7 @@ const ATTACKS: [(&str, Attack, usize); 14] = [
         |c| {
             for i in 0..2_000 {
                 open(c, &talk(&[&[0, 0, 0, 0, i as u8, 0, 0, 0, 1][..], &[9; 44]].concat()));
-                open(c, &talk(&[&[9][..], &encoded(&told("n0", i))].concat()));
+                open(c, &talk(&[&[9][..], &encoded(&tombstone("n0", i))].concat()));
                 open(c, &talk(&[0x55; 40_000])[..30_000]);
             }
         },

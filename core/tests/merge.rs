@@ -20,7 +20,7 @@ enum Claim {
     Changed(Incarnation),
     Suspect(Incarnation),
     Dead(Incarnation),
-    /// Dead, said by itself.
+    /// Dead, by its own claim.
     Left(Incarnation),
     /// As `Alive`, at another address.
     Elsewhere(Incarnation),
@@ -59,7 +59,7 @@ impl Arbitrary for Claim {
     }
 }
 
-/// A node that hears claims, and time that stands still unless it sleeps.
+/// A node that receives claims, and time that stands still unless it sleeps.
 struct Listener {
     node: Node,
     now: Time,
@@ -81,12 +81,12 @@ impl Listener {
 
     fn after(claims: &[Claim]) -> Self {
         let mut listener = Listener::new();
-        claims.iter().for_each(|claim| listener.hear(*claim, "accuser"));
+        claims.iter().for_each(|claim| listener.receive(*claim, "accuser"));
         listener.events.clear();
         listener
     }
 
-    fn hear(&mut self, claim: Claim, accuser: &str) {
+    fn receive(&mut self, claim: Claim, accuser: &str) {
         let from: SocketAddr = "10.0.0.2:7946".parse().unwrap();
         let payload = &claim.encode(accuser)[..];
         self.node.handle_input(self.now, Input::Datagram { from, payload }).unwrap();
@@ -119,7 +119,7 @@ fn every_claim_about_every_state_has_its_outcome() {
     use MemberEventKind::{Failed, Join, Update};
     let unknown: &[Claim] = &[];
     let (alive, suspect, dead, left) = (&[A(3)][..], &[A(3), S(3)][..], &[A(3), D(3)][..], &[A(3), L(3)][..]);
-    // (held, heard, what is held then, what the application is told)
+    // (held, received, held afterwards, event for the application)
     type Row<'a> = (&'a [Claim], Claim, Option<(State, Incarnation)>, &'a [MemberEventKind]);
     let table: &[Row<'_>] = &[
         (unknown, A(1), Some((State::Alive, 1)), &[Join]),
@@ -160,14 +160,14 @@ fn every_claim_about_every_state_has_its_outcome() {
         (left, D(9), Some((State::Left, 3)), &[]),
         (left, L(9), Some((State::Left, 3)), &[]),
     ];
-    for (held, heard, then, told) in table {
+    for (held, received, then, emitted) in table {
         let mut listener = Listener::after(held);
-        listener.hear(*heard, "another");
-        assert_eq!((listener.held(), &listener.events[..]), (*then, *told), "{held:?}, then {heard:?}");
+        listener.receive(*received, "another");
+        assert_eq!((listener.held(), &listener.events[..]), (*then, *emitted), "{held:?}, then {received:?}");
     }
 }
 
-/// Whoever left may come back at another address and count anew; what was said before does not.
+/// A member that left may return at another address and restart its incarnation; earlier claims no longer count.
 #[test]
 fn a_name_is_taken_over_once_by_a_low_incarnation() {
     let table: &[(&[Claim], (State, Incarnation))] = &[
@@ -188,14 +188,14 @@ fn a_name_is_taken_over_once_by_a_low_incarnation() {
     }
     let mut listener = Listener::after(&[A(3), L(3), E(1), L(3)]);
     listener.sleep(Duration::from_secs(29));
-    listener.hear(A(3), "");
+    listener.receive(A(3), "");
     assert_eq!(listener.held(), Some((State::Left, 3)), "what was said before may still be under way");
     listener.sleep(Duration::from_secs(2));
-    listener.hear(A(2), "");
+    listener.receive(A(2), "");
     assert_eq!(listener.held(), Some((State::Alive, 2)));
 }
 
-/// Claims about somebody who is claimed at two addresses.
+/// Claims about a member that is claimed at two addresses.
 #[derive(Clone, Debug)]
 struct Restless(Vec<Claim>);
 
@@ -217,27 +217,27 @@ impl Arbitrary for Restless {
     }
 }
 
-/// However often the same news come again, they come to an end: else a cluster would tell them for
-/// ever. Three incarnations, each alive, suspect and gone, before a takeover and after it.
+/// Repeated updates stop being forwarded: else a cluster would gossip them for ever. Three incarnations, each alive,
+/// suspect and dead, before an address change and after it.
 #[quickcheck]
-fn news_that_come_again_and_again_come_to_an_end(Restless(claims): Restless) -> bool {
+fn repeated_updates_stop_being_forwarded(Restless(claims): Restless) -> bool {
     let mut listener = Listener::new();
     for _ in 0..2 * 3 * 3 {
-        claims.iter().for_each(|claim| listener.hear(*claim, "accuser"));
+        claims.iter().for_each(|claim| listener.receive(*claim, "accuser"));
     }
     listener.events.clear();
     let held = listener.held();
-    claims.iter().for_each(|claim| listener.hear(*claim, "accuser"));
+    claims.iter().for_each(|claim| listener.receive(*claim, "accuser"));
     listener.events.is_empty() && listener.held() == held
 }
 
 #[quickcheck]
-fn a_claim_heard_twice_counts_once(before: Vec<Claim>, claim: Claim) -> bool {
+fn a_claim_received_twice_counts_once(before: Vec<Claim>, claim: Claim) -> bool {
     let mut listener = Listener::after(&before);
-    listener.hear(claim, "accuser");
-    let (held, told) = (listener.held(), listener.events.len());
-    listener.hear(claim, "accuser");
-    (listener.held(), listener.events.len()) == (held, told)
+    listener.receive(claim, "accuser");
+    let (held, emitted) = (listener.held(), listener.events.len());
+    listener.receive(claim, "accuser");
+    (listener.held(), listener.events.len()) == (held, emitted)
 }
 
 #[quickcheck]
@@ -245,7 +245,7 @@ fn no_claim_lowers_an_incarnation(claims: Vec<Claim>) -> bool {
     let mut listener = Listener::new();
     let mut highest = 0;
     claims.into_iter().all(|claim| {
-        listener.hear(claim, "accuser");
+        listener.receive(claim, "accuser");
         let held = listener.held().map_or(0, |(_, incarnation)| incarnation);
         let kept = held >= highest;
         highest = held;
@@ -253,8 +253,8 @@ fn no_claim_lowers_an_incarnation(claims: Vec<Claim>) -> bool {
     })
 }
 
-/// Assertions of life commute, and a suspicion among them: the highest incarnation wins, and at one
-/// incarnation the suspicion.
+/// Alive messages commute, and a suspicion among them: the highest incarnation wins, and at one incarnation the
+/// suspicion.
 #[quickcheck]
 fn assertions_and_a_suspicion_may_come_in_any_order(alive: Vec<u32>, suspect: u32, at: usize) -> bool {
     let alive: Vec<u32> = alive.into_iter().map(|incarnation| 1 + incarnation % 5).collect();
@@ -263,12 +263,12 @@ fn assertions_and_a_suspicion_may_come_in_any_order(alive: Vec<u32>, suspect: u3
     let at = at % (alive.len() + 1);
     for (i, incarnation) in alive.iter().enumerate() {
         if i == at {
-            listener.hear(S(suspect), "accuser");
+            listener.receive(S(suspect), "accuser");
         }
-        listener.hear(A(*incarnation), "");
+        listener.receive(A(*incarnation), "");
     }
     if at == alive.len() {
-        listener.hear(S(suspect), "accuser");
+        listener.receive(S(suspect), "accuser");
     }
     let highest = alive.iter().copied().max().unwrap_or(1).max(1);
     let expected = if suspect >= highest { (State::Suspect, suspect) } else { (State::Alive, highest) };
@@ -280,7 +280,7 @@ fn a_suspicion_ends_in_death_unless_it_is_refuted() {
     for refuted in [false, true] {
         let mut listener = Listener::after(&[A(3), S(3)]);
         if refuted {
-            listener.hear(A(4), "");
+            listener.receive(A(4), "");
         }
         // Two members: the suspicion lasts 4 s. A probe of the silent member fails after 1 s at the
         // earliest, and what it starts lasts as long again.
@@ -321,11 +321,11 @@ fn corrections(
 }
 
 #[test]
-fn who_missed_a_refutation_is_told_of_it() {
+fn a_missed_refutation_is_resent() {
     let (own, other) = ("10.0.0.9:7946", "10.0.0.2:7946");
     let mut node = Listener::after(&[A(3)]).node;
     let accused = node.members().local().unwrap().incarnation();
-    // The first is refuted to all; then only who says it itself, and at its own address, is answered.
+    // The first is refuted to all; later only the accuser itself is answered, at its own address.
     for (from, answered) in [(own, false), (other, false), (own, true)] {
         let expected = if answered { vec![("me".to_owned(), accused + 1)] } else { vec![] };
         assert_eq!(corrections(&mut node, (NAME, from), &[("me", accused)]), expected, "from {from}");
@@ -334,12 +334,12 @@ fn who_missed_a_refutation_is_told_of_it() {
 }
 
 #[test]
-fn on_rings_everybody_tells_who_missed_a_refutation() {
+fn on_rings_any_member_resends_a_missed_refutation() {
     for rings in [true, false] {
         let mut config = Config::lan("me", "10.0.0.1:7946".parse().unwrap());
         config.gossip.rings = rings;
         let mut node = Node::new(config, [7; 32], Time::ZERO).unwrap();
-        let mut hear = |message: &dyn Fn(&mut Vec<u8>)| {
+        let mut receive = |message: &dyn Fn(&mut Vec<u8>)| {
             let mut payload = Vec::new();
             message(&mut payload);
             let input = Input::Datagram { from: "10.0.0.9:7946".parse().unwrap(), payload: &payload };
@@ -350,15 +350,15 @@ fn on_rings_everybody_tells_who_missed_a_refutation() {
             [("a", 9, 1), ("b", 8, 5), ("c", 7, 6), ("dead", 6, 6), ("doubted", 5, 4)]
         {
             let (addr, meta, versions) = ([10, 0, 0, host].into(), &b"\xff\x80"[..], Some(Versions::ours(5)));
-            hear(&|out| Alive { node: name, addr, port: 7946, meta, incarnation, versions }.encode(out));
+            receive(&|out| Alive { node: name, addr, port: 7946, meta, incarnation, versions }.encode(out));
         }
-        hear(&|out| Dead { node: "dead", from: "a", incarnation: 6 }.encode(out));
+        receive(&|out| Dead { node: "dead", from: "a", incarnation: 6 }.encode(out));
         // Whether it ever was at the incarnation that it is accused at, only the member knows.
-        hear(&|out| Suspect { node: "doubted", from: "a", incarnation: 6 }.encode(out));
+        receive(&|out| Suspect { node: "doubted", from: "a", incarnation: 6 }.encode(out));
         let accused = [("b", 4), ("dead", 5), ("doubted", 5), ("nobody", 1), ("c", 1)];
-        let told = corrections(&mut node, ("a", "10.0.0.9:7946"), &accused);
+        let emitted = corrections(&mut node, ("a", "10.0.0.9:7946"), &accused);
         let expected = if rings { vec![("b".to_owned(), 5), ("c".to_owned(), 6)] } else { vec![] };
-        assert_eq!(told, expected, "rings {rings}");
+        assert_eq!(emitted, expected, "rings {rings}");
         let passed_on = corrections(&mut node, ("a", "10.0.0.8:7946"), &accused);
         assert_eq!(passed_on, [], "the accuser hears it from somebody");
     }

@@ -12,11 +12,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 
-use conformance::{News, PATIENCE, Peer};
+use conformance::{Delivery, Peer, TIMEOUT};
 use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Event, Input, Node, Output, Reply, Token, View};
 
-/// What the thread of a node is asked.
+/// A request to the thread of a node.
 enum Request {
     Command(Command, Sender<Result<Reply, CommandError>>),
     Look(Box<dyn FnOnce(&Node) + Send>),
@@ -50,15 +50,15 @@ impl Events {
         self.more.notify_one();
     }
 
-    fn next(&self) -> News {
+    fn next(&self) -> Delivery {
         let waiting = self.waiting.lock().unwrap();
         let (mut waiting, _) = self
             .more
-            .wait_timeout_while(waiting, PATIENCE, |(waiting, missed)| waiting.is_empty() && *missed == 0)
+            .wait_timeout_while(waiting, TIMEOUT, |(waiting, missed)| waiting.is_empty() && *missed == 0)
             .unwrap();
         match std::mem::take(&mut waiting.1) {
-            0 => News::Event(Arc::new(waiting.0.pop_front().expect("an event in time"))),
-            missed => News::Missed(missed),
+            0 => Delivery::Event(Arc::new(waiting.0.pop_front().expect("an event in time"))),
+            missed => Delivery::Missed(missed),
         }
     }
 }
@@ -72,11 +72,11 @@ impl Threaded {
     fn look<T: Send + 'static>(&self, look: impl FnOnce(&Node) -> T + Send + 'static) -> T {
         let (sender, receiver) = channel();
         self.send(Request::Look(Box::new(move |node| sender.send(look(node)).unwrap())));
-        receiver.recv_timeout(PATIENCE).expect("an answer")
+        receiver.recv_timeout(TIMEOUT).expect("an answer")
     }
 }
 
-/// The thread's work: what happened, what is asked, what is told.
+/// The thread's work: inputs, requests and events.
 fn run(mut agent: example::Agent, requests: &Receiver<Request>, events: &Events) {
     let mut waiting = HashMap::new();
     loop {
@@ -124,7 +124,7 @@ impl Peer for Threaded {
     fn command(&self, command: Command) -> Result<Reply, CommandError> {
         let (sender, receiver) = channel();
         self.send(Request::Command(command, sender));
-        receiver.recv_timeout(PATIENCE).expect("an answer")
+        receiver.recv_timeout(TIMEOUT).expect("an answer")
     }
 
     fn view(&self) -> View {
@@ -135,7 +135,7 @@ impl Peer for Threaded {
         self.look(Node::registry)
     }
 
-    fn next(&mut self) -> News {
+    fn next(&mut self) -> Delivery {
         self.events.next()
     }
 
@@ -147,7 +147,7 @@ impl Peer for Threaded {
 
 impl Drop for Threaded {
     fn drop(&mut self) {
-        // A thread that is gone already has nothing to stop.
+        // A thread that has exited has nothing to stop.
         let _ = self.requests.send(Request::Stop);
         let _ = self.waker.wake();
     }

@@ -87,11 +87,11 @@ fn addr(last: u8) -> SocketAddr {
 /// What an agent wrote on a stream.
 type Written = (HostId, StreamId, Vec<u8>);
 
-/// A cluster of agents, and all that they say.
+/// A cluster of agents, and all that they send.
 struct Agents {
     cluster: Cluster,
     packets: Rc<RefCell<Vec<Packet>>>,
-    said: Rc<RefCell<Vec<Written>>>,
+    traffic: Rc<RefCell<Vec<Written>>>,
 }
 
 /// Agents x, y and e of `injected.jsonl`. There, x came to know y by an ack of y's.
@@ -110,7 +110,7 @@ fn agents(names: &[(&str, u8)], tagged: bool) -> Agents {
         *config = Config::lan(name, addr(last));
         // Theirs came too late to be recorded.
         config.push_pull.interval = None;
-        // News waits for the next round, as theirs does.
+        // Updates wait for the next round, as in Serf.
         config.gossip.eager = false;
         config.gossip.rings = false;
         if name == "e" {
@@ -121,11 +121,11 @@ fn agents(names: &[(&str, u8)], tagged: bool) -> Agents {
     });
     let mut cluster = plan.alone().start();
     let packets = cluster.capture();
-    let said = cluster.collect(|_, host, output| match output {
+    let traffic = cluster.collect(|_, host, output| match output {
         Output::Stream { id, action: StreamAction::Send(bytes) } => Some((host, *id, bytes.to_vec())),
         _ => None,
     });
-    Agents { cluster, packets, said }
+    Agents { cluster, packets, traffic }
 }
 
 /// Opens an envelope of agent e: `version, nonce, ciphertext`.
@@ -143,7 +143,7 @@ fn read(from: SocketAddr, bytes: &[u8]) -> Vec<Read> {
 
 /// The direct answers in a datagram: to pings and queries of the sender.
 fn answers(messages: &[Read]) -> Vec<String> {
-    let told = messages.iter().filter_map(|m| match (m.kind, m.serf) {
+    let gossiped = messages.iter().filter_map(|m| match (m.kind, m.serf) {
         (2, _) => Some(format!("ack {}", m.number("SeqNo"))),
         (11, _) => Some(format!("nack {}", m.number("SeqNo"))),
         (8, Some(5)) => Some(format!(
@@ -155,7 +155,7 @@ fn answers(messages: &[Read]) -> Vec<String> {
         )),
         _ => None,
     });
-    told.filter(|text| !is_different(text)).collect()
+    gossiped.filter(|text| !is_different(text)).collect()
 }
 
 /// The meaning of a response's payload: messages may be worded otherwise.
@@ -183,7 +183,7 @@ fn plain(value: &Value) -> String {
 
 /// What a datagram passes on, in words.
 fn gossip(messages: &[Read]) -> Vec<String> {
-    let told = messages.iter().filter_map(|m| match (m.kind, m.serf) {
+    let gossiped = messages.iter().filter_map(|m| match (m.kind, m.serf) {
         (4, _) => Some(format!(
             "alive {} {} at {:02x?}:{} meta {:02x?}",
             m.text("Node"),
@@ -202,7 +202,7 @@ fn gossip(messages: &[Read]) -> Vec<String> {
         (8, Some(4)) => Some(format!("query {} {}", m.text("Name"), m.number("ID"))),
         _ => None,
     });
-    told.filter(|text| !is_different(text)).collect()
+    gossiped.filter(|text| !is_different(text)).collect()
 }
 
 /// The meaning of a stream's answer: what would be merged from it.
@@ -300,9 +300,9 @@ fn compare_streams(agents: &Agents, lines: &[Line], streams: &[(u64, HostId, Str
         let sent = lines.iter().find(|l| l.conn == *conn && l.injected()).unwrap();
         let reply = lines.iter().find(|l| l.conn == *conn && l.reply);
         let theirs = stream_answer(reply.map(|l| l.bytes.clone()).unwrap_or_default());
-        let said = agents.said.borrow();
-        let said = said.iter().filter(|(by, on, _)| (by, on) == (host, id));
-        let ours = stream_answer(said.flat_map(|(_, _, bytes)| bytes.clone()).collect());
+        let traffic = agents.traffic.borrow();
+        let traffic = traffic.iter().filter(|(by, on, _)| (by, on) == (host, id));
+        let ours = stream_answer(traffic.flat_map(|(_, _, bytes)| bytes.clone()).collect());
         if theirs != ours {
             different.push(format!("{}\n  theirs: {theirs}\n  ours: {ours}", sent.note));
         }
@@ -322,8 +322,8 @@ fn crafted_messages_are_answered_as_real_agents_do() {
         let agent = agents.cluster.host(host).addr();
         let recorded = lines.iter().filter(|l| !l.tcp && l.src == agent && l.dst == sender);
         let mut theirs: Vec<String> = recorded.flat_map(|l| answers(&read(agent, &l.bytes))).collect();
-        let told = packets.iter().filter(|p| p.from == host && p.to == sender);
-        let mut ours: Vec<String> = told.flat_map(|p| answers(&read(agent, &p.payload))).collect();
+        let gossiped = packets.iter().filter(|p| p.from == host && p.to == sender);
+        let mut ours: Vec<String> = gossiped.flat_map(|p| answers(&read(agent, &p.payload))).collect();
         theirs.sort();
         ours.sort();
         if theirs != ours {
@@ -341,7 +341,7 @@ fn crafted_messages_are_answered_as_real_agents_do() {
 }
 
 #[test]
-fn crafted_news_is_passed_on_as_real_agents_do() {
+fn crafted_updates_are_forwarded_as_real_agents_do() {
     let lines = lines(include_str!("vectors/injected.jsonl"));
     let mut three = three_agents();
     replay(&mut three, &lines);
@@ -350,8 +350,8 @@ fn crafted_news_is_passed_on_as_real_agents_do() {
     let agents = [addr(193), addr(194)];
     let recorded = lines.iter().filter(|l| !l.tcp && agents.contains(&l.src) && ghost.contains(&l.dst));
     let theirs: BTreeSet<String> = recorded.flat_map(|l| gossip(&read(l.src, &l.bytes))).collect();
-    let told = packets.iter().filter(|p| p.from < 2 && ghost.contains(&p.to));
-    let ours: BTreeSet<String> = told.flat_map(|p| gossip(&read(addr(193), &p.payload))).collect();
+    let gossiped = packets.iter().filter(|p| p.from < 2 && ghost.contains(&p.to));
+    let ours: BTreeSet<String> = gossiped.flat_map(|p| gossip(&read(addr(193), &p.payload))).collect();
     let missing: Vec<_> = theirs.difference(&ours).collect();
     let extra: Vec<_> = ours.difference(&theirs).collect();
     assert!(missing.is_empty() && extra.is_empty(), "not passed on: {missing:#?}\nbut: {extra:#?}");

@@ -22,7 +22,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn a_run_tells_its_digest_and_that_nothing_is_wrong() {
+fn a_run_prints_its_digest_and_that_nothing_is_wrong() {
     let done = sim(&["run", &script("partition"), "--seed", "3", "--twice"]);
     let out = text(&done.stdout);
     assert!(done.status.success(), "{out}{}", text(&done.stderr));
@@ -64,7 +64,7 @@ fn a_document_that_is_printed_stands_alone() {
     assert!(text(&both.stderr).contains("two documents"), "{}", text(&both.stderr));
 }
 
-/// Which build it is, as it says.
+/// The build ID that it prints.
 fn version() -> String {
     text(&sim(&["--version"]).stdout)
 }
@@ -99,7 +99,7 @@ fn a_check_runs_all_seeds_in_any_number_of_threads_with_the_same_result() {
 }
 
 #[test]
-fn a_violation_is_told_with_everything_needed_to_see_it_again() {
+fn a_violation_is_reported_with_everything_needed_to_see_it_again() {
     // Suspects get more time to defend themselves than there is.
     let path = file(
         "hopeless.toml",
@@ -134,7 +134,7 @@ fn a_violation_is_told_with_everything_needed_to_see_it_again() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_line_key_and_what_is_allowed() {
+fn errors_are_reported_with_line_key_and_what_is_allowed() {
     let bad = |text: &str| file("bad.toml", text).to_str().unwrap().to_owned();
     for (script, parts) in [
         ("members = 3\ntime = '5s'\nquite = '1s'", &["line 3", "quite", "`quiet`"][..]),
@@ -200,7 +200,7 @@ fn an_expanded_script_does_the_same_as_its_seed() {
 }
 
 #[test]
-fn a_trace_tells_what_a_member_decides() {
+fn a_trace_shows_what_a_member_decides() {
     let out = sim(&["trace", &script("partition"), "--seed", "2", "--member", "n3", "--kind", "Suspicion"]);
     let out = text(&out.stdout);
     assert!(out.lines().count() > 3, "{out}");
@@ -354,7 +354,7 @@ fn impossible_traces_are_refused_with_what_is_allowed() {
 }
 
 #[test]
-fn it_is_explained_why_somebody_is_held_failed() {
+fn it_is_explained_why_a_member_is_held_failed() {
     let path = file(
         "crash.toml",
         "members = 5\ntime = '40s'\n[[fault]]\nat = '5s'\ndo.crash = { members = [3], return = 'never' }\n",
@@ -374,7 +374,7 @@ fn it_is_explained_why_somebody_is_held_failed() {
 }
 
 #[test]
-fn a_replay_stops_where_it_is_told_to_and_shows_who_holds_what() {
+fn a_replay_stops_at_the_given_time_and_shows_who_holds_what() {
     let stopped = |at: &str| {
         let done = sim(&["replay", &script("partition"), "--seed", "3", "--stop-at", at]);
         assert!(done.status.success(), "{}", text(&done.stderr));
@@ -408,7 +408,7 @@ fn two_configurations_are_compared_seed_by_seed() {
     let detection: Vec<&str> =
         out.lines().skip_while(|line| !line.starts_with("first detection")).take(4).collect();
     assert!(detection[3].contains("B is higher"), "{out}");
-    // The patient one waits for three probe intervals more before it gives up.
+    // The slower variant waits for three probe intervals more before it gives up.
     let apart: f64 = detection[3].split_whitespace().nth(3).unwrap().parse().unwrap();
     assert!((2.0..4.0).contains(&apart), "{out}");
     let table = std::fs::read_to_string(csv).unwrap();
@@ -450,7 +450,7 @@ fn experiments_that_cannot_be_run_are_refused() {
 }
 
 #[test]
-fn a_bench_tells_of_each_part_and_a_budget_of_what_it_left_out() {
+fn a_bench_reports_each_part_and_a_budget_what_it_left_out() {
     let done = sim(&["bench", "crash-1000", "--members", "20", "--quiet", "1s"]);
     let out = text(&done.stdout);
     assert!(done.status.success() && out.lines().count() == 3, "{out}");

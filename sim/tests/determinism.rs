@@ -1,4 +1,4 @@
-//! Equal seeds tell equal stories, to the last byte, whatever else the process does.
+//! Equal seeds give equal runs, to the last byte, whatever else the process does.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn story(seed: u64, shuffled: bool) -> Digest {
 }
 
 #[test]
-fn a_seed_tells_one_story() {
+fn a_seed_determines_the_run() {
     assert_eq!(story(1, false), story(1, false));
     assert_ne!(story(1, false), story(2, false));
     assert_ne!(story(1, false), story(1, true));
@@ -42,7 +42,7 @@ fn threads_make_no_difference() {
 /// decide, or of what the simulator draws, changes them on purpose: then the new ones stand in the
 /// failure.
 #[test]
-fn every_build_tells_the_story_that_is_recorded_here() {
+fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
     assert_eq!(digests, ["de6020bbd5dcf730", "429b84a66f898563", "72c369b687c5f5c1"]);
 }

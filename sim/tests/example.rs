@@ -1,4 +1,4 @@
-//! The example does what it says: its naive state machine is found out, its careful one is not.
+//! The example works as documented: its naive state machine is found out, its careful one is not.
 
 #[path = "../examples/rider.rs"]
 mod rider;

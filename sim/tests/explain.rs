@@ -17,22 +17,22 @@ fn why(text: &str, seed: u64, seconds: u64, member: &str, about: &str) -> Explan
     why
 }
 
-/// Each step lies before the one it explains, and whoever told it is where the chain goes on.
+/// Each step lies before the one it explains, and the chain continues at its sender.
 fn holds_together(why: &Explanation) {
     assert!(why.steps.iter().rev().map(|step| step.at).is_sorted(), "{why}");
     for (step, cause) in why.steps.iter().zip(&why.steps[1..]) {
-        let told = |detail: &String| {
+        let reported = |detail: &String| {
             let rest = detail
                 .strip_prefix("received from ")
                 .or(detail.strip_prefix("learned in a push/pull with "))?;
             Some(rest.split([' ', ',']).next()?.to_owned())
         };
-        let teller = step.details.iter().find_map(told);
+        let teller = step.details.iter().find_map(reported);
         assert_eq!(teller.as_ref().unwrap_or(&step.member), &cause.member, "{why}");
     }
 }
 
-/// Times that news was told in a datagram.
+/// How often an update arrived in a datagram.
 fn hops(why: &Explanation) -> usize {
     why.steps
         .iter()
@@ -48,11 +48,11 @@ const CRASH: &str =
     "members = 6\ntime = '40s'\n[[fault]]\nat = '5s'\ndo.crash = { members = [3], return = 'never' }\n";
 
 #[test]
-fn a_crash_is_explained_by_the_probe_that_nobody_answered() {
+fn a_crash_is_explained_by_the_unanswered_probe() {
     for (seed, member) in [(1, "n0"), (2, "n1"), (3, "n5")] {
         let why = why(CRASH, seed, 30, member, "n3");
         assert_eq!(why.headline, format!("At 30.000000s {member} holds n3 failed."));
-        let told = details(&why);
+        let reported = details(&why);
         let origin = why.steps.last().unwrap();
         assert!(origin.what.contains("holds n3 suspect"), "{why}");
         let accuser = &origin.member;
@@ -64,29 +64,29 @@ fn a_crash_is_explained_by_the_probe_that_nobody_answered() {
             "its suspicion ran out undefended".into(),
             "n3 did not run then".into(),
         ] {
-            assert!(told.contains(&part), "{part} is missing in {why}");
+            assert!(reported.contains(&part), "{part} is missing in {why}");
         }
     }
 }
 
 #[test]
-fn what_is_held_before_anything_happens_is_said_to_be_so_from_the_start() {
+fn an_initial_state_is_explained_as_such() {
     let why = why(CRASH, 1, 4, "n0", "n3");
     assert_eq!(why.headline, "At 4.000000s n0 holds n3 alive.");
     assert!(why.steps.len() == 1 && why.steps[0].what.contains("starts and holds n3 alive"), "{why}");
 }
 
 #[test]
-fn a_one_way_link_is_told_from_a_crash() {
+fn a_one_way_link_is_distinguished_from_a_crash() {
     let mute = "members = 5\ntime = '60s'\n[[fault]]\nat = '5s'\nfor = '50s'\n\
         do.block = { datagrams = true, streams = true, links = { from = [2], to = 'all', both = false } }\n";
     let why = why(mute, 2, 40, "n0", "n2");
     assert!(why.headline.ends_with("holds n2 failed."), "{why}");
-    let told = details(&why);
+    let reported = details(&why);
     let origin = &why.steps.last().unwrap().member;
-    assert!(told.contains(&format!("ping {origin} → n2: read at ")), "the way there is open: {why}");
-    assert!(told.contains(&format!("ack n2 → {origin}: lost to a partition or blocked link")), "{why}");
-    assert!(told.contains("stream") && !told.contains("n2 did not run then"), "{why}");
+    assert!(reported.contains(&format!("ping {origin} → n2: read at ")), "the way there is open: {why}");
+    assert!(reported.contains(&format!("ack n2 → {origin}: lost to a partition or blocked link")), "{why}");
+    assert!(reported.contains("stream") && !reported.contains("n2 did not run then"), "{why}");
 }
 
 #[test]
@@ -99,10 +99,13 @@ fn a_false_suspicion_is_explained_by_the_slow_member_that_raised_it() {
             let why = why(slow, 1, seconds, "n2", about);
             let own = why.steps.last().filter(|step| step.member == "n2" && step.what.contains("suspect"));
             if let Some(origin) = own {
-                let told = origin.details.join("\n");
-                assert!(told.contains(&format!("ping n2 → {about}: read at ")), "{why}");
-                assert!(told.contains("after the probe had ended") || told.contains("never read"), "{why}");
-                assert!(told.contains("n2 was slow then"), "{why}");
+                let reported = origin.details.join("\n");
+                assert!(reported.contains(&format!("ping n2 → {about}: read at ")), "{why}");
+                assert!(
+                    reported.contains("after the probe had ended") || reported.contains("never read"),
+                    "{why}"
+                );
+                assert!(reported.contains("n2 was slow then"), "{why}");
                 found += 1;
             }
         }
@@ -111,7 +114,7 @@ fn a_false_suspicion_is_explained_by_the_slow_member_that_raised_it() {
 }
 
 #[test]
-fn news_is_followed_over_several_hops() {
+fn an_update_is_followed_over_several_hops() {
     let text = "members = 16\ntime = '60s'\nconfig = { eager = false, rings = false, gossip_nodes = 1 }\n[[fault]]\nat = '5s'\n\
         do.crash = { members = [5], return = 'never' }\n";
     let mut most = 0;
@@ -125,7 +128,7 @@ fn news_is_followed_over_several_hops() {
 }
 
 #[test]
-fn news_that_came_by_push_pull_is_followed_to_the_peer() {
+fn an_update_that_came_by_push_pull_is_followed_to_the_peer() {
     // Datagrams to and from n7 are lost; streams work, and keep it a member.
     let text = "members = 12\ntime = '60s'\nconfig = { push_pull_interval = '2s' }\n[[fault]]\nat = '1s'\nfor = '55s'\n\
         do.block = { datagrams = true, streams = false, links = { from = [7], to = 'all', both = true } }\n\

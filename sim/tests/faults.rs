@@ -1,4 +1,4 @@
-//! Faults and work do what their names say: each is seen to act, not only to end in peace.
+//! Each fault and workload has an observable effect; it is not enough that the run passes.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn started(text: &str) -> Cluster {
 }
 
 #[test]
-fn naps_are_long_and_short_and_everybody_has_its_own() {
+fn naps_are_long_and_short_and_each_host_has_its_own() {
     let mut cluster = Cluster::lan(10).seed(3).start();
     cluster.trouble(secs(120), FaultKind::Naps { members: Pick::All, on: secs(2), off: secs(6) });
     let mut asleep = Vec::new();
@@ -53,7 +53,7 @@ fn a_process_can_end_between_the_two_words_of_its_leave() {
 }
 
 #[test]
-fn a_poisoned_event_can_stall_all_who_hear_it() {
+fn a_poisoned_event_can_stall_all_receivers() {
     let mut cluster = Cluster::lan(6).seed(2).start();
     cluster.trouble(secs(30), FaultKind::FreezeAt { members: Pick::All, moment: CrashPoint::Event });
     cluster.run(secs(1)).assert(|c| !c.hosts().iter().any(|host| host.is_hampered()));
@@ -189,8 +189,8 @@ fn members_can_begin_with_different_ideas_of_the_clusters_size() {
 }
 
 #[test]
-fn everybody_can_join_again_at_once_and_be_turned_away() {
-    let turned_away = |most: usize| {
+fn all_members_can_rejoin_at_once_and_be_refused() {
+    let rejected = |most: usize| {
         let mut cluster = started(&format!(
             "members = 12
              time = '1m'
@@ -219,7 +219,7 @@ fn everybody_can_join_again_at_once_and_be_turned_away() {
         cluster.eventually(secs(60), |c| c.converged());
         accepted
     };
-    let (all, few) = (turned_away(128), turned_away(1));
+    let (all, few) = (rejected(128), rejected(1));
     assert!(few < all, "{few} of {all} exchanges");
 }
 
@@ -238,9 +238,9 @@ fn each_pair_of_zones_can_have_its_own_delay() {
     );
     cluster.run(ms(100));
     cluster.event(0, "news", b"");
-    let heard = |host| move |c: &Cluster| c.user_events(host, "news").len() == 1;
-    let near = cluster.eventually(secs(2), heard(1));
-    let far = near + cluster.eventually(secs(2), heard(2));
+    let received = |host| move |c: &Cluster| c.user_events(host, "news").len() == 1;
+    let near = cluster.eventually(secs(2), received(1));
+    let far = near + cluster.eventually(secs(2), received(2));
     assert!(near < ms(100) && far >= ms(300) && far < ms(400), "{near:?}, {far:?}");
 }
 
@@ -303,7 +303,7 @@ fn what_waited_for_a_clogged_link_arrives_in_order() {
 }
 
 #[test]
-fn what_does_not_say_how_long_it_takes_is_spread_over_the_time_there_is() {
+fn what_has_no_duration_is_spread_over_the_time_there_is() {
     let text = "members = 12\ntime = '4m'\n[[fault]]\nat = '0s'\ndo.mend = { shape = 'halves', stages = 4 }";
     let mut cluster = started(text);
     cluster.run(secs(59));
@@ -312,19 +312,19 @@ fn what_does_not_say_how_long_it_takes_is_spread_over_the_time_there_is() {
     assert!((1..72).contains(&cut(&cluster)), "the third stage of four");
 }
 
-/// A fault that has begun among eight members, as it is told.
-fn told(trouble: FaultKind) -> (Cluster, FaultKind) {
+/// A fault that has begun among eight members, as it is reported.
+fn begun(trouble: FaultKind) -> (Cluster, FaultKind) {
     let mut cluster = Cluster::lan(8).seed(5).start();
     cluster.trouble(secs(9), trouble).run(ms(1));
-    let told = cluster.faults_under_way().next().expect("a fault").clone();
-    (cluster, told)
+    let begun = cluster.faults_under_way().next().expect("a fault").clone();
+    (cluster, begun)
 }
 
 #[test]
-fn those_whom_chance_picks_are_named() {
-    let (cluster, told) = told(FaultKind::Freeze { members: Pick::Random(3) });
+fn randomly_picked_hosts_are_named() {
+    let (cluster, begun) = begun(FaultKind::Freeze { members: Pick::Random(3) });
     let frozen: Vec<HostId> = (0..8).filter(|host| cluster.host(*host).is_hampered()).collect();
-    assert_eq!((frozen.len(), told.members()), (3, frozen));
+    assert_eq!((frozen.len(), begun.members()), (3, frozen));
 }
 
 #[test]
@@ -338,16 +338,16 @@ fn all_are_concerned_where_one_end_is_all() {
 #[test]
 fn of_two_sides_one_is_named() {
     for shape in [Shape::Halves, Shape::OneWay(Pick::Random(4))] {
-        let (cluster, told) = told(FaultKind::Partition { shape });
-        assert!(told.members().is_empty(), "it is about all");
+        let (cluster, begun) = begun(FaultKind::Partition { shape });
+        assert!(begun.members().is_empty(), "it is about all");
         let FaultKind::Partition {
             shape: Shape::Apart(Pick::These(side)) | Shape::OneWay(Pick::These(side)),
-        } = told
+        } = begun
         else {
-            panic!("{told}");
+            panic!("{begun}");
         };
-        let heard = |from, to| cluster.net().passes(from, to, Transport::Datagram);
-        let deaf: Vec<HostId> = (0..8).filter(|host| (0..8).any(|from| !heard(from, *host))).collect();
+        let received = |from, to| cluster.net().passes(from, to, Transport::Datagram);
+        let deaf: Vec<HostId> = (0..8).filter(|host| (0..8).any(|from| !received(from, *host))).collect();
         assert!(side.len() == 4 && side.iter().all(|host| deaf.contains(host)), "{side:?}, {deaf:?}");
     }
 }

@@ -41,7 +41,7 @@ fn a_fork_given_the_same_story_does_the_same() {
 }
 
 #[test]
-fn a_fork_does_what_the_original_would_have_done_without_it() {
+fn a_fork_does_what_its_parent_would_have_done_without_it() {
     let mut alone = busy();
     let forked = busy();
     let mut fork = forked.fork();
@@ -89,7 +89,7 @@ fn invariants_and_watchers_go_on_in_the_fork() {
 }
 
 #[test]
-fn a_run_can_be_stopped_anywhere_and_looked_at_and_told_otherwise() {
+fn a_run_can_be_stopped_anywhere_and_looked_at_and_continued_differently() {
     let script = mixed(6);
     let whole = run::run(&script, 4);
     assert_eq!(whole.violation, None);

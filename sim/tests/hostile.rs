@@ -1,4 +1,4 @@
-//! Hosts that lie: what they say is survived, and changes nothing about the luck of the others.
+//! Hosts that forge messages: the cluster survives them, and the random draws of other hosts do not change.
 
 use std::time::Duration;
 
@@ -38,8 +38,8 @@ fn a_cluster_survives_every_kind_of_lie() {
     assert_eq!(run::run(&script(""), 1).violation, None, "all of them");
 }
 
-/// What the members of a small cluster on a bad network hear of each other.
-fn heard(lies: Option<Vec<ForgedMessage>>) -> (String, u64) {
+/// What the members of a small cluster on a bad network learn about each other.
+fn received(lies: Option<Vec<ForgedMessage>>) -> (String, u64) {
     let mut cluster = Cluster::lan(6).seed(5).start();
     let loss = FaultKind::Loss { rate: 0.5, links: LinkPick::default() };
     cluster.fault(tidings_sim::Fault { at: secs(1), lasts: None, stream: Some(7), what: loss });
@@ -51,18 +51,18 @@ fn heard(lies: Option<Vec<ForgedMessage>>) -> (String, u64) {
         cluster.fault(tidings_sim::Fault { at: secs(1), lasts: None, stream: Some(8), what });
     }
     cluster.run(secs(120));
-    let told = |host: usize| {
+    let reported = |host: usize| {
         let events = cluster.host(host).events().iter();
         format!("{:?}", events.filter(|(_, event)| !matches!(event, Event::Refused(_))).collect::<Vec<_>>())
     };
     let refused = (0..6).map(|host| cluster.host(host).node().unwrap().metrics().refused).sum();
-    ((0..6).map(told).collect(), refused)
+    ((0..6).map(reported).collect(), refused)
 }
 
 #[test]
 fn forgeries_leave_honest_packets_their_luck() {
-    let (honest, refused) = heard(None);
-    let (beside_garbage, refused_garbage) = heard(Some(vec![ForgedMessage::Garbage]));
+    let (honest, refused) = received(None);
+    let (beside_garbage, refused_garbage) = received(Some(vec![ForgedMessage::Garbage]));
     assert!(honest.contains("Failed") && refused == 0, "the network is bad: {honest}");
     assert!(refused_garbage > 50, "{refused_garbage} refused");
     assert_eq!(honest, beside_garbage);
@@ -76,7 +76,7 @@ fn lies_without_end_or_content_are_refused() {
         );
         let error = Script::parse(&text).unwrap_err();
         assert!(
-            ["1ms and more", "one or more", "`phantom`"].iter().any(|told| error.contains(told)),
+            ["1ms and more", "one or more", "`phantom`"].iter().any(|reported| error.contains(reported)),
             "{error}"
         );
     }

@@ -99,7 +99,7 @@ fn an_impossible_core_is_refused() {
 }
 
 #[test]
-fn all_agree_about_those_gone_of_whom_some_never_knew() {
+fn all_agree_about_departed_members_that_some_never_knew() {
     let mut cluster = Cluster::lan(5).seed(4).start();
     cluster.crash(4).crash(0).run(secs(120));
     cluster.restart(0).run(secs(20));
@@ -127,7 +127,7 @@ fn how_long_a_heal_takes_is_counted_from_the_last_fault() {
     let split =
         "members = 10\ntime = '3m'\n[[fault]]\nat = '15s'\nfor = '60s'\ndo.partition = { shape = 'halves' }";
     let healed = run(split).expect("there was a fault");
-    // Each side holds the other dead, and asks one of them now and then whether it is there again.
+    // Each side holds the other dead, and tries to reconnect to one of them now and then.
     assert!((secs(1)..secs(90)).contains(&healed), "{healed:?}");
     assert_eq!(run("members = 10\ntime = '20s'"), None);
 }

@@ -85,7 +85,7 @@ fn unequal_chances_are_found_out() {
     assert!(is_uniform(&skewed).is_err());
 }
 
-/// Who chose whom, counted by who was chosen and by how far it is from the one that chose.
+/// Choices of targets, counted by target and by its distance from the chooser.
 struct Choices {
     chosen: Vec<u32>,
     distance: Vec<u32>,
@@ -134,22 +134,22 @@ fn spread(members: usize, seed: u64, prompt: bool) -> f64 {
     let plan = plan.configure(|_, config| (config.gossip.eager, config.gossip.rings) = (prompt, false));
     let mut cluster = plan.start();
     cluster.run(secs(1));
-    let heard = collect(&mut cluster, |now, _, output| {
+    let received = collect(&mut cluster, |now, _, output| {
         matches!(output, Output::Event(Event::User(_))).then_some(now)
     });
     let sent = cluster.now();
     cluster.event(0, "news", b"");
     cluster.run(secs(4));
-    let delays: Vec<f64> = heard.borrow().iter().map(|at| at.since(sent).as_secs_f64()).collect();
+    let delays: Vec<f64> = received.borrow().iter().map(|at| at.since(sent).as_secs_f64()).collect();
     assert!(delays.len() * 1000 > members * 999, "{} of {members}, seed {seed}", delays.len());
     mean(&delays).0
 }
 
 #[test]
-fn news_takes_a_time_that_is_linear_in_the_logarithm_of_the_cluster() {
+fn an_update_takes_a_time_that_is_linear_in_the_logarithm_of_the_cluster() {
     const SIZES: [usize; 4] = [32, 128, 512, 2048];
     const SEEDS: u64 = 10;
-    // With rounds of gossip alone, and with fresh news sent at once.
+    // With rounds of gossip alone, and with new updates sent at once.
     for prompt in [false, true] {
         let of = |members| (0..SEEDS).map(|seed| spread(members, seed, prompt)).collect::<Vec<f64>>();
         let times = SIZES.map(of);
@@ -177,7 +177,7 @@ fn no_member_carries_much_more_than_another() {
         Output::Datagram { payload, .. } => Some((host, payload.len())),
         _ => None,
     });
-    // All news comes from one of them.
+    // All updates come from one of them.
     for _ in 0..60 {
         cluster.event(7, "news", b"");
         cluster.run(secs(1));
@@ -192,12 +192,12 @@ fn no_member_carries_much_more_than_another() {
         all.clone().max().unwrap_or(0) as f64 * MEMBERS as f64 / all.sum::<usize>() as f64
     };
     let (packets, bytes) = (ratio(|load| load.0), ratio(|load| load.1));
-    // Whoever says something first tells four more.
+    // The originator sends to four more members.
     assert!(packets < 1.5 && bytes < 1.5, "max / mean: {packets} packets, {bytes} bytes");
 }
 
 #[test]
-fn everybody_is_as_likely_as_the_others_to_be_probed() {
+fn all_members_are_equally_likely_to_be_probed() {
     const MEMBERS: usize = 48;
     let mut choices = Choices::new(MEMBERS);
     for seed in 0..800 {
@@ -220,13 +220,13 @@ fn everybody_is_as_likely_as_the_others_to_be_probed() {
 }
 
 #[test]
-fn everybody_is_as_likely_as_the_others_to_be_told_news() {
+fn all_members_are_equally_likely_gossip_targets() {
     const MEMBERS: usize = 48;
     let mut choices = Choices::new(MEMBERS);
     for seed in 0..144 {
         let plan = Cluster::lan(MEMBERS).seed(seed).configure(|_, config| config.gossip.rings = false);
         let mut cluster = plan.start();
-        let told = collect(&mut cluster, |_, host, output| match output {
+        let reported = collect(&mut cluster, |_, host, output| match output {
             Output::Datagram { to, payload } if payload.windows(6).any(|part| part == b"gossip") => {
                 Some((host, (0..MEMBERS).find(|other| address(*other) == *to)?))
             }
@@ -235,13 +235,13 @@ fn everybody_is_as_likely_as_the_others_to_be_told_news() {
         cluster.run(secs(1));
         cluster.event(seed as usize % MEMBERS, "gossip", b"");
         cluster.run(secs(5));
-        told.take().into_iter().for_each(|(by, of)| choices.add(by, of));
+        reported.take().into_iter().for_each(|(by, of)| choices.add(by, of));
     }
     choices.assert_uniform("gossip");
 }
 
-/// What became of a crash at a random moment: seconds until somebody began to probe the dead, and
-/// until somebody suspected it. With the round robin alone, as in the SWIM paper.
+/// What became of a crash at a random moment: seconds until a member began to probe the dead, and until one suspected
+/// it. With the round robin alone, as in the SWIM paper.
 fn detection(members: usize, seed: u64, name: impl Fn(HostId) -> String) -> (f64, f64) {
     let plan = Cluster::lan(members).seed(seed).traced();
     let mut cluster =
@@ -337,8 +337,8 @@ fn no_moment_is_special() {
 /// Share of the packets that are lost.
 const LOSS: f64 = 0.1;
 
-/// What a cluster of 64 does while packets are lost: probes that ended, probes that failed, and
-/// members declared failed by somebody.
+/// What a cluster of 64 does while packets are lost: probes that ended, probes that failed, and members declared failed
+/// by any member.
 fn under_loss(seed: u64, time: Duration, streams: bool) -> [u32; 3] {
     let plan = Cluster::lan(64).seed(seed).traced().keep_events(false);
     let mut cluster = plan.configure(|_, config| config.probe.stream_fallback = streams).start();
@@ -355,7 +355,7 @@ fn under_loss(seed: u64, time: Duration, streams: bool) -> [u32; 3] {
 }
 
 #[test]
-fn probes_fail_as_often_as_the_formula_says() {
+fn probes_fail_as_often_as_the_formula_predicts() {
     // Without the stream, which loss only slows down.
     let [probes, failed, _] = under_loss(0, secs(600), false);
     // Two packets have to arrive, or else four by way of one of three helpers.

@@ -59,11 +59,11 @@ fn a_user_s_invariant_is_broken_by_a_handful_of_lines() {
 
 #[test]
 fn work_that_alone_breaks_an_invariant_is_what_is_left() {
-    let heard = |cluster: &Cluster| {
+    let received = |cluster: &Cluster| {
         let ticks = cluster.user_events(1, "tick").len();
         (ticks >= 3).then(|| format!("{ticks} ticks"))
     };
-    let (_, found) = shrunk("n1 hears less than three ticks", heard);
+    let (_, found) = shrunk("n1 hears less than three ticks", received);
     let text = found.script.to_text();
     assert!(found.script.fault.is_empty(), "{text}");
     assert_eq!((found.script.members, found.script.work.len()), (2, 1), "{text}");

@@ -20,7 +20,7 @@ fn figures(jobs: &str) -> Vec<serde_json::Value> {
 }
 
 #[test]
-fn a_check_tells_how_long_things_took_and_how_sure_it_is() {
+fn a_check_reports_how_long_things_took_and_how_sure_it_is() {
     let figures = figures("1");
     let find = |name: &str| figures.iter().find(|figure| figure["name"] == name).expect(name).clone();
     let first = find("first detection of a crash");
@@ -33,7 +33,7 @@ fn a_check_tells_how_long_things_took_and_how_sure_it_is() {
     assert!(mean(&first, "low") < value && value < mean(&first, "high"));
     assert!(mean(&find("detection at all members"), "value") >= value);
     let event = find("an event at all members");
-    // The script's, and the one that asks in the end whether events spread.
+    // The script's, and the one that checks in the end whether events spread.
     assert_eq!(event["samples"], 20);
     assert!(mean(&event, "value") < 2.0, "{event}");
     assert_eq!(mean(&find("false failures"), "value"), 0.0);

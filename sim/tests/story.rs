@@ -1,4 +1,4 @@
-//! Stories as the users of the crate tell them.
+//! Scenarios as the users of the crate write them.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -65,7 +65,7 @@ fn a_frozen_host_is_missed_and_comes_back_by_itself() {
 }
 
 #[test]
-fn a_host_whose_io_is_blocked_is_missed_and_accuses_nobody_for_what_it_could_not_send() {
+fn a_host_whose_io_is_blocked_is_missed_and_accuses_no_member_for_what_it_could_not_send() {
     let mut cluster = Cluster::lan(10).seed(4).start();
     cluster.block_io(7);
     cluster.eventually(secs(60), |c| c.status(0, 7) == Some(Status::Failed));
@@ -77,7 +77,7 @@ fn a_host_whose_io_is_blocked_is_missed_and_accuses_nobody_for_what_it_could_not
 }
 
 #[test]
-fn suspicions_of_a_host_whose_io_is_blocked_run_out_once_it_hears() {
+fn suspicions_of_a_host_whose_io_is_blocked_run_out_once_it_receives() {
     for waits in [false, true] {
         let plan = Cluster::lan(10).seed(4).configure(|_, config| {
             config.suspicion.fast = false;
@@ -89,7 +89,7 @@ fn suspicions_of_a_host_whose_io_is_blocked_run_out_once_it_hears() {
         cluster.crash(3);
         cluster.eventually(secs(30), |c| c.state(7, 3) == Some(State::Suspect));
         cluster.block_io(7);
-        // Nobody's confirmation reaches it: 24 s, the upper bound.
+        // No confirmation reaches it: 24 s, the upper bound.
         cluster.run(secs(30));
         assert_eq!(cluster.heard(7, MemberEventKind::Failed, 3).len(), usize::from(!waits));
         cluster.thaw(7).run(secs(1));
@@ -102,7 +102,7 @@ fn c_doubts(cluster: &Cluster, at: usize, of: usize) -> bool {
 }
 
 #[test]
-fn a_little_loss_kills_nobody() {
+fn a_little_loss_kills_no_member() {
     let mut cluster = Cluster::lan(16).seed(9).start();
     cluster.loss(0.05).run(secs(120));
     let failures = (0..16).map(|of| cluster.heard(0, MemberEventKind::Failed, of).len()).sum::<usize>();
@@ -190,7 +190,7 @@ fn every_trouble_ends_in_peace() {
 }
 
 #[test]
-fn work_is_done_and_heard() {
+fn work_is_done_and_delivered() {
     let mut cluster = Cluster::lan(6).seed(1).start();
     // One that stays: who has left sends no events.
     let what = Task::Event { members: Pick::These(vec![1]), name: "tick".into(), bytes: 100 };
@@ -207,7 +207,7 @@ fn work_is_done_and_heard() {
 }
 
 #[test]
-fn everybody_answers_a_query() {
+fn every_member_answers_a_query() {
     let mut cluster = Cluster::lan(6).seed(1).start();
     cluster.query(0, QueryParams { name: "who".into(), ack: true, ..QueryParams::default() });
     cluster.run(secs(10));
@@ -299,7 +299,7 @@ fn an_applications_own_state_machine_rides_on_each_node() {
 #[derive(Default)]
 struct Diarist {
     written: u8,
-    /// The last number that was said to be safe.
+    /// The last number that was confirmed as durable.
     safe: u8,
     found: Vec<u8>,
     out: Option<RiderOutput>,
@@ -331,7 +331,7 @@ impl Rider for Diarist {
 }
 
 #[test]
-fn what_a_state_machine_was_told_is_safe_outlives_a_loss_of_power() {
+fn a_confirmed_write_of_a_state_machine_outlives_a_loss_of_power() {
     let mut torn = 0;
     for seed in 0..20 {
         let mut cluster = Cluster::lan(2).seed(seed).riding(|_| Diarist::default()).start();
@@ -348,7 +348,7 @@ fn what_a_state_machine_was_told_is_safe_outlives_a_loss_of_power() {
     assert!(torn > 0, "what nobody said to be safe may be lost");
 }
 
-/// Counts to a hundred over a stream, and repeats what it is told over another.
+/// Counts to a hundred over a stream, and echoes what it receives over another.
 #[derive(Default)]
 struct Parrot {
     dials: Option<SocketAddr>,

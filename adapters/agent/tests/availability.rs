@@ -11,13 +11,13 @@ use socket2::SockRef;
 use crate::support::web::{parse, request};
 use crate::support::{Process, own_addr};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// A DNS query for the A records of `web.service.consul`.
 const QUESTION: &[u8] = b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x03web\x07service\x06consul\0\0\x01\0\x01";
 
 fn dns_client(server: SocketAddr) -> UdpSocket {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket.connect(server).unwrap();
     socket
 }
@@ -35,7 +35,7 @@ fn the_first_answers_have_all_services_of_the_configuration() {
     );
     let until_open = |attempt: &mut dyn FnMut() -> bool| {
         while !attempt() {
-            assert!(begun.elapsed() < PATIENCE, "the port stays closed");
+            assert!(begun.elapsed() < TIMEOUT, "the port stays closed");
             std::thread::sleep(Duration::from_millis(1));
         }
     };

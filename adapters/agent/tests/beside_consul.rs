@@ -1,4 +1,4 @@
-//! What programs that people run beside Consul ask of an agent, and look for in its answers.
+//! The requests of tools that run beside Consul, and what they expect in the responses.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings::log::Level;
 
-use crate::support::web::{Answer, ask};
+use crate::support::web::{Answer, send};
 use crate::support::{Cluster, Process, Spec, cluster};
 
 /// An agent with a store.
@@ -19,11 +19,11 @@ async fn agent() -> (Cluster, TempDir, SocketAddr) {
 }
 
 async fn put(addr: SocketAddr, path: &str, body: &Value) -> Answer {
-    ask(addr, "PUT", path, &[], &body.to_string()).await
+    send(addr, "PUT", path, &[], &body.to_string()).await
 }
 
 async fn get(addr: SocketAddr, path: &str) -> Value {
-    let answer = ask(addr, "GET", path, &[], "").await;
+    let answer = send(addr, "GET", path, &[], "").await;
     assert_eq!(answer.status, 200, "{path}: {}", answer.text());
     answer.json()
 }
@@ -65,7 +65,7 @@ async fn a_monitor_of_external_nodes_reports_by_transactions() {
     );
     assert!(answer.text().contains("index is stale"), "{}", answer.text());
     assert_eq!(get(addr, "/v1/health/node/ext1").await[0]["Status"], "passing");
-    assert_eq!(ask(addr, "GET", "/v1/kv/late", &[], "").await.status, 404);
+    assert_eq!(send(addr, "GET", "/v1/kv/late", &[], "").await.status, 404);
 
     let nodes = get(addr, "/v1/catalog/nodes").await;
     let known = nodes.as_array().unwrap().iter().find(|node| node["Node"] == "ext2").unwrap().clone();
@@ -122,7 +122,7 @@ async fn a_node_in_another_letter_case_is_followed() {
     assert_eq!(get(addr, "/v1/session/node/ALPHA").await[0]["Node"], "alpha");
     for path in ["catalog/node", "catalog/node-services", "health/node"] {
         let (name, path) = (path.replace('/', "-"), format!("/v1/{path}/ALPHA"));
-        let index = &ask(addr, "GET", &path, &[], "").await.headers["x-consul-index"];
+        let index = &send(addr, "GET", &path, &[], "").await.headers["x-consul-index"];
         let blocking = format!("{path}?index={index}");
         let service = json!({"Name": name, "Check": {"TTL": "1h"}});
         let (changed, _) =
@@ -137,7 +137,7 @@ async fn a_node_in_another_letter_case_is_followed() {
 async fn names_with_control_characters_are_reachable_and_forge_no_log_line() {
     let (cluster, _dir, addr) = agent().await;
     put(addr, "/v1/agent/check/register", &json!({"Name": "a\tb", "TTL": "1h"})).await;
-    assert_eq!(ask(addr, "PUT", "/v1/agent/check/pass/a%09b", &[], "").await.status, 200);
+    assert_eq!(send(addr, "PUT", "/v1/agent/check/pass/a%09b", &[], "").await.status, 200);
     put(addr, "/v1/catalog/register", &json!({"Node": "a\nb", "Address": "127.0.0.1"})).await;
     assert_eq!(get(addr, "/v1/catalog/node/a%0Ab").await["Node"]["Node"], "a\nb");
 

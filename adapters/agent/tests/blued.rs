@@ -1,11 +1,11 @@
-//! Apps that register by REST: two agents see each other's, times run out, agents of the original are
-//! understood, and bad requests are refused.
+//! Apps that register by REST: two agents see each other's, times run out, Blued's agents are understood, and bad
+//! requests are refused.
 
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::support::web::{Answer, ask, get, put};
+use crate::support::web::{Answer, get, put, send};
 use crate::support::{Cluster, Process, Spec, cluster};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE, URL_SAFE_NO_PAD};
@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const REST: &str = "-rest-addr=127.0.0.1:0";
 const HTTP: &str = "-http-addr=127.0.0.1:0";
@@ -45,27 +45,27 @@ async fn about(addr: SocketAddr, what: &str, app: &str) -> Answer {
 }
 
 /// Whether an app is live, and its router checksum.
-async fn fresh(addr: SocketAddr, app: &str) -> (bool, String) {
+async fn heartbeat(addr: SocketAddr, app: &str) -> (bool, String) {
     let answer = about(addr, "fresh", app).await;
     assert_eq!(answer.status, 202);
     let value = answer.json();
     (value["isLive"].as_bool().unwrap(), value["routerCS"].as_str().unwrap().to_owned())
 }
 
-/// Reads a service at each change until it is as wanted.
-async fn until(addr: SocketAddr, service: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+/// Reads a service at each change until it meets the condition.
+async fn until(addr: SocketAddr, service: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let reading = async {
         let mut index: u64 = 0;
         loop {
             let answer = get(addr, &format!("/v1/health/service/{service}?index={index}&wait=10s")).await;
             let value = answer.json();
-            if wanted(&value) {
+            if condition(&value) {
                 return value;
             }
             index = answer.headers["x-consul-index"].parse().unwrap();
         }
     };
-    tokio::time::timeout(PATIENCE, reading).await.expect("the change")
+    tokio::time::timeout(TIMEOUT, reading).await.expect("the change")
 }
 
 /// The addresses of a service as an agent routes to them, once there are so many.
@@ -84,7 +84,7 @@ async fn routed(cluster: &Cluster, index: usize, service: &str, count: usize) ->
 }
 
 #[tokio::test]
-async fn what_one_agent_is_told_all_route_to() {
+async fn all_agents_route_to_an_app_registered_at_one() {
     let cluster = two().await;
     let (alpha, bravo) = (rest(&cluster, 0), rest(&cluster, 1));
     register(alpha, "http://10.0.0.1:80", &["x.c"], &["y.c", "none.c", "x.c"]).await;
@@ -97,7 +97,7 @@ async fn what_one_agent_is_told_all_route_to() {
         ["bravo free text", "bravo http://10.0.0.2:80/a"],
         "no app is lost"
     );
-    let (live, checksum) = fresh(alpha, "http://10.0.0.1:80").await;
+    let (live, checksum) = heartbeat(alpha, "http://10.0.0.1:80").await;
     let fetched = about(alpha, "fetch", "http://10.0.0.1:80").await;
     // Sums of `md5sum` of the addresses, in base64 and digits.
     let expected = concat!(
@@ -110,12 +110,12 @@ async fn what_one_agent_is_told_all_route_to() {
     assert_eq!((live, checksum.as_str()), (true, "82114019f30cc54de611c18e3c764aa5"));
     let nothing = about(bravo, "fetch", "free text").await;
     assert_eq!(nothing.text(), r#"{"routers":null,"checksum":""}"#);
-    assert_eq!(fresh(bravo, "free text").await, (true, "0".repeat(32)));
+    assert_eq!(heartbeat(bravo, "free text").await, (true, "0".repeat(32)));
 
     register(bravo, "free text", &["z.c"], &[]).await;
     assert_eq!(routed(&cluster, 0, "y.c", 1).await, ["bravo http://10.0.0.2:80/a"]);
     assert_eq!(routed(&cluster, 0, "z.c", 2).await.len(), 2, "a registration replaces the one before");
-    assert_ne!(fresh(alpha, "http://10.0.0.1:80").await, (true, checksum), "what it uses has changed");
+    assert_ne!(heartbeat(alpha, "http://10.0.0.1:80").await, (true, checksum), "what it uses has changed");
 }
 
 #[tokio::test]
@@ -134,25 +134,25 @@ async fn apps_and_services_are_one_catalog() {
     let web = r#"{"Name":"web","Port":80,"Address":"10.0.0.9","Check":{"CheckID":"c","TTL":"10m","Status":"passing"}}"#;
     assert_eq!(put(bravo, "/v1/agent/service/register", web).await.status, 200);
     assert_eq!(routed(&cluster, 0, "web", 1).await, ["bravo 10.0.0.9:80"]);
-    let (_, checksum) = fresh(rest(&cluster, 0), app).await;
+    let (_, checksum) = heartbeat(rest(&cluster, 0), app).await;
     assert_ne!(checksum, "0".repeat(32));
     assert_eq!(put(bravo, "/v1/agent/check/fail/c", "").await.status, 200);
     routed(&cluster, 0, "web", 0).await;
     assert_eq!(
-        fresh(rest(&cluster, 0), app).await,
+        heartbeat(rest(&cluster, 0), app).await,
         (true, "0".repeat(32)),
         "what is critical is not routed to"
     );
 
     let id = service["ID"].as_str().unwrap();
     assert_eq!(put(alpha, &format!("/v1/agent/service/deregister/{id}"), "").await.status, 200);
-    assert!(!fresh(rest(&cluster, 0), app).await.0, "who was removed otherwise has to register again");
+    assert!(!heartbeat(rest(&cluster, 0), app).await.0, "who was removed otherwise has to register again");
     register(rest(&cluster, 0), app, &["x.c"], &[]).await;
-    assert!(fresh(rest(&cluster, 0), app).await.0);
+    assert!(heartbeat(rest(&cluster, 0), app).await.0);
 }
 
 #[tokio::test]
-async fn an_app_that_says_nothing_goes_and_one_that_does_stays() {
+async fn an_app_expires_unless_it_sends_heartbeats() {
     let short = Spec { json: Some(r#"{"service_ttl":8}"#), ..Spec::new("alpha", &[REST, HTTP]) };
     let cluster = cluster(&[short, Spec::new("bravo", &[REST, HTTP])]).await;
     let alpha = rest(&cluster, 0);
@@ -162,11 +162,11 @@ async fn an_app_that_says_nothing_goes_and_one_that_does_stays() {
     until(http(&cluster, 1), "q.c", |found| found[0] != Value::Null).await;
     let loud = async {
         loop {
-            assert!(fresh(alpha, "loud").await.0);
+            assert!(heartbeat(alpha, "loud").await.0);
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    let gone = async {
+    let removal = async {
         until(http(&cluster, 1), "q.c", |found| *found == json!([])).await;
         until(http(&cluster, 0), "q.c", |found| *found == json!([])).await;
         // It came a moment later.
@@ -175,14 +175,14 @@ async fn an_app_that_says_nothing_goes_and_one_that_does_stays() {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, consumer).await.expect("it is forgotten");
+        tokio::time::timeout(TIMEOUT, consumer).await.expect("it is forgotten");
     };
     tokio::select! {
         () = loud => {}
-        () = gone => {}
+        () = removal => {}
     }
     for app in ["quiet", "consumer"] {
-        assert_eq!(fresh(alpha, app).await, (false, "0".repeat(32)));
+        assert_eq!(heartbeat(alpha, app).await, (false, "0".repeat(32)));
         assert_eq!(about(alpha, "fetch", app).await.text(), "null");
     }
     assert!(about(alpha, "refresh", "loud").await.json()["isLive"].as_bool().unwrap());
@@ -207,8 +207,10 @@ async fn an_app_that_registers_at_another_agent_has_moved() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
-    assert!(!fresh(alpha, "http://10.0.0.9:80").await.0 && fresh(bravo, "http://10.0.0.9:80").await.0);
-    assert!(fresh(alpha, "http://127.0.0.1:80").await.0, "each host has that address");
+    assert!(
+        !heartbeat(alpha, "http://10.0.0.9:80").await.0 && heartbeat(bravo, "http://10.0.0.9:80").await.0
+    );
+    assert!(heartbeat(alpha, "http://127.0.0.1:80").await.0, "each host has that address");
 }
 
 #[tokio::test]
@@ -285,7 +287,7 @@ async fn bad_requests_are_refused_and_leave_nothing_behind() {
         ("GET", "/", 404, "404 page not found"),
         ("GET", "/v1/agent/services", 404, "404 page not found"),
     ] {
-        let answer = ask(alpha, method, path, &[], "").await;
+        let answer = send(alpha, method, path, &[], "").await;
         assert_eq!((answer.status, answer.text().as_str()), (status, words), "{method} {path:.80}");
     }
     assert_eq!(get(http(&cluster, 0), "/v1/agent/services").await.json(), json!({}));
@@ -294,7 +296,7 @@ async fn bad_requests_are_refused_and_leave_nothing_behind() {
 }
 
 #[tokio::test]
-async fn the_token_of_http_is_asked_for_here_too() {
+async fn the_token_of_http_is_required_here_too() {
     let cluster = cluster(&[Spec::new("alpha", &[REST, "-http-token=s3cret"])]).await;
     let alpha = rest(&cluster, 0);
     assert_eq!(get(alpha, "/msd/fetch/YQ==").await.status, 403);
@@ -314,11 +316,11 @@ async fn next_event(events: &mut Events, names: [&str; 2]) -> (String, Vec<u8>, 
             }
         }
     };
-    tokio::time::timeout(PATIENCE, next).await.expect("the event")
+    tokio::time::timeout(TIMEOUT, next).await.expect("the event")
 }
 
 #[tokio::test]
-async fn agents_of_the_original_are_told_of_apps_by_events() {
+async fn blued_agents_learn_of_apps_by_events() {
     let short = [REST, "-service-ttl=6"];
     let cluster =
         cluster(&[Spec::new("alpha", &short), Spec::new("bravo", &[REST]), Spec::new("old", &[])]).await;
@@ -326,7 +328,7 @@ async fn agents_of_the_original_are_told_of_apps_by_events() {
     register(rest(&cluster, 0), "http://a", &["x.c", "y.c"], &["z.c"]).await;
     let rs = b"\x82\xa8NodeAddr\x82\xa4Addr\xa8http://a\xa4Node\xa5alpha\xa8Services\x92\xa3x.c\xa3y.c";
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("rs".to_owned(), rs.to_vec(), false));
-    // It moves: what alpha gives up is bravo's by now, and nobody is told that it is gone.
+    // It moves: what alpha gives up is bravo's by now, and its removal is not reported.
     register(rest(&cluster, 1), "http://a", &["y.c"], &[]).await;
     let rs = b"\x82\xa8NodeAddr\x82\xa4Addr\xa8http://a\xa4Node\xa5bravo\xa8Services\x91\xa3y.c";
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("rs".to_owned(), rs.to_vec(), false));
@@ -339,7 +341,7 @@ async fn agents_of_the_original_are_told_of_apps_by_events() {
     assert_eq!(next_event(&mut events, ["rs", "us"]).await, ("us".to_owned(), b"\xa1b".to_vec(), false));
 }
 
-/// An event `rs` as the original sends it.
+/// An event `rs` as Blued sends it.
 fn announcement(node: &str, addr: &str, services: &[&str]) -> Vec<u8> {
     let map = |pairs: Vec<(&str, rmpv::Value)>| {
         rmpv::Value::Map(pairs.into_iter().map(|(key, value)| (key.into(), value)).collect())
@@ -355,7 +357,7 @@ fn announcement(node: &str, addr: &str, services: &[&str]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn agents_of_the_original_are_understood_until_they_are_gone() {
+async fn apps_of_blued_agents_are_listed_until_those_depart() {
     let cluster =
         cluster(&[Spec::new("alpha", &[REST]), Spec::new("bravo", &[REST]), Spec::new("old", &[])]).await;
     let old = cluster.agents[2].control().node();
@@ -364,7 +366,7 @@ async fn agents_of_the_original_are_understood_until_they_are_gone() {
         old.user_event("rs", announcement("old", addr, services), true).await.unwrap();
     }
     old.user_event("rs", "nonsense", true).await.unwrap();
-    // An agent with a registry says there what holds.
+    // For an agent with a registry, the registry is authoritative.
     old.user_event("rs", announcement("bravo", "a4", &["x.c"]), true).await.unwrap();
     for index in [0, 1] {
         assert_eq!(routed(&cluster, index, "x.c", 3).await, ["old a1", "old a2", "old a3"]);
@@ -380,7 +382,7 @@ async fn agents_of_the_original_are_understood_until_they_are_gone() {
 }
 
 #[tokio::test]
-async fn whoever_asks_is_told_where_the_rpc_is() {
+async fn a_query_returns_the_rpc_address() {
     let cluster = cluster(&[Spec::new("alpha", &[REST]), Spec::new("old", &[])]).await;
     let params = QueryParams { name: "qr".into(), ..QueryParams::default() };
     let mut answers = cluster.agents[1].control().node().query(params).await.unwrap();
@@ -392,21 +394,21 @@ async fn whoever_asks_is_told_where_the_rpc_is() {
         }
     };
     let expected = ("alpha".to_owned(), cluster.rpc().to_string());
-    assert_eq!(tokio::time::timeout(PATIENCE, first).await.unwrap(), expected);
+    assert_eq!(tokio::time::timeout(TIMEOUT, first).await.unwrap(), expected);
 }
 
-/// Says all of it and reads as much as is expected.
-async fn exchange(agent: SocketAddr, said: &[u8], expected: &[u8]) {
+/// Sends all of it and reads the expected number of bytes.
+async fn exchange(agent: SocketAddr, sent: &[u8], expected: &[u8]) {
     let mut socket = TcpStream::connect(agent).await.unwrap();
-    socket.write_all(said).await.unwrap();
-    let mut heard = vec![0; expected.len()];
-    let read = tokio::time::timeout(PATIENCE, socket.read_exact(&mut heard)).await;
+    socket.write_all(sent).await.unwrap();
+    let mut received = vec![0; expected.len()];
+    let read = tokio::time::timeout(TIMEOUT, socket.read_exact(&mut received)).await;
     read.expect("the answer").unwrap();
-    assert_eq!(heard.escape_ascii().to_string(), expected.escape_ascii().to_string());
+    assert_eq!(received.escape_ascii().to_string(), expected.escape_ascii().to_string());
 }
 
 /// A request's header; the answer's.
-fn asked(command: &str, seq: u8) -> Vec<u8> {
+fn rpc_header(command: &str, seq: u8) -> Vec<u8> {
     let len = u8::try_from(command.len()).unwrap();
     [b"\x82\xa7Command", &[0xa0 | len][..], command.as_bytes(), b"\xa3Seq", &[seq]].concat()
 }
@@ -419,7 +421,7 @@ fn answered(seq: u8) -> Vec<u8> {
 async fn the_commands_of_rpc_have_the_names_of_go() {
     let cluster = cluster(&[Spec::new("alpha", &[REST])]).await;
     register(rest(&cluster, 0), "a", &["x.c"], &["y.c"]).await;
-    let shaken = [&asked("handshake", 0)[..], b"\x81\xa7Version\x01"].concat();
+    let shaken = [&rpc_header("handshake", 0)[..], b"\x81\xa7Version\x01"].concat();
     let router = |service: &[u8], node: &[u8], addr: &[u8], checksum: &[u8]| {
         let addrs = [b"\x91\x82\xa4Addr", addr, b"\xa4Node", node].concat();
         [b"\x83\xa5Addrs", &addrs[..], b"\xa8Checksum", checksum, b"\xa7Service", service].concat()
@@ -429,15 +431,15 @@ async fn the_commands_of_rpc_have_the_names_of_go() {
     let b = b"\xc4\x10\x92\xeb\x5f\xfe\xe6\xae\x2f\xec\x3a\xd7\x1c\x77\x75\x31\x57\x8f";
     let own = router(b"\xa3x.c", b"\xa5alpha", b"\xa1a", a);
     let other = router(b"\xa3y.c", b"\xa3foo", b"\xa1b", b);
-    let said = [
+    let sent = [
         &shaken,
-        &asked("list-microapps", 1),
-        &asked("update-routers", 2),
+        &rpc_header("list-microapps", 1),
+        &rpc_header("update-routers", 2),
         &[b"\x91", &other[..]].concat(),
-        &asked("list-routers", 3),
-        &asked("update-routers", 4),
+        &rpc_header("list-routers", 3),
+        &rpc_header("update-routers", 4),
         &b"\x90".to_vec(),
-        &asked("list-routers", 5),
+        &rpc_header("list-routers", 5),
     ]
     .map(Vec::as_slice)
     .concat();
@@ -455,11 +457,11 @@ async fn the_commands_of_rpc_have_the_names_of_go() {
     ]
     .map(Vec::as_slice)
     .concat();
-    exchange(cluster.rpc(), &said, &expected).await;
+    exchange(cluster.rpc(), &sent, &expected).await;
 }
 
 #[tokio::test]
-async fn an_agent_without_rest_says_so_and_goes_on() {
+async fn an_agent_without_rest_reports_it_and_goes_on() {
     let cluster = cluster(&[Spec::new("alpha", &[])]).await;
     let client = Client::connect(&cluster.rpc().to_string(), None).await.unwrap();
     for error in [
@@ -472,7 +474,7 @@ async fn an_agent_without_rest_says_so_and_goes_on() {
     assert_eq!(client.members().await.unwrap().len(), 1);
 }
 
-/// Runs a command against an agent; gives its exit status and what it says.
+/// Runs a command against an agent; returns its exit status and output.
 async fn run(words: &[&str], agent: SocketAddr) -> (Option<i32>, String) {
     let (command, rest) = words.split_first().unwrap();
     let rpc = format!("-rpc-addr={agent}");
@@ -533,25 +535,25 @@ async fn routers_are_taken_over_from_the_command_line() {
     let [alpha, bravo, old] = [0, 1, 2].map(|index| cluster.agents[index].server().local_addr());
     register(rest(&cluster, 0), "a", &["x.c"], &[]).await;
     routed(&cluster, 1, "x.c", 1).await;
-    // Only bravo is told: by another who has heard of it.
+    // Only bravo receives it, forwarded by another member.
     let client = Client::connect(&bravo.to_string(), None).await.unwrap();
-    let mut told = client.routers().await.unwrap();
-    told[0].service = "w.c".into();
-    told[0].addrs[0].node = "old".into();
-    client.update_routers(told).await.unwrap();
-    let said = format!("Successfully sync router table from {bravo}\n");
-    assert_eq!(run(&["sync", "nobody", "bravo"], alpha).await, (Some(0), said));
+    let mut listed = client.routers().await.unwrap();
+    listed[0].service = "w.c".into();
+    listed[0].addrs[0].node = "old".into();
+    client.update_routers(listed).await.unwrap();
+    let sent = format!("Successfully sync router table from {bravo}\n");
+    assert_eq!(run(&["sync", "nobody", "bravo"], alpha).await, (Some(0), sent));
     let text = "w.c  old    a\nx.c  alpha  a\n";
     assert_eq!(run(&["routers", "-format=text"], alpha).await, (Some(0), text.into()));
 
     assert_eq!(run(&["sync", "nobody"], alpha).await, (Some(0), "No router table is sync\n".into()));
-    let (status, said) = run(&["sync"], alpha).await;
+    let (status, sent) = run(&["sync"], alpha).await;
     assert_eq!(status, Some(1));
     assert!(
-        said.starts_with("At least one member to sync must be specified.\n\nUsage: tidings sync"),
-        "{said}"
+        sent.starts_with("At least one member to sync must be specified.\n\nUsage: tidings sync"),
+        "{sent}"
     );
-    let (status, said) = run(&["apps"], old).await;
+    let (status, sent) = run(&["apps"], old).await;
     let expected = "Error retrieving apps: this agent serves no REST for apps; start it with -rest-addr\n";
-    assert_eq!((status, said.as_str()), (Some(1), expected));
+    assert_eq!((status, sent.as_str()), (Some(1), expected));
 }

@@ -1,11 +1,11 @@
-//! The real program with the interface for apps: what it says at its start, and what outlives it.
+//! The real program with the interface for apps: its output at the start, and what outlives it.
 
 use crate::support::Process;
 use crate::support::web::request;
 use serde_json::json;
 
 #[test]
-fn a_start_that_cannot_work_says_why_in_one_line() {
+fn a_start_that_cannot_work_prints_why_in_one_line() {
     let dir = tempfile::tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let busy = taken.local_addr().unwrap();
@@ -27,8 +27,8 @@ fn a_start_that_cannot_work_says_why_in_one_line() {
         ),
     ] {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let (status, said) = Process::alpha(dir.path(), &flags).end();
-        assert_eq!((status, said.lines().last()), (Some(1), Some(format!("==> {expected}").as_str())));
+        let (status, printed) = Process::alpha(dir.path(), &flags).end();
+        assert_eq!((status, printed.lines().last()), (Some(1), Some(format!("==> {expected}").as_str())));
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the recordings do not show: our own variables and help, signals, output that nobody reads.
+//! What the recordings do not show: our own variables and help, signals, a closed stdout.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -104,7 +104,7 @@ fn words_before_the_command_are_no_commands() {
 
 #[test]
 fn some_commands_have_names_of_two_words() {
-    for (words, exit, told) in [
+    for (words, exit, message) in [
         (
             &["kv"][..],
             127,
@@ -121,37 +121,37 @@ fn some_commands_have_names_of_two_words() {
     ] {
         let (status, stdout, stderr) = run(words, &[]);
         assert_eq!((status, stdout.as_str()), (exit, ""), "{words:?}");
-        assert!(stderr.starts_with(told), "{words:?}: {stderr}");
+        assert!(stderr.starts_with(message), "{words:?}: {stderr}");
     }
 }
 
 #[test]
 fn words_without_effect_are_refused_or_named() {
-    let told = |args: &[&str], expected: &str| {
+    let message = |args: &[&str], expected: &str| {
         let (exit, stdout, stderr) = run(args, &[]);
         assert!(exit == 1 && (stdout + &stderr).contains(expected), "{args:?}: {expected}");
     };
-    told(&["leave", "b"], "Error: Unexpected argument \"b\": this makes the agent itself leave");
-    told(&["tags", "-set", "a=1", "b=2"], "Error: Unexpected argument \"b=2\"");
-    told(&["tags", "-set", "a=1", "-set", "a=2"], "Error: Invalid tag: 'a' is given twice");
-    told(&["members", "-tag", "role=web", "-tag", "role=db"], "-tag='KEY=(A|B)'");
-    told(&["keys", "-list", "x"], "Error: Unexpected argument \"x\"");
-    told(&["services", "web"], "Error: Unexpected argument \"web\"");
-    told(&["register", "web.json", "-port=80"], "leave out the flags");
-    told(&["register", "-keep", "-name=web"], "With -keep, -name and a command must be given.");
-    told(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "an instance with -keep has none");
-    told(&["register", "-store=etcd://127.0.0.1:1", "-name=web"], "-store needs -keep and a command");
-    told(&["elect", "job"], "A name and a command must be given.");
-    told(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "put all into its URL");
-    told(&["elect", "-store=etcd://127.0.0.1:1", "a/b", "y"], "the name of an election is \"a/b\"");
-    told(&["watch", "-store=nope://h", "web"], "Error: there is no store nope://");
+    message(&["leave", "b"], "Error: Unexpected argument \"b\": this makes the agent itself leave");
+    message(&["tags", "-set", "a=1", "b=2"], "Error: Unexpected argument \"b=2\"");
+    message(&["tags", "-set", "a=1", "-set", "a=2"], "Error: Invalid tag: 'a' is given twice");
+    message(&["members", "-tag", "role=web", "-tag", "role=db"], "-tag='KEY=(A|B)'");
+    message(&["keys", "-list", "x"], "Error: Unexpected argument \"x\"");
+    message(&["services", "web"], "Error: Unexpected argument \"web\"");
+    message(&["register", "web.json", "-port=80"], "leave out the flags");
+    message(&["register", "-keep", "-name=web"], "With -keep, -name and a command must be given.");
+    message(&["register", "-keep", "-name=web", "-tcp=:80", "x"], "an instance with -keep has none");
+    message(&["register", "-store=etcd://127.0.0.1:1", "-name=web"], "-store needs -keep and a command");
+    message(&["elect", "job"], "A name and a command must be given.");
+    message(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "put all into its URL");
+    message(&["elect", "-store=etcd://127.0.0.1:1", "a/b", "y"], "the name of an election is \"a/b\"");
+    message(&["watch", "-store=nope://h", "web"], "Error: there is no store nope://");
     assert_eq!(run(&["services", "web"], &[]).1, "", "commands of our own tell errors on stderr");
 
-    told(&["event", "-wait", "5s", "deploy"], "-wait takes its time after an equals sign: -wait=5s");
+    message(&["event", "-wait", "5s", "deploy"], "-wait takes its time after an equals sign: -wait=5s");
 
     let agent = || format!("-rpc-addr={}", Agent::start(Script::default()).addr());
     for (command, flag) in [("members", "-status=["), ("members", "-tag=role=["), ("query", "-tag=role=[")] {
-        // `members` says that it takes no word, too.
+        // `members` also reports that it takes no argument.
         let (_, _, stderr) = run(&[command, &agent(), flag, "load"], &[]);
         assert!(stderr.contains("\"[\" is no regular expression: unclosed character class"), "{stderr}");
     }
@@ -166,12 +166,12 @@ fn words_without_effect_are_refused_or_named() {
 }
 
 #[test]
-fn a_member_that_nobody_knows_cannot_be_forced_to_leave() {
+fn an_unknown_member_cannot_be_forced_to_leave() {
     let known = Script { members: vec![member("a", "failed")], ..Script::default() };
-    for (script, exit, told) in [(known, 0, ""), (Script::default(), 1, "Error force leaving: \"a\": ")] {
+    for (script, exit, message) in [(known, 0, ""), (Script::default(), 1, "Error force leaving: \"a\": ")] {
         let agent = Agent::start(script);
         let (status, stdout, _) = run(&["force-leave", &format!("-rpc-addr={}", agent.addr()), "a"], &[]);
-        assert!(status == exit && stdout.starts_with(told), "{stdout}");
+        assert!(status == exit && stdout.starts_with(message), "{stdout}");
     }
 }
 
@@ -186,7 +186,7 @@ fn members_with_strange_names_are_listed() {
 }
 
 #[test]
-fn reachability_tells_duplicates_and_answers_of_the_dead() {
+fn reachability_reports_duplicates_and_answers_of_the_dead() {
     let check = |live: &[&str], acks: &[&str]| {
         let members = live.iter().map(|name| member(name, "alive")).collect();
         let answers = acks.iter().map(|name| ack(name)).collect();
@@ -205,7 +205,7 @@ fn reachability_tells_duplicates_and_answers_of_the_dead() {
 }
 
 #[test]
-fn a_service_starts_without_its_store_and_tells_no_secrets() {
+fn a_service_starts_without_its_store_and_prints_no_secrets() {
     let store = "etcd://me:s3cret@127.0.0.1:1";
     // What looks like a flag behind the command is the command's.
     let words = ["register", "-name=web", "-keep", "sh", "-c", "exit 3", "-h", "-name=x"];
@@ -215,10 +215,10 @@ fn a_service_starts_without_its_store_and_tells_no_secrets() {
     assert!(stderr.contains("connection refused") && !stderr.contains("s3cret"), "{stderr}");
 }
 
-/// A reader that has gone away, as `head` does.
-struct Gone;
+/// A reader that has closed the pipe, as `head` does.
+struct ClosedPipe;
 
-impl Write for Gone {
+impl Write for ClosedPipe {
     fn write(&mut self, _: &[u8]) -> io::Result<usize> {
         Err(io::ErrorKind::BrokenPipe.into())
     }
@@ -229,18 +229,18 @@ impl Write for Gone {
 }
 
 #[test]
-fn output_that_nobody_reads_ends_a_command_quietly() {
+fn a_closed_stdout_ends_a_command_quietly() {
     let agent = Agent::start(Script { members: vec![member("a", "alive")], ..Script::default() });
     let args = ["members".into(), format!("-rpc-addr={}", agent.addr()).into()];
     let mut stderr = Vec::new();
-    assert_eq!(tidings::cli::run(&args, &|_| None, &mut Gone, &mut stderr), 1);
-    assert_eq!(tidings::cli::run(&["version".into()], &|_| None, &mut Gone, &mut stderr), 1);
-    assert_eq!(tidings::cli::run(&["keygen".into()], &|_| None, &mut Gone, &mut stderr), 1);
+    assert_eq!(tidings::cli::run(&args, &|_| None, &mut ClosedPipe, &mut stderr), 1);
+    assert_eq!(tidings::cli::run(&["version".into()], &|_| None, &mut ClosedPipe, &mut stderr), 1);
+    assert_eq!(tidings::cli::run(&["keygen".into()], &|_| None, &mut ClosedPipe, &mut stderr), 1);
     assert_eq!(stderr, b"");
 }
 
-/// Starts the program against an agent that never ends anything, interrupts it once it has said
-/// `line`, and returns its exit status and what it said after that.
+/// Starts the program against an agent that never ends anything, interrupts it once it has printed `line`, and returns
+/// its exit status and its later output.
 #[cfg(unix)]
 fn interrupted_after(line: &str, args: &[&str]) -> (Option<i32>, String) {
     let script = Script { is_endless: true, members: vec![member("a", "alive")], ..Script::default() };
@@ -253,10 +253,10 @@ fn interrupted_after(line: &str, args: &[&str]) -> (Option<i32>, String) {
         .spawn()
         .unwrap();
     let mut stdout = BufReader::new(program.stdout.take().unwrap());
-    let mut said = String::new();
-    while said.trim_end() != line {
-        said.clear();
-        assert_ne!(stdout.read_line(&mut said).unwrap(), 0, "it ended before it said {line:?}");
+    let mut printed = String::new();
+    while printed.trim_end() != line {
+        printed.clear();
+        assert_ne!(stdout.read_line(&mut printed).unwrap(), 0, "it ended before it said {line:?}");
     }
     let pid = program.id().to_string();
     assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
@@ -270,8 +270,8 @@ fn interrupted_after(line: &str, args: &[&str]) -> (Option<i32>, String) {
 fn an_interrupt_ends_what_would_go_on() {
     assert_eq!(interrupted_after("first", &["monitor"]), (Some(0), String::new()));
     assert_eq!(interrupted_after("Query 'q' dispatched", &["query", "q"]), (Some(1), String::new()));
-    let said = "Test interrupted\n".to_owned();
-    assert_eq!(interrupted_after("Starting reachability test...", &["reachability"]), (Some(1), said));
+    let printed = "Test interrupted\n".to_owned();
+    assert_eq!(interrupted_after("Starting reachability test...", &["reachability"]), (Some(1), printed));
 }
 
 /// A payload is bytes, not text.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::support::{Process, own_addr};
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A command that gives another one processes and mounts of its own; `None`: this machine does not allow it.
 fn contained() -> Option<Vec<&'static str>> {
@@ -39,7 +39,7 @@ fn children(parent: u32) -> Vec<(u32, String)> {
     found
 }
 
-fn ask(words: &[&str]) {
+fn send(words: &[&str]) {
     let done = Command::new(env!("CARGO_BIN_EXE_tidings")).args(words).output().unwrap();
     assert!(done.status.success(), "{words:?}: {}", String::from_utf8_lossy(&done.stdout));
 }
@@ -68,9 +68,9 @@ fn a_system_log_that_starts_late_on_a_stream_socket_gets_all_lines() {
     agent.wait_for("Cannot write to the system log", 1);
     let daemon = UnixListener::bind(dir.path().join("log")).unwrap();
     agent.wait_for("Connected to the system log", 1);
-    assert_eq!(agent.said().matches("Cannot write").count(), 1);
+    assert_eq!(agent.printed().matches("Cannot write").count(), 1);
     let (stream, _) = daemon.accept().unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     // RFC 3164: facility local0 (16) times 8, and severity notice (5).
     assert!(lines.any(|line| line.starts_with("<133>") && line.ends_with("agent: Serf agent starting")));
@@ -86,7 +86,7 @@ fn statsd_is_found_at_the_second_address_of_its_name() {
     let Some(_agent) = agent_after(dir.path(), "mount --bind hosts /etc/hosts", "-config-file=a.json") else {
         return;
     };
-    statsd.set_read_timeout(Some(PATIENCE)).unwrap();
+    statsd.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut datagram = [0; 2000];
     statsd.recv(&mut datagram).unwrap();
     assert!(datagram.starts_with(b"serf-agent."));
@@ -133,17 +133,17 @@ fn what_scripts_leave_behind_is_reaped_and_a_mounted_file_is_written() {
     let process = Process::spawn(&mut command);
     process.wait_for("Log data will now stream", 1);
 
-    ask(&["tags", &rpc, "-set", "a=1", "-delete", "b"]);
+    send(&["tags", &rpc, "-set", "a=1", "-delete", "b"]);
     assert_eq!(text(&dir.path().join("outside.json")), "{\n  \"a\": \"1\"\n}");
     assert!(!dir.path().join("tags.json.tmp").exists());
 
     for _ in 0..3 {
-        ask(&["event", &rpc, "-coalesce=false", "deploy"]);
+        send(&["event", &rpc, "-coalesce=false", "deploy"]);
     }
     let [(agent, _)] = children(process.id())[..] else { panic!("the agent is the only child") };
     let start = Instant::now();
     while text(&dir.path().join("ran")).len() < 3 || !children(agent).is_empty() {
-        assert!(start.elapsed() < PATIENCE, "left: {:?}", children(agent));
+        assert!(start.elapsed() < TIMEOUT, "left: {:?}", children(agent));
         std::thread::sleep(Duration::from_millis(20));
     }
 }

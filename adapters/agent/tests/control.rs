@@ -6,16 +6,16 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::support::web::{Answer, ask, get, request};
+use crate::support::web::{Answer, get, request, send};
 use crate::support::{Process, Spec, agent, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn post(addr: SocketAddr, operation: &str, body: &Value) -> Answer {
-    ask(addr, "POST", &format!("/v1/control/{operation}"), &[], &body.to_string()).await
+    send(addr, "POST", &format!("/v1/control/{operation}"), &[], &body.to_string()).await
 }
 
 /// An answer that goes on.
@@ -50,7 +50,7 @@ impl Lines {
                 self.seen.push_str(&String::from_utf8_lossy(&chunk[..len]));
             }
         };
-        tokio::time::timeout(PATIENCE, read).await.expect("it comes")
+        tokio::time::timeout(TIMEOUT, read).await.expect("it comes")
     }
 
     /// The next record.
@@ -86,17 +86,17 @@ async fn what_rpc_can_is_served_as_json() {
     let mut events = Lines::open(http, "GET", "stream?type=user,query", "").await;
     let event = json!({"name": "deploy", "payload": "v1.2"});
     assert_eq!(post(http, "event", &event).await.json(), json!({}));
-    let heard = events.next().await;
+    let received = events.next().await;
     assert_eq!(
-        (&heard["event"], &heard["name"], &heard["payload"]),
+        (&received["event"], &received["name"], &received["payload"]),
         (&json!("user"), &event["name"], &event["payload"])
     );
     let question =
         json!({"name": "load", "payload_base64": "/w==", "filter_nodes": ["alpha"], "timeout": "30s"});
     let mut answers = Lines::open(http, "POST", "query", &question.to_string()).await;
-    let heard = events.next().await;
-    assert_eq!((&heard["name"], &heard["payload_base64"]), (&json!("load"), &json!("/w==")));
-    let answer = json!({"id": heard["id"], "payload": "0.5"});
+    let received = events.next().await;
+    assert_eq!((&received["name"], &received["payload_base64"]), (&json!("load"), &json!("/w==")));
+    let answer = json!({"id": received["id"], "payload": "0.5"});
     assert_eq!(post(http, "respond", &answer).await.json(), json!({}));
     assert_eq!(answers.next().await, json!({"type": "response", "from": "alpha", "payload": "0.5"}));
     let mut log = Lines::open(http, "GET", "monitor?log_level=debug", "").await;
@@ -104,25 +104,25 @@ async fn what_rpc_can_is_served_as_json() {
 }
 
 #[tokio::test]
-async fn who_may_not_or_asks_wrongly_is_told() {
+async fn forbidden_and_malformed_queries_get_errors() {
     let alpha = agent(&Spec::new("alpha", &["-http-addr=127.0.0.1:0"])).await;
     let http = alpha.http().unwrap().addr();
-    let told = async |method: &str, path: &str, headers: &[(&str, &str)], body: &str| {
-        let answer = ask(http, method, path, headers, body).await;
+    let reported = async |method: &str, path: &str, headers: &[(&str, &str)], body: &str| {
+        let answer = send(http, method, path, headers, body).await;
         (answer.status, answer.text())
     };
     let text = |text: &str| text.to_owned();
     assert_eq!(
-        told("GET", "/v1/control/nonsense", &[], "").await,
+        reported("GET", "/v1/control/nonsense", &[], "").await,
         (404, text("unknown operation \"nonsense\""))
     );
-    assert_eq!(told("GET", "/v1/control/leave", &[], "").await, (405, text("method GET not allowed")));
-    let (status, why) = told("POST", "/v1/control/event", &[], r#"{"nam": "x"}"#).await;
+    assert_eq!(reported("GET", "/v1/control/leave", &[], "").await, (405, text("method GET not allowed")));
+    let (status, why) = reported("POST", "/v1/control/event", &[], r#"{"nam": "x"}"#).await;
     assert!(status == 400 && why.starts_with("unknown field `nam`, expected one of `name`"), "{why}");
-    let (status, why) = told("GET", "/v1/control/members?name=(", &[], "").await;
+    let (status, why) = reported("GET", "/v1/control/members?name=(", &[], "").await;
     assert!(status == 400 && why.starts_with("\"(\" is no regular expression: unclosed group"), "{why}");
     let page = [("Origin", "http://evil.example")];
-    let (status, why) = told("POST", "/v1/control/leave", &page, "").await;
+    let (status, why) = reported("POST", "/v1/control/leave", &page, "").await;
     assert!(status == 403 && why.contains("cross-site request"), "{why}");
 
     let json = Some(r#"{"http_control": false}"#);
@@ -159,22 +159,22 @@ fn an_agent_is_commanded_by_a_socket_file() {
         let (status, members) = run(dir.path(), Some(rpc), &["members"]);
         assert!(status == Some(0) && members.starts_with("alpha  127.0.0.1:"), "{members}");
     }
-    let (status, said) = start().end();
+    let (status, printed) = start().end();
     assert_eq!(status, Some(1));
     let expected = format!("listen unix {}: bind: address already in use", path.display());
-    assert!(said.contains(&expected), "{said}");
+    assert!(printed.contains(&expected), "{printed}");
 
     // Killed, it leaves its socket.
     drop(first);
-    let (status, said) = run(dir.path(), None, &["members", &flag]);
+    let (status, printed) = run(dir.path(), None, &["members", &flag]);
     assert!(
-        status == Some(1) && said.contains("connect: connection refused\nHint: the agent that made"),
-        "{said}"
+        status == Some(1) && printed.contains("connect: connection refused\nHint: the agent that made"),
+        "{printed}"
     );
     let second = start();
     second.wait_for("Log data will now stream", 1);
-    let (status, said) = run(dir.path(), None, &["leave", &flag]);
-    assert_eq!((status, said.as_str()), (Some(0), "Graceful leave complete\n"));
+    let (status, printed) = run(dir.path(), None, &["leave", &flag]);
+    assert_eq!((status, printed.as_str()), (Some(0), "Graceful leave complete\n"));
     assert_eq!(second.end().0, Some(0));
     assert!(!path.exists(), "the socket goes with its agent");
 }
@@ -184,7 +184,7 @@ fn without_rpc_an_agent_is_commanded_over_http_or_by_signals() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Process::alpha(dir.path(), &["-rpc-addr=off", "-http-addr=127.0.0.1:0"]);
     let http: SocketAddr = agent.shown("HTTP addr");
-    assert!(!agent.said().contains("Warning"), "{}", agent.said());
+    assert!(!agent.printed().contains("Warning"), "{}", agent.printed());
     assert_eq!(request(http, "POST", "/v1/control/reload", "").json(), json!({}));
     agent.wait_for("Reloading configuration...", 1);
     assert_eq!(request(http, "POST", "/v1/control/leave", "").json(), json!({}));
@@ -192,7 +192,11 @@ fn without_rpc_an_agent_is_commanded_over_http_or_by_signals() {
 
     let agent = Process::alpha(dir.path(), &["-rpc-addr=none"]);
     agent.wait_for("Log data will now stream", 1);
-    assert!(agent.said().contains("Warning: RPC is off, and so is control over HTTP"), "{}", agent.said());
+    assert!(
+        agent.printed().contains("Warning: RPC is off, and so is control over HTTP"),
+        "{}",
+        agent.printed()
+    );
     agent.signal("INT");
     assert_eq!(agent.end().0, Some(0));
 }

@@ -1,5 +1,5 @@
-//! The filter language: what it reads, what it finds, and what it says when it cannot; against the
-//! rules, and against what the original answered (recorded in `vectors/consul`).
+//! The filter language: parsing, matching and errors, against the rules and against Consul's answers (recorded in
+//! `vectors/consul`).
 
 use std::fs;
 use std::path::Path;
@@ -153,7 +153,7 @@ fn what_is_not_there_is_empty_and_a_missing_key_equals_nothing() {
             "Object": null, "Places": null,
         });
         assert_eq!(matches(expression, &null), expected, "{expression}, all null");
-        // Fields of other kinds than was said are no reason to fall over.
+        // Fields of another type than declared cause no panic.
         let other = json!({
             "Text": 1, "Number": "x", "Bool": [], "Texts": {}, "Map": [], "Objects": {}, "Object": 7, "Places": 7,
         });
@@ -244,7 +244,7 @@ fn values_come_in_four_forms() {
 }
 
 #[test]
-fn errors_of_syntax_say_where_and_what_would_have_been_right() {
+fn syntax_errors_name_the_position_and_what_was_expected() {
     for (expression, expected) in [
         (
             " ",
@@ -428,7 +428,7 @@ impl Arbitrary for Formula {
 }
 
 #[test]
-fn any_formula_means_what_it_says() {
+fn any_formula_is_evaluated_correctly() {
     fn law(formula: Formula, fields: (bool, bool, bool)) -> bool {
         let (a, b, c) = fields;
         matches(&formula.write(0), &json!({ "A": a, "B": b, "C": c })) == formula.holds(&[a, b, c])
@@ -476,7 +476,7 @@ fn texts(list: &[&Value], pointer: &str) -> Vec<String> {
 }
 
 #[test]
-fn recorded_expressions_find_what_they_found_in_the_original() {
+fn recorded_expressions_find_what_they_found_in_consul() {
     let mut compared = 0;
     for line in recorded("filter.jsonl") {
         let (id, expression) = (&line["id"], line["filter"].as_str().expect("a text"));

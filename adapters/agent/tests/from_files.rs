@@ -53,9 +53,9 @@ fn what_stands_in_files_is_registered_and_followed() {
     let list = json!([{"name": "db", "port": 5433}, {"name": "new", "port": 2}]);
     write(dir.path(), "b.json", &json!({ "services": list }));
     agent.signal("HUP");
-    let patience = std::time::Instant::now();
+    let began = std::time::Instant::now();
     while ports(addr) != json!({"web": 80, "db": 5433, "new": 2, "mine": 7}) {
-        assert!(patience.elapsed() < Duration::from_secs(60), "{}", ports(addr));
+        assert!(began.elapsed() < Duration::from_secs(60), "{}", ports(addr));
     }
     assert_eq!(checks(addr), ["service:web"]);
     let found = request(addr, "GET", "/v1/agent/checks", "").json();
@@ -69,7 +69,7 @@ fn what_stands_in_files_is_registered_and_followed() {
 }
 
 #[test]
-fn a_bad_reload_leaves_all_as_it_was_and_says_why() {
+fn a_bad_reload_leaves_all_as_it_was_and_reports_why() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "a.json", &json!({"service": {"name": "web", "port": 80}}));
     let agent = Process::alpha(dir.path(), &FLAGS);
@@ -101,9 +101,9 @@ fn a_bad_reload_leaves_all_as_it_was_and_says_why() {
     }
     agent.wait_for("Failed to reload configs", 4);
     // The same at a start ends it.
-    let (status, said) = Process::alpha(dir.path(), &FLAGS).end();
+    let (status, printed) = Process::alpha(dir.path(), &FLAGS).end();
     assert_eq!(status, Some(1));
-    assert!(said.contains("==> Services of configuration files: check \"c\": ServiceID"), "{said}");
+    assert!(printed.contains("==> Services of configuration files: check \"c\": ServiceID"), "{printed}");
 }
 
 #[test]
@@ -164,16 +164,16 @@ fn programs_that_may_not_be_run_any_more_are_not() {
     let addr = agent.shown("HTTP addr");
     put(addr, "/v1/agent/check/register", &check("remote").to_string());
     let size = |name: &str| fs::metadata(dir.path().join(name)).map_or(0, |file| file.len());
-    let patience = std::time::Instant::now();
+    let began = std::time::Instant::now();
     let status =
         |addr, name: &str| request(addr, "GET", "/v1/agent/checks", "").json()[name]["Status"].clone();
     while status(addr, "remote") != "passing" || status(addr, "local") != "passing" {
-        assert!(patience.elapsed() < Duration::from_secs(60));
+        assert!(began.elapsed() < Duration::from_secs(60));
     }
     // Two runs later that is on disk, too.
     let run = size("local");
     while size("local") < run + 4 {
-        assert!(patience.elapsed() < Duration::from_secs(60));
+        assert!(began.elapsed() < Duration::from_secs(60));
     }
     agent.signal("KILL");
     agent.end();
@@ -190,7 +190,7 @@ fn programs_that_may_not_be_run_any_more_are_not() {
     // What ran when the agent was killed has ended by now.
     let before = (size("local"), size("remote"));
     while size("local") < before.0 + 6 {
-        assert!(patience.elapsed() < Duration::from_secs(60));
+        assert!(began.elapsed() < Duration::from_secs(60));
     }
     assert_eq!(size("remote"), before.1);
 }
@@ -200,7 +200,7 @@ fn origin(answer: &Answer) -> Option<&str> {
 }
 
 #[test]
-fn what_files_say_of_http_and_of_checks_holds() {
+fn http_and_check_settings_from_files_apply() {
     let dir = tempfile::tempdir().unwrap();
     let rules = json!({
         "response_headers": {"Access-Control-Allow-Origin": "*"},
@@ -235,7 +235,7 @@ fn what_files_say_of_http_and_of_checks_holds() {
     let check = &request(addr, "GET", "/v1/agent/checks", "").json()["c"];
     assert_eq!(check["Output"], json!("a-note-of- ... (captured 10 of 20 bytes)"));
 
-    for (wrong, said) in [
+    for (wrong, printed) in [
         (
             json!({"check_output_max_size": -1}),
             "'check_output_max_size' is -1, but must be a number of bytes from 1 to 65536",
@@ -248,19 +248,19 @@ fn what_files_say_of_http_and_of_checks_holds() {
         write(dir.path(), "a.json", &wrong);
         let (status, all) = Process::alpha(dir.path(), &FLAGS[1..]).end();
         assert_eq!(status, Some(1));
-        assert!(all.contains(said), "{all}");
+        assert!(all.contains(printed), "{all}");
     }
 
     write(dir.path(), "a.json", &json!({"http_config": {"allow_write_http_from": ["here"]}}));
     // While HTTP is off, too.
     for flags in [&FLAGS[..], &FLAGS[1..]] {
-        let (status, said) = Process::alpha(dir.path(), flags).end();
+        let (status, printed) = Process::alpha(dir.path(), flags).end();
         assert_eq!(status, Some(1));
-        assert!(said.contains("Invalid http_config.allow_write_http_from: 'here'"), "{said}");
+        assert!(printed.contains("Invalid http_config.allow_write_http_from: 'here'"), "{printed}");
     }
 }
 
-/// How long the address of the node may be kept, as the DNS says.
+/// The TTL of the node's address in DNS.
 fn ttl(dns: SocketAddr) -> u32 {
     let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
@@ -274,7 +274,7 @@ fn ttl(dns: SocketAddr) -> u32 {
 }
 
 #[test]
-fn what_files_say_of_dns_is_read_again_and_questions_are_counted() {
+fn dns_settings_are_reloaded_and_queries_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "a.json", &json!({"dns_config": {"node_ttl": "7s"}}));
     let agent = Process::alpha(dir.path(), &[FLAGS[0], FLAGS[1], "-dns-addr=127.0.0.1:0"]);

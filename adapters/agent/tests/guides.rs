@@ -5,8 +5,8 @@
 //! - lines may come in another order, since most lists have none;
 //! - the host is named `laptop`.
 //!
-//! A page has a network of its own, so that default ports are free and nobody else's agent is met. Agents run
-//! until the page ends. What takes a moment to be known everywhere is asked for again until it is as shown.
+//! A page has a network of its own, so that default ports are free and no other agent is met. Agents run until the page
+//! ends. An eventually consistent read is retried until its output matches.
 
 use std::fs;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -20,14 +20,14 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// The longest that a command may take.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The longest that a command is repeated because it does not print what is shown.
 const SETTLING: Duration = Duration::from_secs(60);
 /// Words of commands that a reader ends with Ctrl-C: agents, and examples that are members.
 const ENDLESS: [&str; 3] = ["agent", "embed", "remember"];
 /// Ends the output of each command; its exit status follows.
 const END: u8 = 0x1e;
-/// Said by an agent, Serf's too, once all its addresses are open.
+/// Printed by an agent, Serf's too, once all its addresses are open.
 const AGENT_IS_UP: &str = "==> Log data will now stream in as it occurs:";
 
 /// Takes the place of cargo: what it would build, `cargo test` has built.
@@ -133,7 +133,7 @@ impl Terminal {
         let programs = Path::new(env!("CARGO_BIN_EXE_tidings")).parent().unwrap();
         let home = dir.path().join("home");
         fs::create_dir_all(home.join("bin")).unwrap();
-        // Where curl does not write to a terminal it would tell how far it is.
+        // Without a terminal, curl would print its progress.
         fs::write(home.join(".curlrc"), "silent\nshow-error\n").unwrap();
         symlink(env!("CARGO_BIN_EXE_tidings"), home.join("bin/tidings")).unwrap();
         fs::write(home.join("bin/cargo"), CARGO).unwrap();
@@ -167,10 +167,10 @@ impl Terminal {
     /// Runs a command to its end; gives what it printed.
     fn run(&mut self, command: &str) -> Result<String, Halt> {
         writeln!(self.input, "{{ {command}\n}} </dev/null 2>&1; printf '\\x1e%d\\n' $?").unwrap();
-        match self.ended.recv_timeout(PATIENCE) {
+        match self.ended.recv_timeout(TIMEOUT) {
             Ok((printed, status)) if status == "127" => Err(Halt::Missing(printed)),
             Ok((printed, _)) => Ok(printed),
-            Err(_) => Err(Halt::Wrong(format!("it does not end within {PATIENCE:?}"))),
+            Err(_) => Err(Halt::Wrong(format!("it does not end within {TIMEOUT:?}"))),
         }
     }
 
@@ -244,7 +244,7 @@ fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        // Recordings have pages that tell how they were made.
+        // Recordings have pages that describe how they were made.
         if path.is_dir() && !["target", "vectors", ".git"].contains(&name) {
             pages(&path, found);
         } else if name.ends_with(".md") && fs::read_to_string(&path).unwrap().contains("\n```console\n") {

@@ -18,23 +18,23 @@ use tidings_core::{KeyCommand, QueryParams};
 use tidings_tokio::QueryItem;
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Waits until a file holds what is wanted and gives its text.
-async fn file_that(path: &Path, wanted: impl Fn(&str) -> bool) -> String {
+/// Waits until a file meets the condition, and returns its text.
+async fn file_that(path: &Path, condition: impl Fn(&str) -> bool) -> String {
     let start = Instant::now();
     loop {
         let text = std::fs::read_to_string(path).unwrap_or_default();
-        if wanted(&text) {
+        if condition(&text) {
             return text;
         }
-        assert!(start.elapsed() < PATIENCE, "{} holds only:\n{text}", path.display());
+        assert!(start.elapsed() < TIMEOUT, "{} holds only:\n{text}", path.display());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// Asks a query of three seconds: acks and responses.
-async fn ask(agent: &Agent, name: &str) -> (usize, Vec<Bytes>) {
+/// Sends a query with a time-out of 3 s; returns acks and responses.
+async fn run_query(agent: &Agent, name: &str) -> (usize, Vec<Bytes>) {
     let params = QueryParams {
         name: name.into(),
         ack: true,
@@ -73,12 +73,12 @@ async fn only_a_script_that_succeeds_with_little_output_answers_a_query() {
     let alpha = agent(&spec).await;
     // Side by side, as each takes all of its time.
     let (greet, twice, fail, silent, big, unknown) = tokio::join!(
-        ask(&alpha, "greet"),
-        ask(&alpha, "twice"),
-        ask(&alpha, "fail"),
-        ask(&alpha, "silent"),
-        ask(&alpha, "big"),
-        ask(&alpha, "unknown"),
+        run_query(&alpha, "greet"),
+        run_query(&alpha, "twice"),
+        run_query(&alpha, "fail"),
+        run_query(&alpha, "silent"),
+        run_query(&alpha, "big"),
+        run_query(&alpha, "unknown"),
     );
     assert_eq!(greet, (1, vec!["hello\n".into()]));
     assert_eq!(twice, (1, vec!["first\n".into()]), "only the first answer counts");
@@ -133,14 +133,14 @@ async fn a_hanging_script_holds_up_neither_other_scripts_nor_the_node() {
         control.user_event(name.into(), payload.into(), false).await.unwrap();
     }
     file_that(&done, |text| text == "3\n").await;
-    assert_eq!(ask(&pair.agents[1], "ping").await.0, 2, "both members answer meanwhile");
-    let is_told = || {
+    assert_eq!(run_query(&pair.agents[1], "ping").await.0, 2, "both members answer meanwhile");
+    let is_logged = || {
         let lines = control.log().subscribe(tidings::log::Level::Warn, "test".into()).backlog;
         lines.iter().any(|line| line.text.ends_with("slow, execution exceeding 1s"))
     };
     let start = Instant::now();
-    while !is_told() {
-        assert!(start.elapsed() < PATIENCE, "nobody is told that it is slow");
+    while !is_logged() {
+        assert!(start.elapsed() < TIMEOUT, "nobody is told that it is slow");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     std::fs::write(&release, "").unwrap();
@@ -159,9 +159,9 @@ async fn the_first_script_that_has_an_answer_gives_it() {
         handler("query:who", &format!("echo second; touch {}", second.display())),
     ];
     let alpha = agent(&Spec::new("alpha", &[&flags[0], &flags[1], &flags[2]])).await;
-    let params = QueryParams { name: "who".into(), timeout: 4 * PATIENCE, ..QueryParams::default() };
+    let params = QueryParams { name: "who".into(), timeout: 4 * TIMEOUT, ..QueryParams::default() };
     let mut query = alpha.control().query(params).await.unwrap();
-    let answer = tokio::time::timeout(PATIENCE, query.next()).await.unwrap();
+    let answer = tokio::time::timeout(TIMEOUT, query.next()).await.unwrap();
     let Some(QueryItem::Response { payload, .. }) = answer else { panic!("{answer:?}") };
     assert_eq!(payload, "first\n");
 }

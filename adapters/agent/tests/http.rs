@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::differences::{self, reason, recorded};
-use crate::support::web::{Answer, ask};
+use crate::support::web::{Answer, send};
 use serde_json::{Map, Value, json};
 use tidings::catalog::{Allowed, LiveCatalog};
 use tidings::config::{HttpConfig, RegistryConfig};
@@ -65,11 +65,17 @@ impl Agent {
         Agent { node, server }
     }
 
-    pub(crate) async fn ask(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
-        ask(self.server.addr(), method, path, headers, body).await
+    pub(crate) async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &str,
+    ) -> Answer {
+        send(self.server.addr(), method, path, headers, body).await
     }
 
-    /// Asks what was asked in a recorded case.
+    /// Sends the request of a recorded case.
     async fn repeat(&self, case: &Value) -> Answer {
         let body = match &case["request_body"] {
             Value::Null => String::new(),
@@ -79,7 +85,7 @@ impl Agent {
         let headers = case["request_headers"].as_object().into_iter().flatten();
         let headers: Vec<_> = headers.map(|(name, value)| (name.as_str(), value.as_str().unwrap())).collect();
         let (method, path) = (case["method"].as_str().unwrap(), case["path"].as_str().unwrap());
-        self.ask(method, path, &headers, &body).await
+        self.send(method, path, &headers, &body).await
     }
 }
 
@@ -93,13 +99,13 @@ fn settled(value: &Value) -> Value {
             kept.map(|(key, value)| (key.clone(), value.clone())).collect::<Map<_, _>>().into()
         }
         Value::Object(map) => {
-            // The recorded servers register themselves as a service, which nobody does here.
+            // The recorded servers register themselves as a service, which our agents do not.
             let kept = map.iter().filter(|(key, _)| !VOLATILE.contains(&key.as_str()) && *key != "consul");
             kept.map(|(key, value)| (key.clone(), settled(value))).collect::<Map<_, _>>().into()
         }
         Value::Array(list) => {
             let mut list: Vec<Value> = list.iter().filter(|it| !is_elsewhere(it)).map(settled).collect();
-            // The original shows these in an order that differs from time to time.
+            // Consul lists these in varying order.
             list.sort_by_key(|value| (value["CheckID"].to_string(), value.as_str().map(str::to_owned)));
             list.into()
         }
@@ -148,7 +154,7 @@ fn first_difference(place: &str, found: &Value, expected: &Value) -> Option<Stri
                 first_difference(&format!("{place}/{at}"), found, expected)
             })
         }
-        // How a number is written tells nothing.
+        // The notation of a number is irrelevant.
         (Value::Number(found), Value::Number(expected)) if found.as_f64() == expected.as_f64() => None,
         _ => (found != expected).then(|| format!("{place}: {found}\n  for {expected}")),
     }
@@ -167,13 +173,13 @@ impl<'a> Replay<'a> {
         Replay { recording, wrong: Vec::new(), excused: BTreeMap::new() }
     }
 
-    async fn ask(&mut self, agent: &Agent, case: &Value) {
+    async fn send(&mut self, agent: &Agent, case: &Value) {
         let (id, path) = (case["id"].as_str().unwrap(), &case["path"]);
         let difference = difference(case, &agent.repeat(case).await);
         match (reason(self.recording, id), difference) {
             (Some(reason), difference) => {
-                let is_as_told = difference.is_some() || reason.starts_with("at times: ");
-                *self.excused.entry(id.to_owned()).or_default() |= is_as_told;
+                let is_as_documented = difference.is_some() || reason.starts_with("at times: ");
+                *self.excused.entry(id.to_owned()).or_default() |= is_as_documented;
             }
             (None, Some(difference)) => self.wrong.push(format!("{id} {path}\n  {difference}")),
             (None, None) => {}
@@ -194,14 +200,14 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Replays the cases of a recording that `wanted` takes.
-async fn replay(agent: &Agent, recording: &str, wanted: impl Fn(&str) -> bool) {
+/// Replays the cases of a recording that pass the filter.
+async fn replay(agent: &Agent, recording: &str, condition: impl Fn(&str) -> bool) {
     let mut replay = Replay::of(recording);
     let name = agent.node.config().name.clone();
     for case in recorded(recording) {
-        let is_wanted = case["path"].as_str().is_some_and(&wanted);
-        if is_wanted && case["at"] == name.as_str() && !case["status"].is_null() {
-            replay.ask(agent, &case).await;
+        let is_match = case["path"].as_str().is_some_and(&condition);
+        if is_match && case["at"] == name.as_str() && !case["status"].is_null() {
+            replay.send(agent, &case).await;
         }
     }
     replay.end();
@@ -221,22 +227,22 @@ async fn registrations_and_checks_go_as_recorded() {
         ("/v1/agent/service/deregister/sn1", ""),
         ("/v1/agent/service/deregister/nsx", ""),
     ] {
-        assert_eq!(agent.ask("PUT", path, &[], body).await.status, 200);
+        assert_eq!(agent.send("PUT", path, &[], body).await.status, 200);
     }
     replay(&agent, "catalog", |_| true).await;
     replay(&agent, "health", |_| true).await;
-    let wanted = |path: &str| {
+    let condition = |path: &str| {
         ["/v1/agent/service", "/v1/catalog", "/v1/acl", "/v1/nope", "/v1/agent/selfx", "//"]
             .iter()
             .any(|part| path.starts_with(part))
     };
-    replay(&agent, "http", wanted).await;
-    let wanted = |path: &str| {
+    replay(&agent, "http", condition).await;
+    let condition = |path: &str| {
         ["index=zz", "wait=1", "index=-1"]
             .iter()
             .any(|part| path.ends_with(part) || path.contains(&format!("{part}&")))
     };
-    replay(&agent, "blocking", wanted).await;
+    replay(&agent, "blocking", condition).await;
     agent.node.shutdown().await.unwrap();
 }
 
@@ -244,7 +250,7 @@ async fn registrations_and_checks_go_as_recorded() {
 async fn every_field_of_a_registration_is_taken_or_refused_as_recorded() {
     let agent = Agent::start("alpha", "127.0.0.1:0", &[]).await;
     replay(&agent, "extra", |_| true).await;
-    // What the probes found in the recording is another matter: the servers they asked are not here.
+    // Probe results are not compared: the servers of the recording do not exist here.
     replay(&agent, "checks", |path| path.ends_with("/register")).await;
 }
 
@@ -253,12 +259,12 @@ async fn events_go_as_recorded() {
     let agent = Agent::start("alpha", "127.0.0.1:0", &[]).await;
     // One of the events is for agents with this service.
     let web = r#"{"Name":"web","Tags":["v3"]}"#;
-    assert_eq!(agent.ask("PUT", "/v1/agent/service/register", &[], web).await.status, 200);
+    assert_eq!(agent.send("PUT", "/v1/agent/service/register", &[], web).await.status, 200);
     replay(&agent, "event", |_| true).await;
 }
 
 #[tokio::test]
-async fn the_state_of_the_cluster_is_told_as_recorded() {
+async fn the_state_of_the_cluster_is_reported_as_recorded() {
     let agent = Agent::start("alpha", "127.0.0.1:0", &[]).await;
     replay(&agent, "status", |_| true).await;
 }
@@ -267,7 +273,7 @@ async fn the_state_of_the_cluster_is_told_as_recorded() {
 async fn coordinates_go_as_recorded() {
     let agent = Agent::start("alpha", "127.0.0.1:0", &[]).await;
     let node = r#"{"Node":"ext1","Address":"192.0.2.10"}"#;
-    assert_eq!(agent.ask("PUT", "/v1/catalog/register", &[], node).await.status, 200);
+    assert_eq!(agent.send("PUT", "/v1/catalog/register", &[], node).await.status, 200);
     replay(&agent, "coordinate", |_| true).await;
 }
 
@@ -282,10 +288,10 @@ async fn what_a_file_forbids_is_refused_as_recorded() {
     let mut replay = Replay::of("config");
     for case in recorded("config") {
         let id = case["id"].as_str().unwrap();
-        // What a check prints depends on the server that it asks.
+        // What a check prints depends on the server that it probes.
         if !id.starts_with("discard") {
             let agent = if id.starts_with("script") { &open } else { &strict };
-            replay.ask(agent, &case).await;
+            replay.send(agent, &case).await;
         }
     }
     replay.end();
@@ -301,7 +307,7 @@ async fn what_needs_a_consistent_store_is_never_taken_for_an_absent_key() {
                 continue;
             }
             let answer = agent.repeat(case).await;
-            // Too large, not clean or for elsewhere is it before anybody looks what it is about.
+            // Size, path and destination are checked before the request is routed.
             let first = [301, 400, 413, 500].contains(&answer.status) && case["status"] == answer.status;
             assert!(answer.status == 501 || first, "{}: {} {}", case["id"], answer.status, answer.text());
         }
@@ -316,17 +322,17 @@ fn every_difference_is_one_of_a_recorded_case() {
 #[tokio::test]
 async fn who_waits_is_woken_by_what_it_waits_for() {
     let agent = Agent::start("alpha", "127.0.0.1:0", &[]).await;
-    let empty = agent.ask("GET", "/v1/health/service/web", &[], "").await;
+    let empty = agent.send("GET", "/v1/health/service/web", &[], "").await;
     assert_eq!(empty.json(), json!([]));
     let index = &empty.headers["x-consul-index"];
     let addr = agent.server.addr();
     let path = format!("/v1/health/service/web?index={index}&wait=30s");
-    let waiting = tokio::spawn(async move { ask(addr, "GET", &path, &[], "").await });
-    let other = agent.ask("PUT", "/v1/agent/service/register", &[], r#"{"Name":"other"}"#).await;
+    let waiting = tokio::spawn(async move { send(addr, "GET", &path, &[], "").await });
+    let other = agent.send("PUT", "/v1/agent/service/register", &[], r#"{"Name":"other"}"#).await;
     assert_eq!(other.status, 200);
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(!waiting.is_finished(), "another service is none of its business");
-    agent.ask("PUT", "/v1/agent/service/register", &[], r#"{"Name":"web","Port":80}"#).await;
+    agent.send("PUT", "/v1/agent/service/register", &[], r#"{"Name":"web","Port":80}"#).await;
     let woken = tokio::time::timeout(Duration::from_secs(60), waiting).await.unwrap().unwrap();
     assert_eq!(woken.json()[0]["Service"]["Port"], json!(80));
     assert!(woken.headers["x-consul-index"].parse::<u64>().unwrap() > index.parse().unwrap());

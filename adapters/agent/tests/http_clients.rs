@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::web::{Answer, ask};
+use crate::support::web::{Answer, send};
 use crate::support::{Cluster, Process, Spec, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -17,11 +17,11 @@ async fn agent(flags: &[&str]) -> (Cluster, SocketAddr) {
 }
 
 async fn get(addr: SocketAddr, path: &str) -> Answer {
-    ask(addr, "GET", path, &[], "").await
+    send(addr, "GET", path, &[], "").await
 }
 
 async fn put(addr: SocketAddr, path: &str, body: &Value) -> Answer {
-    ask(addr, "PUT", path, &[], &body.to_string()).await
+    send(addr, "PUT", path, &[], &body.to_string()).await
 }
 
 async fn nodes(addr: SocketAddr) -> Vec<String> {
@@ -34,7 +34,7 @@ async fn who_comes_from_an_agent_that_counts_higher_need_not_wait_for_a_change()
     let (_cluster, addr) = agent(&[]).await;
     let index: u64 = get(addr, "/v1/health/service/web").await.headers["x-consul-index"].parse().unwrap();
     let path = format!("/v1/health/service/web?index={}&wait=5m", index + 1_000_000_000);
-    // It may know instances that are gone.
+    // It may know instances that were removed.
     let answer = tokio::time::timeout(Duration::from_secs(60), get(addr, &path)).await.unwrap();
     assert_eq!((answer.json(), &*answer.headers["x-consul-index"]), (json!([]), &*index.to_string()));
 }
@@ -84,11 +84,11 @@ async fn what_consuls_own_client_sends_of_other_nodes_is_taken_and_put_in_its_pl
 #[tokio::test]
 async fn an_address_with_a_slash_too_many_leads_to_the_same_question() {
     let (_cluster, addr) = agent(&[]).await;
-    for (asked, place) in [
+    for (requested, place) in [
         ("//v1/health/service/web?passing&tag=a%20b", "/v1/health/service/web?passing=&tag=a+b"),
         ("/v1//agent/self", "/v1/agent/self"),
     ] {
-        let answer = get(addr, asked).await;
+        let answer = get(addr, requested).await;
         assert_eq!((answer.status, &*answer.headers["location"]), (301, place));
     }
 }
@@ -110,22 +110,22 @@ async fn header_lines_are_read_to_their_end() {
     let (_cluster, addr) = agent(&["-http-token=secret"]).await;
     let token = ("X-Consul-Token", "secret");
     let path = "/v1/agent/self?token=";
-    assert_eq!(ask(addr, "GET", path, &[], "").await.status, 403);
-    for (wanted, sent) in [
+    assert_eq!(send(addr, "GET", path, &[], "").await.status, 403);
+    for (requested, sent) in [
         ("gzip", Some("gzip")),
         ("deflate, gzip;q=0.5", Some("gzip")),
         ("gzip;q=0, identity", None),
         ("gzip; q=0.0", None),
     ] {
-        let answer = ask(addr, "GET", path, &[token, ("Accept-Encoding", wanted)], "").await;
+        let answer = send(addr, "GET", path, &[token, ("Accept-Encoding", requested)], "").await;
         assert_eq!(answer.status, 200, "an empty parameter hides no token");
-        assert_eq!(answer.headers.get("content-encoding").map(String::as_str), sent, "{wanted}");
+        assert_eq!(answer.headers.get("content-encoding").map(String::as_str), sent, "{requested}");
     }
 }
 
-/// An agent that comes back must not tell its clients that all services are gone.
+/// A restarted agent must not serve an empty catalog.
 #[tokio::test]
-async fn who_has_just_started_tells_what_others_know_from_the_first_answer_on() {
+async fn a_started_agent_serves_the_full_catalog_from_its_first_answer_on() {
     let dir = tempfile::tempdir().unwrap();
     let start = |name: &str, more: &[&str]| {
         let own = [format!("-node={name}"), format!("-data-dir={name}")];
@@ -161,7 +161,7 @@ async fn header_names_have_the_letters_that_some_clients_compare() {
         .unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
-    // As they are recorded of the original.
+    // As recorded from Consul.
     for name in [
         "X-Consul-Index",
         "X-Consul-Knownleader",
@@ -286,7 +286,7 @@ async fn what_has_no_effect_here_is_done_or_named() {
 }
 
 #[tokio::test]
-async fn the_form_of_an_answer_is_chosen_as_the_original_chooses_it() {
+async fn the_form_of_an_answer_is_chosen_as_consul_chooses_it() {
     let (_cluster, addr) = agent(&[]).await;
     assert_eq!(put(addr, "/v1/agent/service/register", &json!({"Name": "web"})).await.status, 200);
     let health = "/v1/agent/health/service/id/web";
@@ -300,7 +300,7 @@ async fn the_form_of_an_answer_is_chosen_as_the_original_chooses_it() {
             "text/plain; version=0.0.4; charset=utf-8",
         ),
     ] {
-        let answer = ask(addr, "GET", path, &[("Accept", accept)], "").await;
+        let answer = send(addr, "GET", path, &[("Accept", accept)], "").await;
         assert_eq!(answer.headers["content-type"], expected, "{path} {accept}");
     }
     let own = get(addr, "/v1/agent/self").await.json();

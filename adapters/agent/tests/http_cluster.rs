@@ -1,16 +1,16 @@
-//! Two agents with HTTP: what one is told, the other shows; and bad requests.
+//! Two agents with HTTP: a write to one is visible at the other; and bad requests.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::support::web::{ask, get, parse, put};
+use crate::support::web::{get, parse, put, send};
 use crate::support::{Cluster, Spec, cluster};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn two() -> (Cluster, [SocketAddr; 2]) {
     let cluster = cluster(&[
@@ -23,24 +23,24 @@ async fn two() -> (Cluster, [SocketAddr; 2]) {
     (cluster, addrs)
 }
 
-/// Reads again at each change until it is as wanted.
-async fn until(addr: SocketAddr, path: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+/// Reads again at each change until the condition holds.
+async fn until(addr: SocketAddr, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let reading = async {
         let mut index: u64 = 0;
         loop {
             let answer = get(addr, &format!("{path}?index={index}&wait=10s")).await;
             let value = answer.json();
-            if wanted(&value) {
+            if condition(&value) {
                 return value;
             }
             index = answer.headers["x-consul-index"].parse().unwrap();
         }
     };
-    tokio::time::timeout(PATIENCE, reading).await.expect("the change")
+    tokio::time::timeout(TIMEOUT, reading).await.expect("the change")
 }
 
 #[tokio::test]
-async fn what_one_agent_is_told_the_other_shows() {
+async fn a_write_to_one_agent_is_visible_at_the_other() {
     let (_cluster, [alpha, bravo]) = two().await;
     let body = r#"{"Name":"web","Port":80,"Check":{"CheckID":"c","TTL":"10m","Status":"passing"}}"#;
     assert_eq!(put(bravo, "/v1/agent/service/register", body).await.status, 200);
@@ -136,7 +136,7 @@ async fn many_tags_reach_the_other_agent_too() {
 }
 
 #[tokio::test]
-async fn members_and_their_addresses_are_told_alike_everywhere() {
+async fn members_and_their_addresses_are_listed_alike_everywhere() {
     let (cluster, [alpha, bravo]) = two().await;
     let members = get(alpha, "/v1/agent/members").await.json();
     let shown = |member: &Value| (member["Name"].clone(), member["Status"].clone(), member["Port"].clone());
@@ -161,7 +161,7 @@ async fn members_and_their_addresses_are_told_alike_everywhere() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_is_told_in_the_words_of_the_original() {
+async fn errors_have_the_text_of_consul() {
     let (_cluster, [alpha, _]) = two().await;
     for (method, path, status, words) in [
         ("PUT", "/v1/agent/force-leave/nobody", 500, "agent: No node found with name 'nobody'"),
@@ -179,7 +179,7 @@ async fn what_cannot_be_done_is_told_in_the_words_of_the_original() {
         ("GET", "/v1/agent/members?wan=1", 200, "null"),
         ("GET", "/v1/agent/self/", 404, ""),
     ] {
-        let answer = ask(alpha, method, path, &[], "").await;
+        let answer = send(alpha, method, path, &[], "").await;
         assert_eq!((answer.status, answer.text().as_str()), (status, words), "{path}");
     }
     let answer = put(alpha, "/v1/agent/join/127.0.0.1:1", "").await;
@@ -251,7 +251,7 @@ async fn the_log_is_streamed_as_it_grows() {
             assert_ne!(stream.read_buf(&mut bytes).await.unwrap(), 0);
         }
     };
-    tokio::time::timeout(PATIENCE, reading).await.expect("the line");
+    tokio::time::timeout(TIMEOUT, reading).await.expect("the line");
     assert!(!parse(&bytes).headers.contains_key("content-type"));
 }
 

@@ -1,4 +1,4 @@
-//! What clients of HTTP may use, and what becomes of those that want more.
+//! Limits for HTTP clients, and what happens when a client exceeds them.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -11,14 +11,14 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::http::Agent;
-use crate::support::web::{Answer, ask, ask_bytes, get, parse, put};
+use crate::support::web::{Answer, get, parse, put, send, send_bytes};
 use crate::support::{Spec, agent, is_here};
 
 const LIMITS: Limits =
     Limits { body_max: 1000, connections_per_client: 2, read_time: Duration::from_millis(500) };
 const REGISTER: &str = "/v1/agent/service/register";
 
-/// A connection that has asked once, and is kept.
+/// A connection that stays open after one request.
 async fn held(addr: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(addr).await.unwrap();
     stream.write_all(b"GET /v1/agent/services HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
@@ -40,7 +40,7 @@ impl ReadSome for TcpStream {
 }
 
 #[tokio::test]
-async fn a_client_that_stands_still_is_turned_away() {
+async fn a_stalled_client_is_disconnected() {
     let agent = Agent::limited("alpha", "127.0.0.1:0", &[], LIMITS).await;
     let addr = agent.server.addr();
     // They begin and do not go on: their connections are closed, and give way to others.
@@ -54,7 +54,7 @@ async fn a_client_that_stands_still_is_turned_away() {
         assert!(read.is_ok(), "it is held open: {begin:?}");
         assert!(!answer.contains("200 OK"), "{answer}");
     }
-    // Whoever connects ahead may take its time, and whoever has asked until it asks again.
+    // A connection may be idle before its first request and between requests.
     let mut stream = TcpStream::connect(addr).await.unwrap();
     tokio::time::sleep(3 * LIMITS.read_time).await;
     stream.write_all(b"GET /v1/agent/services HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
@@ -200,7 +200,7 @@ async fn requests_that_wait_keep_out_nothing_but_each_other() {
     assert_eq!(refused.status, 429);
     assert!(refused.text().contains("127.0.0.1 has 20 requests that wait"), "{}", refused.text());
     assert_eq!(waiting("1s").await.status, 429);
-    let monitor = ask(addr, "GET", "/v1/agent/monitor", &[], "").await;
+    let monitor = send(addr, "GET", "/v1/agent/monitor", &[], "").await;
     assert_eq!(monitor.status, 429, "what goes on for ever is no different");
     let lines = agent.control().log().subscribe(Level::Warn, "test".into()).backlog;
     let lines: Vec<&str> = lines.iter().map(|it| &*it.text).filter(|it| it.contains("Refusing")).collect();
@@ -232,7 +232,7 @@ async fn names_that_are_not_utf8_are_refused() {
         ("/v1/event/fire/m%FCll", b""),
         ("/v1/event/fire/a?node=m%FCll", b""),
     ] {
-        let answer = ask_bytes(addr, "PUT", path, &[], body).await;
+        let answer = send_bytes(addr, "PUT", path, &[], body).await;
         assert!(answer.status == 400 && answer.text().contains("UTF-8"), "{path}: {}", answer.text());
     }
     assert_eq!(get(addr, "/v1/kv/?keys").await.status, 404);

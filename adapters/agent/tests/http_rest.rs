@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use crate::support::web::{Answer, ask};
+use crate::support::web::{Answer, send};
 use crate::support::{Cluster, Spec, cluster};
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ async fn agent() -> (Cluster, SocketAddr) {
 
 async fn request(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Answer {
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    ask(addr, method, path, &[], &body).await
+    send(addr, method, path, &[], &body).await
 }
 
 async fn get(addr: SocketAddr, path: &str) -> Answer {
@@ -87,9 +87,9 @@ async fn prepared_queries_are_kept_changed_and_carried_out() {
     assert_eq!(get(addr, &one).await.json()[0]["Name"], json!("renamed"));
     assert_eq!(get(addr, "/v1/query/renamed/explain").await.json()["Query"]["ID"], json!(ids[0]));
     assert_eq!(get(addr, "/v1/query/all/execute").await.status, 404);
-    let gone = format!("/v1/query/{}", ids[1]);
-    assert_eq!(request(addr, "DELETE", &gone, &Value::Null).await.status, 200);
-    let again = request(addr, "DELETE", &gone, &Value::Null).await;
+    let deleted = format!("/v1/query/{}", ids[1]);
+    assert_eq!(request(addr, "DELETE", &deleted, &Value::Null).await.status, 200);
+    let again = request(addr, "DELETE", &deleted, &Value::Null).await;
     let words = format!("Cannot modify non-existent prepared query: '{}'", ids[1]);
     assert_eq!((again.status, again.text()), (500, words));
     let again = create(json!({"Name": "renamed", "Service": {"Service": "a"}})).await;
@@ -167,14 +167,14 @@ async fn prepared_queries_that_make_no_sense_are_refused() {
     assert_eq!(get(addr, "/v1/query/all/execute?limit=x").await.status, 400);
 }
 
-/// A coordinate as it is told.
+/// A coordinate as the API returns it.
 fn place(node: &str, x: f64) -> Value {
     let vec = [x, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0, 0.0];
     json!({"Node": node, "Coord": {"Vec": vec, "Error": 1.5, "Adjustment": 0, "Height": 1e-5}})
 }
 
 #[tokio::test]
-async fn who_waits_for_coordinates_is_told_when_one_is_another() {
+async fn a_blocking_query_for_coordinates_returns_when_one_changes() {
     let (_cluster, addr) = agent().await;
     put(addr, "/v1/catalog/register", json!({"Node": "near", "Address": "192.0.2.1"})).await;
     put(addr, "/v1/coordinate/update", place("near", 0.1)).await;
@@ -186,12 +186,12 @@ async fn who_waits_for_coordinates_is_told_when_one_is_another() {
         async move { get(addr, &path).await }
     });
     put(addr, "/v1/coordinate/update", place("near", 0.2)).await;
-    let told = waiting.await.unwrap();
-    assert!(index(&told) > before);
-    let near = told.json().as_array().unwrap().iter().find(|it| it["Node"] == "near").unwrap().clone();
+    let returned = waiting.await.unwrap();
+    assert!(index(&returned) > before);
+    let near = returned.json().as_array().unwrap().iter().find(|it| it["Node"] == "near").unwrap().clone();
     assert_eq!(near["Coord"]["Vec"][0], json!(0.2));
-    // Whoever is behind need not wait.
-    assert_eq!(get(addr, &path).await.json(), told.json());
+    // A client with an old index does not block.
+    assert_eq!(get(addr, &path).await.json(), returned.json());
 }
 
 #[tokio::test]
@@ -243,7 +243,7 @@ fn header<'a>(answer: &'a Answer, name: &str) -> &'a str {
 }
 
 #[tokio::test]
-async fn the_page_is_there_when_it_is_asked_for_and_shows_nothing_without_the_token() {
+async fn the_page_is_there_when_enabled_and_shows_nothing_without_the_token() {
     let flags = &["-http-addr=127.0.0.1:0", "-http-token=s3cret"];
     let cluster =
         cluster(&[Spec::new("alpha", &[flags[0], flags[1], "-ui"]), Spec::new("beta", flags)]).await;
@@ -274,7 +274,7 @@ async fn the_page_is_there_when_it_is_asked_for_and_shows_nothing_without_the_to
     assert_eq!(request(addr, "PUT", "/ui/", &Value::Null).await.status, 405);
     for path in ["/", "/ui/", "/ui/page.js"] {
         assert_eq!(get(without, path).await.status, 403, "{path}");
-        let answer = ask(without, "GET", path, &[("X-Consul-Token", "s3cret")], "").await;
+        let answer = send(without, "GET", path, &[("X-Consul-Token", "s3cret")], "").await;
         assert_eq!(answer.status, 404, "{path}");
     }
 }

@@ -21,7 +21,7 @@ fn handshake() -> Request {
     Request::Handshake(Handshake { version: 1 })
 }
 
-/// Says something and gives all that comes back until the agent closes.
+/// Sends bytes and returns all that comes back until the agent closes.
 async fn talk(rpc: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(rpc).await.unwrap();
     // The agent may close before it has all: then writing fails, and reading may too.
@@ -47,7 +47,7 @@ async fn a_client_that_does_not_shake_hands_is_cut_off() {
     let alpha = agent(&Spec { json: Some(r#"{"rpc_auth": "s3cret"}"#), ..Spec::new("alpha", &[]) }).await;
     let rpc = alpha.server().local_addr();
     let started = std::time::Instant::now();
-    // One says next to nothing, the other does not show its key.
+    // One sends almost nothing, the other does not authenticate.
     let shaken = encoded([handshake()]);
     let (nothing, shaken) = tokio::join!(talk(rpc, b"\x82"), talk(rpc, &shaken));
     assert_eq!((nothing.len(), shaken.len()), (0, 13));
@@ -56,7 +56,7 @@ async fn a_client_that_does_not_shake_hands_is_cut_off() {
 }
 
 #[tokio::test]
-async fn idle_clients_keep_nobody_out() {
+async fn idle_clients_block_no_others() {
     if !is_here("prlimit", "--version", "util-linux") {
         return;
     }
@@ -86,7 +86,7 @@ async fn idle_clients_keep_nobody_out() {
 }
 
 #[test]
-fn an_agent_that_left_for_a_client_ends_though_the_client_is_gone() {
+fn an_agent_that_left_for_a_client_ends_though_the_client_has_disconnected() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Process::alpha(dir.path(), &["-rpc-addr=127.7.92.1:7373"]);
     let rpc: SocketAddr = agent.shown("RPC addr");
@@ -99,7 +99,7 @@ fn an_agent_that_left_for_a_client_ends_though_the_client_is_gone() {
 }
 
 #[tokio::test]
-async fn a_stream_nobody_reads_loses_events_and_disturbs_nobody() {
+async fn an_unread_stream_loses_events_and_blocks_no_others() {
     let alpha = agent(&Spec::new("alpha", &[])).await;
     let rpc = alpha.server().local_addr();
     let mut warnings = alpha.control().log().subscribe(tidings::log::Level::Warn, "test".into());

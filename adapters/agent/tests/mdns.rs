@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::support::{Process, is_here};
 
 /// Starts the agent `alpha` of one program, and once it runs `beta` of the other, on one interface of a host without
-/// other networks. What the second one says is shown.
+/// other networks. The output of the second is shown.
 const TWO_AGENTS: &str = r#"
 ip link set lo up && ip link add v0 type veth peer name v1
 # Serf's agent finds nobody for a minute unless it can ask by IPv6, too: its address serves at once, on this end alone.
@@ -23,7 +23,7 @@ wait
 "#;
 
 #[test]
-fn agents_find_each_other_without_being_told_where() {
+fn agents_find_each_other_without_seed_addresses() {
     let dir = tempfile::tempdir().unwrap();
     // Others may test on this host, too.
     let cluster = format!("-discover=test-{}", std::process::id());
@@ -60,7 +60,7 @@ fn agents_of_serf_are_found_and_find_ours() {
         let mut command = isolated(&["sh", "-c", TWO_AGENTS, "sh"]);
         let beta = Process::spawn(command.args(programs).current_dir(dir.path()));
         beta.wait_for("EventMemberJoin: alpha 10.1.0.1", 1);
-        // Only who has asked and was answered names the port.
+        // The port appears only after a query was answered.
         beta.wait_for("10.1.0.1:7946", 1);
     }
 }

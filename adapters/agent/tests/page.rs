@@ -17,7 +17,7 @@ struct Browser {
     session: String,
 }
 
-/// Asks the driver, which keeps connections open.
+/// Sends a request to the driver, which keeps connections open.
 fn command(driver: SocketAddr, method: &str, path: &str, body: &Value) -> Value {
     let mut stream = TcpStream::connect(driver).unwrap();
     let body = body.to_string();
@@ -47,8 +47,8 @@ impl Browser {
         let driver = Process::spawn(Command::new("chromedriver").arg("--port=0"));
         driver.wait_for(STARTED, 1);
         let port = loop {
-            let said = driver.said();
-            if let Some((port, _)) = said.split_once(STARTED).unwrap().1.split_once('.') {
+            let printed = driver.printed();
+            if let Some((port, _)) = printed.split_once(STARTED).unwrap().1.split_once('.') {
                 break port.parse().unwrap();
             }
         };
@@ -59,26 +59,27 @@ impl Browser {
             // It does not start otherwise.
             args.push("--no-sandbox");
         }
-        let wanted = json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": { "args": args } } } });
-        let answer = command(addr, "POST", "/session", &wanted);
+        let capabilities =
+            json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": { "args": args } } } });
+        let answer = command(addr, "POST", "/session", &capabilities);
         let session = answer["sessionId"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned();
         Browser { _driver: driver, addr, session }
     }
 
-    fn ask(&self, what: &str, body: &Value) -> Value {
+    fn send(&self, what: &str, body: &Value) -> Value {
         command(self.addr, "POST", &format!("/session/{}/{what}", self.session), body)
     }
 
     fn go(&self, url: &str) {
-        // A change behind the # alone loads nothing anew.
+        // A change behind the # alone reloads nothing.
         for url in ["about:blank", url] {
-            self.ask("url", &json!({ "url": url }));
+            self.send("url", &json!({ "url": url }));
         }
     }
 
     /// Runs a function's body in the page.
     fn run(&self, script: &str, args: &[&str]) -> Value {
-        self.ask("execute/sync", &json!({ "script": script, "args": args }))
+        self.send("execute/sync", &json!({ "script": script, "args": args }))
     }
 
     fn text(&self) -> String {
@@ -145,7 +146,7 @@ fn keys_are_shown_edited_and_never_overwritten_unseen() {
         (Some("b25lDQp0aHJlZQ0K"), Some(u64::MAX))
     );
 
-    // What somebody else has written meanwhile stays until the reader has seen it.
+    // A concurrent write stays until the reader has seen it.
     browser.write("textarea", "mine");
     put("app/a%20b", "theirs");
     browser.press("Save");

@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::support::web::{ask, request};
+use crate::support::web::{request, send};
 use crate::support::{Process, own_addr};
 use serde_json::json;
 
-/// What an agent says when it ends by itself, which it does with status 1.
+/// The output of an agent that exits by itself, with status 1.
 fn refused(agent: Process) -> String {
-    let (status, said) = agent.end();
-    assert_eq!(status, Some(1), "{said}");
-    said.lines().last().unwrap_or_default().to_owned()
+    let (status, printed) = agent.end();
+    assert_eq!(status, Some(1), "{printed}");
+    printed.lines().last().unwrap_or_default().to_owned()
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn what_was_registered_outlives_a_kill_at_any_time() {
 }
 
 #[test]
-fn registrations_outlive_another_name_and_that_is_said() {
+fn registrations_outlive_another_name_and_that_is_logged() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["-http-addr=127.0.0.1:0", "-data-dir=data"];
     let agent = Process::alpha(dir.path(), &flags);
@@ -68,7 +68,7 @@ fn registrations_outlive_another_name_and_that_is_said() {
 }
 
 #[test]
-fn what_nobody_could_read_is_refused_with_the_field_and_its_limit() {
+fn an_oversized_record_is_refused_with_the_field_and_its_limit() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
     let addr = agent.shown("HTTP addr");
@@ -90,7 +90,7 @@ fn what_nobody_could_read_is_refused_with_the_field_and_its_limit() {
 }
 
 #[test]
-fn a_reload_checks_what_the_next_start_reads_and_says_what_waits_for_it() {
+fn a_reload_checks_what_the_next_start_reads_and_reports_what_waits_for_it() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("c.json");
     std::fs::write(&path, "{}").unwrap();
@@ -110,12 +110,12 @@ fn a_data_directory_has_one_agent() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]);
     agent.shown::<SocketAddr>("HTTP addr");
-    let said = refused(Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]));
-    assert_eq!(said, "==> Failed to start the Serf agent: data directory data is in use by another agent");
+    let printed = refused(Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0", "-data-dir=data"]));
+    assert_eq!(printed, "==> Failed to start the Serf agent: data directory data is in use by another agent");
 }
 
 #[test]
-fn a_start_that_cannot_work_says_why_in_one_line() {
+fn a_start_that_cannot_work_prints_why_in_one_line() {
     let dir = tempfile::tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let busy = taken.local_addr().unwrap();
@@ -176,7 +176,7 @@ fn an_agent_to_try_things_with_serves_http_and_leaves_nothing_on_disk() {
     let addr = agent.shown("HTTP addr");
     let nodes = request(addr, "GET", "/v1/catalog/nodes", "");
     assert!(nodes.text().starts_with("[\n    {\n"), "it is for people to read: {}", nodes.text());
-    assert!(agent.said().contains("DNS addr: '127.0.0.1:"), "{}", agent.said());
+    assert!(agent.printed().contains("DNS addr: '127.0.0.1:"), "{}", agent.printed());
     assert_eq!(nodes.json()[0]["Datacenter"], json!("dc7"));
     agent.signal("INT");
     assert_eq!(agent.end().0, Some(0));
@@ -200,7 +200,7 @@ async fn with_a_token_only_who_shows_it_is_served() {
         (path, Some(("Authorization", "Basic s3cret")), 403),
     ] {
         let headers: Vec<_> = header.into_iter().collect();
-        assert_eq!(ask(addr, "GET", path, &headers, "").await.status, expected, "{path} {headers:?}");
+        assert_eq!(send(addr, "GET", path, &headers, "").await.status, expected, "{path} {headers:?}");
     }
 }
 
@@ -218,7 +218,7 @@ async fn probes_are_run_and_what_comes_of_them_is_shown() {
         r#"{"Name":"a","ID":"a","Check":{"AliasService":"s"}}"#.to_owned(),
         r#"{"Name":"g","ID":"g","Check":{"GRPC":"127.0.0.1:1/x","Interval":"1s","Status":"passing"}}"#.to_owned(),
     ] {
-        assert_eq!(ask(addr, "PUT", "/v1/agent/service/register", &[], &body).await.status, 200);
+        assert_eq!(send(addr, "PUT", "/v1/agent/service/register", &[], &body).await.status, 200);
     }
     let expected = [
         ("service:up", "passing", format!("TCP connect {to}: Success")),
@@ -237,7 +237,7 @@ async fn probes_are_run_and_what_comes_of_them_is_shown() {
     ];
     let mut index: u64 = 1;
     loop {
-        let checks = ask(addr, "GET", "/v1/agent/checks", &[], "").await.json();
+        let checks = send(addr, "GET", "/v1/agent/checks", &[], "").await.json();
         let shown = |(id, status, output): &(&str, &str, String)| {
             checks[id]["Status"] == json!(status) && checks[id]["Output"] == json!(output)
         };
@@ -245,7 +245,7 @@ async fn probes_are_run_and_what_comes_of_them_is_shown() {
             break;
         }
         let path = format!("/v1/health/state/any?index={index}&wait=1s");
-        let answer = ask(addr, "GET", &path, &[], "").await;
+        let answer = send(addr, "GET", &path, &[], "").await;
         index = answer.headers["x-consul-index"].parse().unwrap();
     }
 }
@@ -369,20 +369,20 @@ fn services_are_registered_shown_and_removed_from_the_command_line() {
         (&["health", "-state=odd"], "The state must be any, passing, warning or critical."),
         (&["services", "-format=yaml"], "Invalid output format"),
     ] {
-        let (status, said) = run(words);
+        let (status, printed) = run(words);
         assert_eq!(status, Some(1), "{words:?}");
-        assert!(said.contains(expected), "{words:?}: {said}");
+        assert!(printed.contains(expected), "{words:?}: {printed}");
     }
     let hcl = "service {\n  name = \"cache\"\n}\nservice {\n  name = \"queue\"\n}\n";
     std::fs::write(dir.path().join("s.hcl"), hcl).unwrap();
     assert_eq!(run(&["register", "s.hcl"]).1, "Registered service: cache\nRegistered service: queue\n");
     assert_eq!(run(&["deregister", "cache", "queue"]).0, Some(0));
     assert_eq!(run(&["services"]).1, "db  main\n", "nothing came or went by half");
-    let nobody = "127.0.0.1:1".parse().unwrap();
-    let (status, said) = self::run(dir.path(), nobody, &["services"]);
+    let unused = "127.0.0.1:1".parse().unwrap();
+    let (status, printed) = self::run(dir.path(), unused, &["services"]);
     assert_eq!(status, Some(1));
     assert_eq!(
-        said,
+        printed,
         "Error querying agent: dial tcp 127.0.0.1:1: connect: connection refused; an agent serves this if it is started with \
                       -http-addr or -dev\n"
     );

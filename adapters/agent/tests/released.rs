@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use crate::support::Process;
-use crate::support::web::ask;
+use crate::support::web::send;
 use tidings::agent::{Agent, Control};
 use tidings::config::{Flags, resolve};
 use tidings::http::{Allowed, Directory, Limits, Rules, Server, Setup};
@@ -38,9 +38,9 @@ async fn a_server_takes_its_settings_one_by_one() {
         reload: tokio::sync::mpsc::channel(1).0,
     };
     let server = Server::start(TcpListener::bind("127.0.0.1:0").await.unwrap(), setup).unwrap();
-    let answer = ask(server.addr(), "GET", "/v1/catalog/datacenters?token=secret", &[], "").await;
+    let answer = send(server.addr(), "GET", "/v1/catalog/datacenters?token=secret", &[], "").await;
     assert_eq!((answer.status, answer.text().as_str()), (200, r#"["dc7"]"#));
-    assert_eq!(ask(server.addr(), "GET", "/v1/catalog/datacenters", &[], "").await.status, 403);
+    assert_eq!(send(server.addr(), "GET", "/v1/catalog/datacenters", &[], "").await.status, 403);
     node.shutdown().await.unwrap();
 }
 

@@ -98,7 +98,7 @@ async fn talks_of_a_hand_made_client_go_as_recorded() {
 }
 
 #[tokio::test]
-async fn a_monitor_tells_of_changed_tags_as_recorded() {
+async fn a_monitor_reports_changed_tags_as_recorded() {
     for version in VERSIONS {
         let cluster = five(0).await;
         // Let the events of the start pass: the recordings do not have them.
@@ -115,28 +115,28 @@ async fn streams_go_as_recorded() {
         // Let the events of the start pass: the recordings do not have them.
         tokio::time::sleep(Duration::from_millis(1500)).await;
         Talk::load(version, "raw-stream").replay(cluster.rpc()).await;
-        // Its last event is told when its turn has come, and the next stream is not to hear it.
+        // Its last event is delivered after reordering, and must not reach the next stream.
         tokio::time::sleep(Duration::from_secs(1)).await;
         Talk::load(version, "raw-two-streams").replay(cluster.rpc()).await;
         let responder = Talk::load(version, "raw-query-responder");
-        let asker = Talk::load(version, "raw-query-asker");
+        let originator = Talk::load(version, "raw-query-asker");
         let rpc = cluster.rpc();
-        let ask = async {
+        let send = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            asker.replay(rpc).await;
+            originator.replay(rpc).await;
         };
-        tokio::join!(responder.replay(rpc), ask);
+        tokio::join!(responder.replay(rpc), send);
     }
 }
 
 #[tokio::test]
-async fn a_stream_tells_who_joins_and_leaves_as_recorded() {
+async fn a_stream_reports_joins_and_leaves_as_recorded() {
     for version in VERSIONS {
         let first = cluster(&[Spec::new("ev1", &[])]).await;
         let talk = Talk::load(version, "raw-stream-member-events");
         let rpc = first.rpc();
         let second = async {
-            // The first agent's own join is told before the second one comes.
+            // The first agent's own join is delivered before the second one comes.
             tokio::time::sleep(Duration::from_millis(1500)).await;
             let second = agent(&Spec::new("ev2", &[])).await;
             second.control().join(vec![first.gossip(0).to_string()], false).await.unwrap();

@@ -11,7 +11,7 @@ use tidings_client::discovery::Discovery;
 use crate::support::web::put;
 use crate::support::{Process, own_addr};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn agent(dir: &Path, http: SocketAddr, flags: &[&str]) -> Process {
     let agent = Process::alpha(dir, &[&[&*format!("-http-addr={http}")], flags].concat());
@@ -27,7 +27,7 @@ async fn register(http: SocketAddr, service: Value) {
 /// The IDs of `web`, the oldest first, once an agent has so many.
 async fn by_age(http: SocketAddr, count: usize) -> String {
     let discovery = Discovery::open(&format!("tidings://{http}")).unwrap();
-    let view = discovery.watch("web").wait_for_instances(count, PATIENCE).await.unwrap();
+    let view = discovery.watch("web").wait_for_instances(count, TIMEOUT).await.unwrap();
     view.available().iter().map(|instance| &*instance.id).collect()
 }
 
@@ -66,7 +66,7 @@ async fn an_instance_that_warns_is_picked_by_its_weight_for_that() {
     }
     for (expected, leaving) in [("aaaab", "a"), ("bbbbb", "b"), ("ccccc", "c")] {
         let mut watch = Discovery::open(&format!("tidings://{http}")).unwrap().watch("web");
-        watch.wait_for_instances(1, PATIENCE).await.unwrap();
+        watch.wait_for_instances(1, TIMEOUT).await.unwrap();
         let picker = watch.picker();
         let mut picked: Vec<String> = (0..5).map(|_| picker.pick().unwrap().0.id.clone()).collect();
         picked.sort();
@@ -104,7 +104,7 @@ async fn line(file: &Path, number: usize) -> Value {
         if let Some(line) = text.split_inclusive('\n').nth(number - 1).filter(|line| line.ends_with('\n')) {
             return serde_json::from_str(line).unwrap();
         }
-        assert!(start.elapsed() < PATIENCE, "no line {number} in {}: {text}", file.display());
+        assert!(start.elapsed() < TIMEOUT, "no line {number} in {}: {text}", file.display());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

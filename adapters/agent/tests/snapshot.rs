@@ -10,7 +10,7 @@ use crate::support::own_addr;
 use crate::support::web::request;
 use crate::support::{Process, is_here};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts an agent that keeps `NAME.snap`.
 fn agent(dir: &Path, name: &str, bind: &str, flags: &[&str]) -> Process {
@@ -34,7 +34,7 @@ fn written(path: &Path, line: &str) {
         if content.lines().any(|it| it == line) {
             return;
         }
-        assert!(begun.elapsed() < PATIENCE, "no {line:?} in {content:?}");
+        assert!(begun.elapsed() < TIMEOUT, "no {line:?} in {content:?}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
@@ -45,7 +45,7 @@ fn killed(process: Process) {
 }
 
 #[test]
-fn whoever_is_killed_in_a_quiet_cluster_is_back_by_itself() {
+fn an_agent_that_is_killed_in_a_quiet_cluster_is_back_by_itself() {
     let dir = tempfile::tempdir().unwrap();
     let [a_addr, b_addr] = [(), ()].map(|()| own_addr().to_string());
     let a = agent(dir.path(), "a", &a_addr, &[]);
@@ -56,7 +56,7 @@ fn whoever_is_killed_in_a_quiet_cluster_is_back_by_itself() {
     killed(b);
     let b = agent(dir.path(), "b", &b_addr, &[]);
     b.wait_for(&format!("Re-joined to previously known node: a: {a_addr}"), 1);
-    // All at once, as after a power cut: the one that is first finds nobody, and goes on looking.
+    // All at once, as after a power cut: the one that is first finds no member, and goes on looking.
     killed(a);
     killed(b);
     let a = agent(dir.path(), "a", &a_addr, &["-retry-interval=1s"]);
@@ -126,7 +126,7 @@ fn an_idle_agent_restores_files_that_were_removed() {
 }
 
 #[test]
-fn whoever_has_left_comes_back_only_if_told_so() {
+fn an_agent_that_left_rejoins_only_if_configured() {
     let dir = tempfile::tempdir().unwrap();
     let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);
     let a_addr: String = a.shown("Bind addr");
@@ -145,8 +145,8 @@ fn whoever_has_left_comes_back_only_if_told_so() {
             b.wait_for("The snapshot is void, since this agent left", 1);
         }
         b.signal("INT");
-        let (_, said) = b.end();
-        assert_eq!(said.contains("Attempting re-join"), is_back, "{said}");
+        let (_, printed) = b.end();
+        assert_eq!(printed.contains("Attempting re-join"), is_back, "{printed}");
         fs::remove_file(dir.path().join("b.snap")).unwrap();
     }
 }
@@ -174,8 +174,11 @@ fn a_damaged_snapshot_is_kept_and_another_file_is_left_alone() {
     }
 
     fs::write(&path, "{\"tags\": {}}\n").unwrap();
-    let (status, said) = agent(dir.path(), "a", "127.0.0.1:0", &[]).end();
-    assert!(status == Some(1) && said.contains("a.snap is not a snapshot: name another file"), "{said}");
+    let (status, printed) = agent(dir.path(), "a", "127.0.0.1:0", &[]).end();
+    assert!(
+        status == Some(1) && printed.contains("a.snap is not a snapshot: name another file"),
+        "{printed}"
+    );
     assert_eq!(fs::read_to_string(&path).unwrap(), "{\"tags\": {}}\n");
 }
 

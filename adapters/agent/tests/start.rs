@@ -1,4 +1,4 @@
-//! The program's start and its ways to end, against the recorded output of the original.
+//! The program's start and its ways to end, against the recorded output of Serf.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use crate::support::{Process, own_ip};
 use serde_json::Value;
 
-/// A recorded case, its addresses moved to where nobody else is.
+/// A recorded case, its addresses moved to unused ones.
 struct Case {
     /// The address used instead of the recorded ones.
     own: Ipv4Addr,
@@ -23,9 +23,9 @@ impl Case {
         let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/cli/serf-0.10.1");
         let text = fs::read_to_string(path.join(format!("{name}.json"))).unwrap();
         let json: Value = serde_json::from_str(&text).unwrap();
-        let (own, nobody) = (own_ip(), own_ip());
+        let (own, unused) = (own_ip(), own_ip());
         let moved = |text: &str| {
-            text.replace("127.0.0.90", &own.to_string()).replace("127.0.0.91", &nobody.to_string())
+            text.replace("127.0.0.90", &own.to_string()).replace("127.0.0.91", &unused.to_string())
         };
         let dir = tempfile::tempdir().unwrap();
         for (file, content) in json["files"].as_object().into_iter().flatten() {
@@ -61,14 +61,13 @@ fn plain(text: &str) -> String {
     out
 }
 
-/// Output without folded events: when they come, and whether before the end, is a race in the
-/// original, too.
+/// Output without coalesced events: when they come, and whether before the end, is a race in Serf, too.
 fn without_received(text: &str) -> String {
     text.split_inclusive('\n').filter(|line| !line.contains("Received event")).collect()
 }
 
 #[test]
-fn a_start_that_fails_says_why_as_recorded() {
+fn a_start_that_fails_prints_why_as_recorded() {
     let names = [
         "agent-bad-bind",
         "agent-bad-config",
@@ -113,7 +112,7 @@ fn an_unknown_flag_is_refused_with_the_usage() {
 }
 
 #[test]
-fn settings_of_multicast_dns_are_refused_in_the_words_of_the_original() {
+fn settings_of_multicast_dns_are_refused_in_the_words_of_serf() {
     let dir = tempfile::tempdir().unwrap();
     let alone = "==> mDNS interface specified without enabling mDNS discovery\n";
     let nothing = "==> Invalid mDNS configuration: both IPv4 and IPv6 are disabled\n";
@@ -133,7 +132,7 @@ fn warnings_come_first_and_the_agent_runs_as_recorded() {
     let case = Case::load("agent-warnings");
     let process = case.start();
     process.wait_for("Received event: member-join", 1);
-    assert_eq!(plain(&process.said()), plain(&case.stdout));
+    assert_eq!(plain(&process.printed()), plain(&case.stdout));
     process.signal("TERM");
     assert_eq!(process.end().0, Some(1));
 }
@@ -147,7 +146,7 @@ fn an_advertised_address_is_shown_as_recorded() {
     case.words.push(format!("-rpc-addr={own}:7373"));
     let process = case.start();
     process.wait_for("EventMemberJoin", 1);
-    assert_eq!(plain(&process.said()), plain(&case.stdout).replace("127.0.0.47", &own.to_string()));
+    assert_eq!(plain(&process.printed()), plain(&case.stdout).replace("127.0.0.47", &own.to_string()));
 }
 
 /// Starts the agent of a recorded case about signals.
@@ -198,7 +197,7 @@ fn ports_in_use_are_named_as_recorded() {
         let case = Case::load(name);
         let (status, stdout) = Process::start(dir.path(), &words(bind, rpc)).end();
         let recorded = case.stdout.replace("127.0.0.45", &own.to_string());
-        // Of what the original was doing then, only what cannot be served is said.
+        // Of Serf's output at that point, only the errors about what cannot be served are printed.
         let cause = recorded.find("listen tcp").map(|at| &recorded[at..]).unwrap();
         let what = if name == "agent-rpc-port-busy" { "RPC listener" } else { "gossip" };
         let expected = format!("==> Starting Serf agent...\n==> Error starting {what}: {cause}");
@@ -209,7 +208,7 @@ fn ports_in_use_are_named_as_recorded() {
 }
 
 #[test]
-fn a_start_that_fails_says_what_mends_it() {
+fn a_start_that_fails_suggests_a_fix() {
     let dir = tempfile::tempdir().unwrap();
     let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let busy = format!("-rpc-addr={}", busy.local_addr().unwrap());
@@ -225,9 +224,9 @@ fn a_start_that_fails_says_what_mends_it() {
     ] {
         let words = ["agent", "-node=x", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", flag];
         let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
-        let (status, said) =
+        let (status, printed) =
             Process::spawn(command.args(words).current_dir(dir.path()).stderr(Stdio::piped())).end();
-        assert!(status == Some(1) && said.contains(expected), "{flag}: {said}");
+        assert!(status == Some(1) && printed.contains(expected), "{flag}: {printed}");
     }
 }
 
@@ -239,8 +238,8 @@ fn an_agent_that_loses_its_name_ends_as_one_that_failed() {
     let mut words =
         ["agent", "-node=taken", "-profile=local", "-rpc-addr=127.0.0.1:0"].map(str::to_owned).to_vec();
     words.extend([format!("-bind={}", own_ip()), format!("-join={own}")]);
-    let (status, said) = Process::start(dir.path(), &words).end();
-    assert_eq!(status, Some(1), "{said}");
+    let (status, printed) = Process::start(dir.path(), &words).end();
+    assert_eq!(status, Some(1), "{printed}");
     drop(first);
 }
 
@@ -278,7 +277,7 @@ fn a_reload_takes_over_what_it_can_and_survives_broken_files() {
 }
 
 #[test]
-fn an_agent_lives_on_when_nobody_reads_its_errors() {
+fn an_agent_survives_a_closed_stderr() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "c.json", "{}");
     let (reader, writer) = std::io::pipe().unwrap();
@@ -288,7 +287,7 @@ fn an_agent_lives_on_when_nobody_reads_its_errors() {
     let process = Process::spawn(command.args(words).current_dir(dir.path()).stderr(writer));
     process.wait_for("Log data will now stream", 1);
     process.signal("USR1");
-    // What is allowed there is said as an error.
+    // What is allowed there is printed as an error.
     write(dir.path(), "c.json", r#"{"nope": 1}"#);
     process.signal("HUP");
     process.wait_for("==> Failed to reload configs", 1);

@@ -1,5 +1,5 @@
-//! What earlier versions stored is opened whole, each record with all that was said of it. What is expected
-//! stands here as `stored/write.sh` asked for it.
+//! Data that released versions stored is read completely, with every field. The expected values are those that the
+//! `write.sh` scripts in `stored` sent.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ use tidings_core::{Config, LamportTime, Node, Restored, Time};
 /// Written by the agent of commit da6d756. Each later release has a folder in it.
 const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored");
 
-/// JSON without the numbers of changes, which begin anew with each run.
+/// JSON without the indexes, which restart with each run.
 fn unnumbered(mut value: Value) -> Value {
     match &mut value {
         Value::Object(fields) => {
@@ -79,7 +79,7 @@ fn an_agent_serves_what_a_released_one_stored() {
         let fields = ["Name", "ServiceID", "Status", "Notes", "Output", "Type"];
         let mut fields = fields.map(|field| check[field].as_str().unwrap());
         if id == "db-alias" {
-            // Each run looks anew how the other one fares.
+            // Each run evaluates the aliased service again.
             fields[4] = "";
         }
         (id.as_str(), fields)

@@ -1,4 +1,4 @@
-//! What agents tell statsd and statsite.
+//! What agents send to statsd and statsite.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use crate::support::{Process, own_addr};
 
-/// What is told of another member that joins, by the original, too.
+/// The metrics for another member's join, as in Serf.
 const EXPECTED: [&str; 2] = ["serf-agent.memberlist.msg.alive:", "serf-agent.serf.member.join:1|c"];
 
 #[test]
-fn statsd_and_statsite_are_told_what_is_counted() {
+fn statsd_and_statsite_receive_the_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let (statsd, statsite) =
         (UdpSocket::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -78,8 +78,8 @@ fn names_are_those_of_the_recorded_lines() {
     let _other =
         start(&["agent", "-node=beta", "-bind=127.7.93.2", "-rpc-addr=127.0.0.1:0", "-join=127.7.93.1"]);
     for words in [["event", rpc, "deploy"], ["query", rpc, "q"]] {
-        let (status, said) = start(&words).end();
-        assert_eq!(status, Some(0), "{said}");
+        let (status, printed) = start(&words).end();
+        assert_eq!(status, Some(0), "{printed}");
     }
     let lines = [recorded("telemetry-statsd-lines"), recorded("telemetry-statsite-lines")].concat();
     let mut missing: Vec<&str> = lines.lines().filter_map(|line| line.split(':').next()).collect();
@@ -126,5 +126,5 @@ fn a_statsd_that_starts_late_is_logged_once_and_then_fed() {
     agent.wait_for(&format!("Metrics are sent to statsd at {addr} again"), 1);
     statsd.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     assert!(statsd.recv(&mut [0; 2000]).unwrap() > 0);
-    assert_eq!(agent.said().matches("Error sending metrics").count(), 1);
+    assert_eq!(agent.printed().matches("Error sending metrics").count(), 1);
 }

@@ -10,7 +10,7 @@ use crate::support::{Process, is_here};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use serde_json::json;
 
-/// Writes a fresh certificate for the loopback that vouches for itself, and its key.
+/// Writes a new self-signed certificate for the loopback, and its key.
 fn make(dir: &Path, name: &str) {
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
     fs::write(dir.join(format!("{name}.crt")), made.cert.pem()).unwrap();
@@ -29,24 +29,24 @@ fn start(dir: &Path) -> Process {
     Process::alpha(dir, &[&["-http-addr=127.0.0.1:0"], &files[..]].concat())
 }
 
-/// Runs a command against the agent; whether it succeeded, and what it said.
+/// Runs a command against the agent; whether it succeeded, and its output.
 fn tidings(dir: &Path, words: &[&str]) -> (bool, String) {
     let program = env!("CARGO_BIN_EXE_tidings");
     let done =
         Command::new(program).args(words).current_dir(dir).env_remove("SSL_CERT_FILE").output().unwrap();
-    let said = [done.stdout, done.stderr].concat();
-    (done.status.success(), String::from_utf8_lossy(&said).into_owned())
+    let printed = [done.stdout, done.stderr].concat();
+    (done.status.success(), String::from_utf8_lossy(&printed).into_owned())
 }
 
-/// Runs a command until it says what is wanted.
-fn until(dir: &Path, words: &[&str], wanted: impl Fn(bool, &str) -> bool) {
+/// Repeats a command until its output is as expected.
+fn until(dir: &Path, words: &[&str], condition: impl Fn(bool, &str) -> bool) {
     let start = Instant::now();
     loop {
-        let (ok, said) = tidings(dir, words);
-        if wanted(ok, &said) {
+        let (ok, printed) = tidings(dir, words);
+        if condition(ok, &printed) {
             return;
         }
-        assert!(start.elapsed() < Duration::from_secs(60), "{words:?}: {said}");
+        assert!(start.elapsed() < Duration::from_secs(60), "{words:?}: {printed}");
     }
 }
 
@@ -63,20 +63,20 @@ fn http_is_served_with_a_certificate_that_can_be_replaced() {
     let at = format!("-http-addr=https://{addr}");
     let trusting = |name: &str| format!("-http-ca-file={name}.crt");
 
-    let (ok, said) = tidings(dir, &["nodes", &at, &trusting("first")]);
-    assert!(ok && said.contains("alpha"), "{said}");
-    let (ok, said) = tidings(dir, &["nodes", &at, &trusting("second")]);
-    assert!(!ok && said.contains("tls: invalid peer certificate"), "{said}");
-    let (ok, said) = tidings(dir, &["nodes", &at, "-http-ca-file=none.crt"]);
-    assert!(!ok && said.contains("tls: open none.crt: no such file or directory"), "{said}");
-    let (ok, said) = tidings(dir, &["nodes", &format!("-http-addr={addr}")]);
-    assert!(!ok && said.contains(&format!("use https://{addr}")), "{said}");
+    let (ok, printed) = tidings(dir, &["nodes", &at, &trusting("first")]);
+    assert!(ok && printed.contains("alpha"), "{printed}");
+    let (ok, printed) = tidings(dir, &["nodes", &at, &trusting("second")]);
+    assert!(!ok && printed.contains("tls: invalid peer certificate"), "{printed}");
+    let (ok, printed) = tidings(dir, &["nodes", &at, "-http-ca-file=none.crt"]);
+    assert!(!ok && printed.contains("tls: open none.crt: no such file or directory"), "{printed}");
+    let (ok, printed) = tidings(dir, &["nodes", &format!("-http-addr={addr}")]);
+    assert!(!ok && printed.contains(&format!("use https://{addr}")), "{printed}");
 
     install(dir, "second");
     let check = json!({"http": format!("https://{addr}/v1/status/leader"), "tls_skip_verify": true, "interval": "1s"});
     let mut strict = check.clone();
     strict["tls_skip_verify"] = json!(false);
-    // So that it is told at once what comes of it.
+    // So that its result is reported at once.
     strict["status"] = json!("passing");
     let list = json!([{"name": "lax", "check": check}, {"name": "strict", "check": strict}]);
     fs::write(dir.join("conf/a.json"), json!({ "services": list }).to_string()).unwrap();
@@ -87,24 +87,24 @@ fn http_is_served_with_a_certificate_that_can_be_replaced() {
     for (name, expected) in [("lax", "200 OK"), ("strict", "tls: invalid peer certificate")] {
         let words = checks(name.to_owned());
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        until(dir, &words, |_, said| said.contains(expected));
+        until(dir, &words, |_, printed| printed.contains(expected));
     }
 
     fs::write(dir.join("server.crt"), "nonsense").unwrap();
     fs::write(dir.join("conf/a.json"), r#"{"service": {"name": "other"}}"#).unwrap();
     agent.signal("HUP");
     agent.wait_for("Failed to reload configs", 1);
-    let (_, said) = tidings(dir, &["services", &at, &trusting("second")]);
-    assert!(said.contains("lax") && !said.contains("other"), "nothing has changed: {said}");
-    assert!(agent.said().contains("Invalid certificate file: server.crt: no certificate in it"));
+    let (_, printed) = tidings(dir, &["services", &at, &trusting("second")]);
+    assert!(printed.contains("lax") && !printed.contains("other"), "nothing has changed: {printed}");
+    assert!(agent.printed().contains("Invalid certificate file: server.crt: no certificate in it"));
     assert!(tidings(dir, &["nodes", &at, &trusting("second")]).0, "what was good is still served");
-    let (status, said) = start(dir).end();
+    let (status, printed) = start(dir).end();
     assert_eq!(status, Some(1));
-    assert!(said.contains("Invalid certificate file: server.crt: no certificate in it"), "{said}");
+    assert!(printed.contains("Invalid certificate file: server.crt: no certificate in it"), "{printed}");
 }
 
 #[test]
-fn a_check_may_ask_for_a_certificate_of_another_name() {
+fn a_check_may_require_a_certificate_of_another_name() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let names = vec!["localhost".to_owned(), "inner.test".to_owned()];
@@ -127,12 +127,12 @@ fn a_check_may_ask_for_a_certificate_of_another_name() {
         let url = format!("https://{addr}/v1/status/leader");
         let check = json!({"http": url, "TLSServerName": server_name, "interval": "1s"});
         fs::write(dir.join("service.json"), json!({"name": name, "check": check}).to_string()).unwrap();
-        let (ok, said) = tidings(dir, &["register", &at, "-http-ca-file=server.crt", "service.json"]);
-        assert!(ok, "{said}");
+        let (ok, printed) = tidings(dir, &["register", &at, "-http-ca-file=server.crt", "service.json"]);
+        assert!(ok, "{printed}");
     }
     for (name, expected) in [("named", "200 OK"), ("unnamed", "not valid for name")] {
         let words = ["health", "-format=json", &at, "-http-ca-file=server.crt", name];
-        until(dir, &words, |_, said| said.contains(expected));
+        until(dir, &words, |_, printed| printed.contains(expected));
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::{Process, is_here};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn agent(dir: &Path, name: &str, flags: &[&str]) -> Process {
     let fixed =
@@ -26,7 +26,7 @@ fn rpc(dir: &Path) -> String {
 }
 
 #[test]
-fn each_change_of_a_member_is_told() {
+fn each_change_of_a_member_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let at = rpc(dir.path());
     let a = agent(dir.path(), "a", &[&format!("-rpc-addr={at}")]);
@@ -61,17 +61,17 @@ impl Terminal {
         command
     }
 
-    /// Waits until the screen is as wanted.
+    /// Waits until the screen meets the condition.
     #[track_caller]
-    fn shows(&self, is_wanted: impl Fn(&str) -> bool) {
+    fn shows(&self, is_match: impl Fn(&str) -> bool) {
         let begun = Instant::now();
         loop {
             let screen = self.run(&["capture-pane", "-p"]).output().unwrap().stdout;
             let screen = String::from_utf8_lossy(&screen);
-            if is_wanted(&screen) {
+            if is_match(&screen) {
                 return;
             }
-            assert!(begun.elapsed() < PATIENCE, "{screen}");
+            assert!(begun.elapsed() < TIMEOUT, "{screen}");
             std::thread::sleep(Duration::from_millis(50));
         }
     }

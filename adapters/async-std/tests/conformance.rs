@@ -6,7 +6,7 @@ mod conformance;
 #[path = "../../tokio/tests/hosted/mod.rs"]
 mod hosted;
 
-use conformance::PATIENCE;
+use conformance::TIMEOUT;
 use hosted::{Host, Hosted};
 use tidings_async_std::{Events, Handle, Options, spawn_with_events};
 use tidings_core::Config;
@@ -19,7 +19,7 @@ impl Host for AsyncStd {
     }
 
     fn wait<T>(future: impl Future<Output = T>) -> T {
-        let patient = async_std::future::timeout(PATIENCE, future);
+        let patient = async_std::future::timeout(TIMEOUT, future);
         async_std::task::block_on(patient).expect("it never happened")
     }
 }

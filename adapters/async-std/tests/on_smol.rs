@@ -9,7 +9,7 @@ mod hosted;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conformance::{PATIENCE, loopback};
+use conformance::{TIMEOUT, loopback};
 use hosted::{Host, Hosted};
 use tidings_async_std::{Error, Events, Handle, Notice, Options, node};
 use tidings_core::{Config, Event};
@@ -25,7 +25,7 @@ impl Host for Smol {
 
     fn wait<T>(future: impl Future<Output = T>) -> T {
         let too_late = async {
-            smol::Timer::after(PATIENCE).await;
+            smol::Timer::after(TIMEOUT).await;
             panic!("it never happened")
         };
         smol::block_on(smol::future::or(future, too_late))

@@ -7,7 +7,7 @@ mod hosted;
 
 use std::sync::LazyLock;
 
-use conformance::PATIENCE;
+use conformance::TIMEOUT;
 use hosted::{Host, Hosted};
 use tidings_core::Config;
 use tidings_tokio::{Events, Handle, Options, spawn_with_events};
@@ -24,7 +24,7 @@ impl Host for Tokio {
     }
 
     fn wait<T>(future: impl Future<Output = T>) -> T {
-        TOKIO.block_on(async { tokio::time::timeout(PATIENCE, future).await.expect("it never happened") })
+        TOKIO.block_on(async { tokio::time::timeout(TIMEOUT, future).await.expect("it never happened") })
     }
 }
 

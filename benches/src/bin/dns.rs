@@ -1,7 +1,7 @@
 //! `dns SERVER NAME [SECONDS]`: how many SRV questions about NAME a DNS server answers in a second.
 //!
-//! Questions go over UDP, a fixed number ahead of their answers; a lost one is asked again. For example
-//! `dns 127.0.0.1:8600 web.service.consul 5`, with services registered over HTTP before.
+//! Questions go over UDP, a fixed number ahead of their answers; a lost one is resent. For example `dns 127.0.0.1:8600
+//! web.service.consul 5`, with services registered over HTTP before.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;

@@ -3,13 +3,12 @@
 //!     cargo run -p tidings-benches --bin instructions            # compares with the baseline
 //!     cargo run -p tidings-benches --bin instructions -- --write # makes these the baseline
 //!
-//! Wall times lie on machines that do other things; instructions counted by valgrind do not. Two
-//! things are asked: that no bench has more than 1.05 times the instructions that
-//! `benches/instructions.json` names, which holds for the compiler it names and is only shown with
-//! another one; and that what a packet costs does not follow the size of the cluster, or of the
-//! queue, which is ten times as large in the second bench of each pair.
+//! Wall times lie on machines that do other things; instructions counted by valgrind do not. Two things are checked:
+//! that no bench has more than 1.05 times the instructions that `benches/instructions.json` names, which holds for the
+//! compiler it names and is only shown with another one; and that what a packet costs does not follow the size of the
+//! cluster, or of the queue, which is ten times as large in the second bench of each pair.
 //!
-//! It needs valgrind, and the program `gungraun-runner` of the version that `cargo bench` asks for.
+//! It needs valgrind, and the program `gungraun-runner` of the version that `cargo bench` requires.
 
 use std::collections::BTreeMap;
 use std::process::{Command, ExitCode, Stdio};
@@ -106,18 +105,18 @@ fn read_baseline() -> Result<(String, Counts), String> {
 
 /// The compiler and what it compiles for.
 fn toolchain() -> Result<String, String> {
-    let said = output(Command::new("rustc").arg("-vV"))?;
-    let host = said.lines().find_map(|line| line.strip_prefix("host: ")).unwrap_or_default();
-    Ok(format!("{} on {host}", said.lines().next().unwrap_or_default()))
+    let printed = output(Command::new("rustc").arg("-vV"))?;
+    let host = printed.lines().find_map(|line| line.strip_prefix("host: ")).unwrap_or_default();
+    Ok(format!("{} on {host}", printed.lines().next().unwrap_or_default()))
 }
 
 /// Runs the bench `instructions`: the count of each.
 fn count() -> Result<Counts, String> {
     let words = ["bench", "-p", "tidings-benches", "--bench", "instructions", "--locked", "--"];
-    let said = output(Command::new("cargo").args(words).arg("--output-format=json"))?;
-    let counts: Counts = said.lines().filter_map(one).collect();
+    let printed = output(Command::new("cargo").args(words).arg("--output-format=json"))?;
+    let counts: Counts = printed.lines().filter_map(one).collect();
     if counts.is_empty() {
-        Err(format!("the bench says nothing that is understood: {said}"))
+        Err(format!("the bench says nothing that is understood: {printed}"))
     } else {
         Ok(counts)
     }
@@ -133,14 +132,14 @@ fn one(line: &str) -> Option<(String, u64)> {
     (count > 0).then_some((name, count))
 }
 
-/// What a program says on its standard output; what else it says is shown.
+/// Returns a program's stdout; its stderr is shown.
 fn output(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("{program}: {error}"))?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     if output.status.success() {
-        Ok(said)
+        Ok(printed)
     } else {
-        Err(format!("{program} failed, {}: {said}", output.status))
+        Err(format!("{program} failed, {}: {printed}", output.status))
     }
 }

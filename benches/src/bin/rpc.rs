@@ -72,7 +72,7 @@ async fn report(
     Ok(())
 }
 
-/// Tells the agent of members that do not exist, and returns what answers its pings.
+/// Sends the agent members that do not exist, and returns what answers its pings.
 async fn make_up(count: usize, agent: SocketAddr) -> std::io::Result<impl Future<Output = ()>> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let here = socket.local_addr()?;
@@ -115,23 +115,23 @@ async fn count_bytes(rpc: SocketAddr, span: Duration) -> Result<u64, Failure> {
     let mut objects = ObjectBuffer::new(64 << 20);
     next_len(&mut stream, &mut objects).await?;
 
-    let ask = |seq: u64| {
+    let send = |seq: u64| {
         let mut request = Vec::new();
         Request::Members.encode(FIRST_SEQ + seq, &mut request);
         request
     };
-    stream.write_all(&ask(0)).await.map_err(failed)?;
+    stream.write_all(&send(0)).await.map_err(failed)?;
     let header = next_len(&mut stream, &mut objects).await?;
     let len = header + next_len(&mut stream, &mut objects).await?;
     let mut buffer = vec![0; 256 << 10];
-    let (mut asked, mut bytes) = (0, 0);
+    let (mut requested, mut bytes) = (0, 0);
     let start = Instant::now();
     while start.elapsed() < span {
         let answered = (bytes / len) as u64;
         let mut requests = Vec::new();
-        while asked < answered + AHEAD as u64 {
-            asked += 1;
-            requests.extend_from_slice(&ask(asked));
+        while requested < answered + AHEAD as u64 {
+            requested += 1;
+            requests.extend_from_slice(&send(requested));
         }
         stream.write_all(&requests).await.map_err(failed)?;
         match stream.read(&mut buffer).await.map_err(failed)? {
@@ -160,10 +160,10 @@ async fn next_len(stream: &mut TcpStream, objects: &mut ObjectBuffer) -> Result<
 async fn count_decoded(rpc: SocketAddr, members: usize, span: Duration) -> Result<u64, Failure> {
     let client = Client::connect(&rpc.to_string(), None).await.map_err(|error| error.to_string())?;
     let start = Instant::now();
-    let mut asking = JoinSet::new();
+    let mut callers = JoinSet::new();
     for _ in 0..AHEAD {
         let client = client.clone();
-        asking.spawn(async move {
+        callers.spawn(async move {
             let mut lists = 0;
             while start.elapsed() < span {
                 let list = client.members().await.map_err(|error| error.to_string())?;
@@ -176,7 +176,7 @@ async fn count_decoded(rpc: SocketAddr, members: usize, span: Duration) -> Resul
         });
     }
     let mut lists = 0;
-    while let Some(counted) = asking.join_next().await {
+    while let Some(counted) = callers.join_next().await {
         lists += counted.map_err(|error| error.to_string())??;
     }
     Ok(lists)

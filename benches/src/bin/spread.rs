@@ -11,9 +11,9 @@ use tidings_client::protocol::{Event, StreamRecord};
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::{sleep, sleep_until, timeout_at};
 
-/// Between two events, so that each is told to a quiet cluster.
+/// Between two events, so that each is sent to a quiet cluster.
 const PAUSE: Duration = Duration::from_millis(700);
-/// After the agents agree, until they have nothing more to tell.
+/// After the agents agree, until they have nothing more to gossip.
 const SETTLE: Duration = Duration::from_secs(5);
 /// What takes longer is lost.
 const LOST: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     fleet::measure(Duration::from_secs(600), &[50, 30, 0], run)
 }
 
-/// An event that an agent has told, and when; whether that is one of the others.
+/// An event that an agent has delivered, and when; whether that is one of the others.
 type Arrivals = UnboundedReceiver<(usize, Instant, bool)>;
 
 async fn run(options: Options) -> Result<(), Failure> {
@@ -83,20 +83,20 @@ async fn run(options: Options) -> Result<(), Failure> {
 /// When an event was sent, and how long it took to each agent, with whether that is one of the others.
 type Times = (Instant, Vec<(Duration, bool)>);
 
-/// Has each agent say what it is told.
+/// Subscribes to the events of each agent.
 async fn listen(options: &Options, agents: &[Agent]) -> Result<Arrivals, Failure> {
-    let (heard, arrivals) = mpsc::unbounded_channel();
+    let (received, arrivals) = mpsc::unbounded_channel();
     for agent in agents {
         let other = options.is_other(agent.number);
         let mut records =
             agent.client.stream("user:spread").await.map_err(|error| format!("stream: {error}"))?;
-        let heard = heard.clone();
+        let received = received.clone();
         tokio::spawn(async move {
             while let Ok(Some(record)) = records.next().await {
                 if let StreamRecord::User { payload, .. } = record
                     && let Some(event) = str::from_utf8(&payload).ok().and_then(|text| text.parse().ok())
                 {
-                    let _ = heard.send((event, Instant::now(), other));
+                    let _ = received.send((event, Instant::now(), other));
                 }
             }
         });
@@ -104,7 +104,7 @@ async fn listen(options: &Options, agents: &[Agent]) -> Result<Arrivals, Failure
     Ok(arrivals)
 }
 
-/// Takes in what is told, until each of `count` agents has told the events from `from` on, or that is late.
+/// Collects reports until each of `count` agents has delivered the events from `from` on, or the time is up.
 async fn collect(arrivals: &mut Arrivals, times: &mut [Times], count: usize, from: usize) {
     let late = tokio::time::Instant::now() + LOST;
     let mut missing: usize = times[from..].iter().map(|(_, times)| count.saturating_sub(times.len())).sum();

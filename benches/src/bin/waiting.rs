@@ -26,7 +26,7 @@ async fn run(options: Options) -> Result<(), Failure> {
     let (clients, keys) = (options.numbers[0].max(1), options.numbers[1].max(1));
     let data = std::env::temp_dir().join(format!("tidings-waiting-{}", std::process::id()));
     let measured = measure(options, clients, keys, &data.display().to_string()).await;
-    // Nobody needs it; the next start of the machine clears it away.
+    // No longer needed; a reboot removes it at the latest.
     let _ = fs::remove_dir_all(&data);
     measured
 }
@@ -54,7 +54,7 @@ async fn measure(options: Options, clients: usize, keys: usize, data: &str) -> R
     for i in 0..clients {
         let mut client = connect(i + 1).await?;
         let (path, readers) = &mut waiting[i % keys];
-        client.ask("GET", path, "").await.map_err(broken)?;
+        client.send("GET", path, "").await.map_err(broken)?;
         readers.spawn(async move { client.answer().await.map(|answer| (answer.status, Instant::now())) });
         if i % AT_A_TIME == 0 {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -91,8 +91,8 @@ async fn fraction_of_core(agent: &Agent) -> Result<f64, Failure> {
     Ok(agent.usage()?.cpu.saturating_sub(before).as_secs_f64() / SPAN.as_secs_f64())
 }
 
-fn expect(wanted: u16, status: u16) -> Result<(), Failure> {
-    if status == wanted { Ok(()) } else { Err(format!("a request was answered with {status}")) }
+fn expect(expected: u16, status: u16) -> Result<(), Failure> {
+    if status == expected { Ok(()) } else { Err(format!("a request was answered with {status}")) }
 }
 
 fn broken(error: std::io::Error) -> Failure {

@@ -1,4 +1,4 @@
-//! What whoever drives a node owes its user, on real sockets, whatever it stands on.
+//! What every driver of a node guarantees, on real sockets and any runtime.
 //!
 //! A test file implements [`Peer`] for its driver and calls [`conformance!`].
 #![allow(dead_code, reason = "the macro uses all of it, a driver of its own only a part")]
@@ -21,7 +21,7 @@ use tidings_core::{
 };
 
 /// Long enough for any machine; nothing waits for it unless it fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node that runs, as a thread that may wait sees it.
 pub(crate) trait Peer: Sized {
@@ -29,21 +29,21 @@ pub(crate) trait Peer: Sized {
     fn start(config: Config, events_max: usize) -> Self;
     /// Where it listens.
     fn addr(&self) -> SocketAddr;
-    /// Asks it for something and waits for the answer.
+    /// Sends it a command and waits for the reply.
     fn command(&self, command: Command) -> Result<Reply, CommandError>;
     /// The members as they are now.
     fn view(&self) -> View;
     /// What the registry knows now.
     fn registry(&self) -> RegistryView;
-    /// Waits for the next event, at most [`PATIENCE`].
-    fn next(&mut self) -> News;
+    /// Waits for the next event, at most [`TIMEOUT`].
+    fn next(&mut self) -> Delivery;
     /// Stops it at once, without a word to the others. Its sockets are closed on return.
     fn stop(self);
 }
 
 /// What a subscriber reads.
 #[derive(Debug)]
-pub(crate) enum News {
+pub(crate) enum Delivery {
     Event(Arc<Event>),
     /// This many events came too fast.
     Missed(u64),
@@ -75,12 +75,12 @@ fn pair<P: Peer>() -> (P, P) {
     (a, b)
 }
 
-/// Reads events until one is what `wanted` looks for.
-fn until<P: Peer, T>(peer: &mut P, wanted: impl Fn(&Event) -> Option<T>) -> T {
+/// Reads events until one matches.
+fn until<P: Peer, T>(peer: &mut P, select: impl Fn(&Event) -> Option<T>) -> T {
     loop {
         match peer.next() {
-            News::Event(event) => {
-                if let Some(found) = wanted(&event) {
+            Delivery::Event(event) => {
+                if let Some(found) = select(&event) {
                     return found;
                 }
             }
@@ -106,7 +106,7 @@ fn status<P: Peer>(peer: &P, name: &str) -> Option<Status> {
 fn eventually(what: &str, is_so: impl Fn() -> bool) {
     let start = Instant::now();
     while !is_so() {
-        assert!(start.elapsed() < PATIENCE, "it never happened: {what}");
+        assert!(start.elapsed() < TIMEOUT, "it never happened: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -115,7 +115,7 @@ pub(crate) fn a_newcomer_is_known_to_both_sides<P: Peer>() {
     let (mut a, b) = pair::<P>();
     assert_eq!(status(&b, "a"), Some(Status::Alive));
     until_member(&mut a, MemberEventKind::Join, "b");
-    // Who hears of a change finds it in the view.
+    // The view contains a change by the time its event is delivered.
     assert_eq!(status(&a, "b"), Some(Status::Alive));
 }
 
@@ -127,14 +127,14 @@ pub(crate) fn a_join_through_a_name_looks_it_up<P: Peer>() {
     assert!(matches!(reply, Ok(Reply::Joined { contacted: 1.., .. })), "{reply:?}");
 }
 
-pub(crate) fn a_join_nobody_answers_fails<P: Peer>() {
+pub(crate) fn an_unanswered_join_fails<P: Peer>() {
     let command = Command::Join { addresses: vec![loopback::own_addr().to_string()], replay: false };
     let error = peer::<P>("a").command(command).unwrap_err();
     assert!(matches!(error, CommandError::Join(_)), "{error:?}");
     assert!(error.to_string().to_lowercase().contains("connection refused"), "{error}");
 }
 
-pub(crate) fn who_is_gone_is_found_to_have_failed<P: Peer>() {
+pub(crate) fn a_stopped_member_is_declared_failed<P: Peer>() {
     let (mut a, b) = pair::<P>();
     b.stop();
     until_member(&mut a, MemberEventKind::Failed, "b");
@@ -237,24 +237,24 @@ pub(crate) fn what_is_registered_is_known_to_the_other<P: Peer>() {
         checks.first().copied()
     };
     eventually("the other knows it", || health_at(&a).is_some());
-    // Nobody refreshes it: its time is over, and everybody knows.
+    // It is not refreshed: its TTL expires, and all members see that.
     eventually("it has expired", || health_at(&a) == Some(Health::Critical));
-    let gone = RegistryCommand::Deregister("web-1".into());
-    assert_eq!(b.command(Command::Registry(Box::new(gone))), Ok(Reply::Done));
+    let deregister = RegistryCommand::Deregister("web-1".into());
+    assert_eq!(b.command(Command::Registry(Box::new(deregister))), Ok(Reply::Done));
     eventually("it is gone", || health_at(&a).is_none());
 }
 
-pub(crate) fn a_slow_subscriber_misses_the_oldest_and_stops_nobody<P: Peer>() {
+pub(crate) fn a_slow_subscriber_misses_the_oldest_and_blocks_no_others<P: Peer>() {
     let mut slow = P::start(config("a"), 4);
     for n in 0..100 {
         let command = Command::UserEvent { name: n.to_string(), payload: Bytes::new(), coalesce: false };
         assert_eq!(slow.command(command), Ok(Reply::Done));
     }
-    let News::Missed(missed) = slow.next() else { panic!("100 events had room for 4") };
+    let Delivery::Missed(missed) = slow.next() else { panic!("100 events had room for 4") };
     let mut read = Vec::new();
     while read.last().is_none_or(|last| last != "99") {
         match slow.next() {
-            News::Event(event) => read.extend(match &*event {
+            Delivery::Event(event) => read.extend(match &*event {
                 Event::User(event) => Some(event.name.to_string()),
                 _ => None,
             }),
@@ -279,13 +279,13 @@ macro_rules! conformance {
             $peer:
             a_newcomer_is_known_to_both_sides,
             a_join_through_a_name_looks_it_up,
-            a_join_nobody_answers_fails,
-            who_is_gone_is_found_to_have_failed,
+            an_unanswered_join_fails,
+            a_stopped_member_is_declared_failed,
             who_leaves_is_known_to_have_left,
             an_event_reaches_the_other_and_its_sender,
             a_query_collects_what_is_answered,
             what_is_registered_is_known_to_the_other,
-            a_slow_subscriber_misses_the_oldest_and_stops_nobody,
+            a_slow_subscriber_misses_the_oldest_and_blocks_no_others,
             after_a_stop_the_port_is_free,
         );
     };

@@ -268,7 +268,7 @@ pub fn push_pull(join: bool, nodes: V, states: &[NodeState], user_len: V, user_s
     out
 }
 
-/// A push/pull whose header tells the truth.
+/// A push/pull with a correct header.
 pub fn honest_push_pull(join: bool, states: &[NodeState], user_state: &[u8]) -> Vec<u8> {
     let (nodes, len) = (states.len() as u64, user_state.len() as u64);
     push_pull(join, V::U(nodes), states, V::U(len), user_state)

@@ -7,7 +7,7 @@ fn claims_of_a_later_run_are_later() {
     let mut agent = Agent::start_with(Some(&[]), 7);
     let claim = |agent: &mut Agent, node: &str| {
         let info = Some(NodeInfo { address: "192.0.2.1".into(), ..NodeInfo::default() });
-        agent.ask(RegistryCommand::Write(Write { node: node.into(), info, ..Write::default() })).unwrap();
+        agent.execute(RegistryCommand::Write(Write { node: node.into(), info, ..Write::default() })).unwrap();
         agent.catalog.node(node).unwrap().info().unwrap().claimed
     };
     let before: Vec<_> = ["x", "y", "z"].map(|node| claim(&mut agent, node)).into();
@@ -18,19 +18,19 @@ fn claims_of_a_later_run_are_later() {
 
 #[test]
 fn a_count_that_others_raised_outlives_a_crash() {
-    // A clock that was set back since: an earlier run had a greater number, and somebody remembers it. Or
-    // somebody lies.
+    // A clock that was set back since: an earlier run had a greater number, and a member remembers it. Or the record is
+    // forged.
     for stamp in [(100, 5), ((1 << 62) - 1, (1 << 62) - 1), (1 << 63, u64::MAX), (7, u64::MAX)] {
         outlives_a_crash(Stamp { generation: stamp.0, version: stamp.1 });
     }
 }
 
-fn outlives_a_crash(heard: Stamp) {
+fn outlives_a_crash(received: Stamp) {
     let mut agent = Agent::start_with(Some(&[]), 7);
     agent.register("1", vec![]);
     let key = Key { owner: "a".into(), node: "a".into(), kind: Kind::Service, id: "1".into() };
     let mut gossip = vec![8, b'T', 0];
-    Update::Delete(key, heard).encode(&mut gossip);
+    Update::Delete(key, received).encode(&mut gossip);
     let from = "10.0.0.2:7946".parse().unwrap();
     agent.node.handle_input(agent.now, Input::Datagram { from, payload: &gossip }).unwrap();
     agent.drain();
@@ -40,7 +40,7 @@ fn outlives_a_crash(heard: Stamp) {
         stamps.last().unwrap()
     };
     let raised = stamp(&agent, "1");
-    assert!(raised > heard && raised.generation <= heard.generation + 1, "{raised:?}");
+    assert!(raised > received && raised.generation <= received.generation + 1, "{raised:?}");
     let mut again = Agent::start_with(Some(&agent.disk), 8);
     assert_eq!(again.web().len(), 1);
     again.register("2", vec![]);
@@ -63,17 +63,17 @@ fn registrations_survive_a_crash_with_the_state_of_their_checks() {
     agent.register("2", vec![]);
     agent.register("3", vec![]);
     agent.report("c1", Health::Warning).unwrap();
-    agent.ask(RegistryCommand::Deregister("3".into())).unwrap();
+    agent.execute(RegistryCommand::Deregister("3".into())).unwrap();
     let info = NodeInfo { address: "10.9.9.9".into(), ..NodeInfo::default() };
     let write = Write { node: "db".into(), info: Some(info), ..Write::default() };
-    agent.ask(RegistryCommand::Write(write)).unwrap();
+    agent.execute(RegistryCommand::Write(write)).unwrap();
     let (before, digest) = (picture(&agent), agent.node.registry().records().digest());
 
     let mut again = Agent::start_with(Some(&agent.disk), 0);
     assert_eq!(picture(&again), before);
     assert_eq!(again.node.registry().records().digest(), digest, "nothing needs to be told");
     assert!(again.catalog.node("db").is_some());
-    // New writes are of a new generation, and the time to live starts anew.
+    // New writes are of a new generation, and the TTL restarts.
     again.register("4", vec![]);
     let generation =
         |agent: &Agent| agent.node.registry().records().iter().map(|record| record.stamp().generation).max();
@@ -90,7 +90,7 @@ fn registrations_survive_another_name() {
     agent.report("ttl", Health::Passing).unwrap();
     let info = Some(NodeInfo { address: "192.0.2.1".into(), ..NodeInfo::default() });
     let printer = RegistryCommand::Write(Write { node: "printer".into(), info, ..Write::default() });
-    agent.ask(printer).unwrap();
+    agent.execute(printer).unwrap();
     let claimed = |agent: &Agent| agent.catalog.node("printer").unwrap().info().unwrap().claimed;
     let (before, mut log) = (picture(&agent), agent.disk.clone());
     // There, and back again.
@@ -128,7 +128,7 @@ fn a_log_that_is_cut_anywhere_gives_back_what_was_confirmed_before() {
 }
 
 #[test]
-fn what_is_asked_twice_is_confirmed_when_the_first_time_is_on_disk() {
+fn a_repeated_write_is_confirmed_when_the_first_is_on_disk() {
     let mut agent = Agent::start_with(Some(&[]), 7);
     agent.register("1", vec![]);
     let mut written = None;
@@ -158,7 +158,7 @@ fn a_full_disk_is_reported_and_the_next_write_is_of_the_whole() {
     let service = Service { name: "web".into(), ..Service::default() };
     let command =
         RegistryCommand::Register { id: "2".into(), service, checks: vec![], replace_checks: false };
-    assert_eq!(agent.ask(command), refused(RegistryError::NotKept("no space left on device".into())));
+    assert_eq!(agent.execute(command), refused(RegistryError::NotKept("no space left on device".into())));
     assert_eq!(agent.disk, good);
     agent.disk_full = false;
     agent.register("3", vec![]);
@@ -178,7 +178,7 @@ fn the_log_stays_in_proportion_to_what_is_in_it() {
 }
 
 #[test]
-fn an_agent_that_lost_its_log_says_that_all_before_is_void() {
+fn an_agent_that_lost_its_log_voids_its_earlier_records() {
     let mut agent = Agent::start_with(Some(&[]), 7);
     agent.register("1", vec![]);
     let head = |agent: &Agent| {
@@ -190,7 +190,7 @@ fn an_agent_that_lost_its_log_says_that_all_before_is_void() {
     assert_eq!(head(&Agent::start_with(Some(&[]), 9)), 9, "it does not");
 }
 
-/// Somebody reports every 20 seconds that all is well, until the agent is killed.
+/// A program reports every 20 seconds that all is well, until the agent is killed.
 #[test]
 fn time_to_live_goes_on_while_the_agent_is_off() {
     const MORNING: u64 = 1_700_000_000_000;

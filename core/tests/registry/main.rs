@@ -88,7 +88,7 @@ impl Agent {
         self.catalog.update(&self.node.view(), self.node.registry().records());
     }
 
-    fn ask(&mut self, command: RegistryCommand) -> Result<Reply, CommandError> {
+    fn execute(&mut self, command: RegistryCommand) -> Result<Reply, CommandError> {
         let command = Command::Registry(Box::new(command));
         self.node.handle_input(self.now, Input::Command { token: Token(1), command }).unwrap();
         self.drain();
@@ -105,7 +105,7 @@ impl Agent {
         self.now = end;
     }
 
-    /// Until a probe is asked for.
+    /// Until a probe is requested.
     fn run_to_probe(&mut self) -> (CheckId, Arc<CheckSpec>) {
         self.probes.clear();
         while self.probes.is_empty() {
@@ -118,11 +118,11 @@ impl Agent {
     fn register(&mut self, id: &str, checks: Vec<CheckSpec>) {
         let service = Service { name: "web".into(), port: 80, ..Service::default() };
         let command = RegistryCommand::Register { id: id.into(), service, checks, replace_checks: false };
-        assert_eq!(self.ask(command), Ok(Reply::Done));
+        assert_eq!(self.execute(command), Ok(Reply::Done));
     }
 
     fn report(&mut self, check: &str, status: Health) -> Result<Reply, CommandError> {
-        self.ask(RegistryCommand::Report { check: check.into(), status, output: "said".into() })
+        self.execute(RegistryCommand::Report { check: check.into(), status, output: "said".into() })
     }
 
     /// How each instance of `web` fares.
@@ -130,7 +130,7 @@ impl Agent {
         self.catalog.service("web").map(|it| (it.shown.id().to_string(), it.health())).collect()
     }
 
-    /// Number of writes so far, as the newest stamp tells.
+    /// Number of writes so far, from the newest stamp.
     fn writes(&self) -> u64 {
         self.node.registry().records().iter().map(|record| record.stamp().version).max().unwrap_or(0)
     }
@@ -156,10 +156,10 @@ fn refused(error: RegistryError) -> Result<Reply, CommandError> {
 }
 
 #[test]
-fn a_node_without_a_registry_says_so() {
+fn a_node_without_a_registry_returns_an_error() {
     let mut agent = Agent::start();
     agent.node = Node::new(Config::lan("a", "10.0.0.1:7946".parse().unwrap()), [1; 32], Time::ZERO).unwrap();
-    assert_eq!(agent.ask(RegistryCommand::Deregister("x".into())), refused(RegistryError::Off));
+    assert_eq!(agent.execute(RegistryCommand::Deregister("x".into())), refused(RegistryError::Off));
     assert!(agent.node.registry().records().is_empty());
 }
 
@@ -171,17 +171,17 @@ fn what_is_registered_is_seen_at_once_and_goes_with_its_checks() {
     assert_eq!(agent.web(), [("1".into(), Health::Critical), ("2".into(), Health::Passing)]);
     assert_eq!(agent.report("c1", Health::Passing), Ok(Reply::Done));
     assert_eq!(agent.web()[0].1, Health::Passing);
-    assert_eq!(agent.ask(RegistryCommand::Deregister("1".into())), Ok(Reply::Done));
+    assert_eq!(agent.execute(RegistryCommand::Deregister("1".into())), Ok(Reply::Done));
     assert_eq!((agent.web().len(), agent.node.checks().count()), (1, 0));
     let unknown = agent.report("c1", Health::Passing);
     assert_eq!(unknown, refused(RegistryError::UnknownCheck("c1".into())));
     assert!(unknown.unwrap_err().to_string().ends_with("CheckID \"c1\" does not have associated TTL"));
-    assert_eq!(agent.ask(RegistryCommand::Deregister("1".into())), Ok(Reply::Done), "gone already");
+    assert_eq!(agent.execute(RegistryCommand::Deregister("1".into())), Ok(Reply::Done), "gone already");
     assert!(agent.node.registry().records().iter().all(|record| record.stamp().generation == 7));
 }
 
 #[test]
-fn however_much_others_say_there_is_room_for_what_is_registered_here() {
+fn records_of_others_leave_room_for_local_ones() {
     let mut config = Config::lan("a", "10.0.0.1:7946".parse().unwrap());
     config.registry.records_max = 0;
     let mut agent = Agent::start_configured(config, None, 7);
@@ -190,7 +190,7 @@ fn however_much_others_say_there_is_room_for_what_is_registered_here() {
 }
 
 #[test]
-fn saying_the_same_again_writes_nothing() {
+fn registering_the_same_again_writes_nothing() {
     let mut agent = Agent::start();
     agent.register("1", vec![check("c1", Probe::Ttl(10 * SECOND))]);
     agent.report("c1", Health::Passing).unwrap();
@@ -204,7 +204,7 @@ fn saying_the_same_again_writes_nothing() {
 }
 
 #[test]
-fn time_to_live_ends_to_the_nanosecond_and_starts_anew_with_each_report() {
+fn time_to_live_ends_to_the_nanosecond_and_restarts_with_each_report() {
     let mut agent = Agent::start();
     agent.register("1", vec![check("c1", Probe::Ttl(10 * SECOND))]);
     agent.report("c1", Health::Passing).unwrap();
@@ -227,14 +227,14 @@ fn an_instance_that_stays_critical_goes_when_its_time_is_over() {
     assert_eq!(agent.web().len(), 1);
     agent.run(Duration::from_nanos(1));
     assert!(agent.web().is_empty());
-    let gone = Event::Deregistered { service: "1".into(), check: "c1".into() };
-    assert!(agent.events.contains(&(Time::ZERO + 40 * SECOND, gone)));
+    let removed = Event::Deregistered { service: "1".into(), check: "c1".into() };
+    assert!(agent.events.contains(&(Time::ZERO + 40 * SECOND, removed)));
     assert_eq!(agent.node.checks().count(), 0);
     agent.run(100 * SECOND);
 }
 
 #[test]
-fn probes_are_asked_for_and_their_results_count() {
+fn probes_are_requested_and_their_results_count() {
     let mut agent = Agent::start();
     let action = Arc::new(Action::Tcp { address: "h:1".into() });
     let probe = Probe::Run { interval: 10 * SECOND, timeout: SECOND, action };
@@ -242,7 +242,7 @@ fn probes_are_asked_for_and_their_results_count() {
     let (id, spec) = agent.run_to_probe();
     assert_eq!(&*spec.id, "c1");
     assert!(agent.now < Time::ZERO + 10 * SECOND);
-    // Nobody answers in time.
+    // No result arrives in time.
     agent.run(2 * SECOND);
     assert_eq!(agent.web()[0].1, Health::Critical);
     let (id_again, _) = agent.run_to_probe();
@@ -252,7 +252,7 @@ fn probes_are_asked_for_and_their_results_count() {
     agent.drain();
     assert_eq!(agent.web()[0].1, Health::Passing);
     // After it is deregistered a result changes nothing.
-    agent.ask(RegistryCommand::Deregister("1".into())).unwrap();
+    agent.execute(RegistryCommand::Deregister("1".into())).unwrap();
     let result = Input::CheckResult { id, status: Health::Critical, output: "late".into() };
     agent.node.handle_input(agent.now, result).unwrap();
     agent.drain();
@@ -271,7 +271,7 @@ fn an_output_is_shown_at_once_and_if_it_always_changes_now_and_then() {
     agent.register("1", vec![check("c1", Probe::Ttl(1000 * SECOND))]);
     let critical = |agent: &mut Agent, output: &str| {
         let (check, output) = ("c1".into(), output.into());
-        agent.ask(RegistryCommand::Report { check, status: Health::Critical, output }).unwrap();
+        agent.execute(RegistryCommand::Report { check, status: Health::Critical, output }).unwrap();
     };
     // It was registered as critical: its status stays as it is.
     critical(&mut agent, "connection refused");
@@ -283,7 +283,7 @@ fn an_output_is_shown_at_once_and_if_it_always_changes_now_and_then() {
     }
     let more = agent.writes() - writes;
     assert!((12..=20).contains(&more), "{more} writes in an hour; every five minutes, and some at first");
-    // It rests, and says something new.
+    // After a pause, its output changes.
     agent.run(900 * SECOND);
     assert_eq!(shown(&agent, Health::Critical), "after 3599 s");
     critical(&mut agent, "out of memory");
@@ -299,19 +299,22 @@ fn maintenance_stops_traffic_for_an_instance_or_all() {
         service: service.map(Into::into),
         reason: reason.map(Into::into),
     };
-    agent.ask(maintain(Some("1"), Some("why"))).unwrap();
+    agent.execute(maintain(Some("1"), Some("why"))).unwrap();
     assert_eq!(agent.web(), [("1".into(), Health::Critical), ("2".into(), Health::Passing)]);
     assert_eq!(&*agent.node.check("_service_maintenance:1").unwrap().spec.notes, "why");
-    agent.ask(maintain(Some("1"), None)).unwrap();
-    agent.ask(maintain(None, Some(""))).unwrap();
+    agent.execute(maintain(Some("1"), None)).unwrap();
+    agent.execute(maintain(None, Some(""))).unwrap();
     assert!(agent.web().iter().all(|(_, health)| *health == Health::Critical));
-    agent.ask(maintain(None, None)).unwrap();
+    agent.execute(maintain(None, None)).unwrap();
     assert!(agent.web().iter().all(|(_, health)| *health == Health::Passing));
-    assert_eq!(agent.ask(maintain(Some("x"), Some(""))), refused(RegistryError::UnknownService("x".into())));
+    assert_eq!(
+        agent.execute(maintain(Some("x"), Some(""))),
+        refused(RegistryError::UnknownService("x".into()))
+    );
 }
 
 #[test]
-fn checks_are_kept_replaced_or_dropped_as_asked() {
+fn checks_are_kept_replaced_or_dropped_as_requested() {
     let mut agent = Agent::start();
     let names = |agent: &Agent| agent.node.checks().map(|it| it.spec.id.to_string()).collect::<Vec<_>>();
     agent.register("1", vec![check("a", Probe::Ttl(SECOND)), check("b", Probe::Ttl(SECOND))]);
@@ -323,11 +326,11 @@ fn checks_are_kept_replaced_or_dropped_as_asked() {
         checks: vec![check("c", Probe::Ttl(SECOND))],
         replace_checks: true,
     };
-    agent.ask(command).unwrap();
+    agent.execute(command).unwrap();
     assert_eq!(names(&agent), ["c"]);
     let stray = CheckSpec { service_id: "nobody".into(), ..check("d", Probe::Ttl(SECOND)) };
     assert_eq!(
-        agent.ask(RegistryCommand::RegisterCheck(stray)),
+        agent.execute(RegistryCommand::RegisterCheck(stray)),
         refused(RegistryError::NoService("nobody".into()))
     );
 }
@@ -343,16 +346,16 @@ fn an_agent_may_speak_for_nodes_that_are_none() {
             checks: vec![],
         })
     };
-    assert_eq!(agent.ask(write(None)), refused(RegistryError::NoAddress));
+    assert_eq!(agent.execute(write(None)), refused(RegistryError::NoAddress));
     let info = NodeInfo { address: "10.9.9.9".into(), ..NodeInfo::default() };
-    agent.ask(write(Some(info))).unwrap();
+    agent.execute(write(Some(info))).unwrap();
     assert_eq!(agent.web(), [("web9".into(), Health::Passing)]);
     assert_eq!(agent.catalog.service("web").next().unwrap().address(), "10.9.9.9");
-    agent.ask(RegistryCommand::Erase(Erase { node: "db".into(), what: Erased::Node })).unwrap();
+    agent.execute(RegistryCommand::Erase(Erase { node: "db".into(), what: Erased::Node })).unwrap();
     assert!(agent.web().is_empty() && agent.catalog.node("db").is_none());
 }
 
-fn said(name: &str, service: &str, status: Health, output: &str) -> Check {
+fn check_with(name: &str, service: &str, status: Health, output: &str) -> Check {
     Check { name: name.into(), service_id: service.into(), status, output: output.into(), ..Check::default() }
 }
 
@@ -368,9 +371,9 @@ fn what_is_written_about_the_agent_itself_is_registered_there() {
         let checks = checks.into_iter().map(|(id, check)| (id.into(), check)).collect();
         RegistryCommand::Write(Write { node: "a".into(), info, service, checks })
     };
-    let critical = said("written", "2", Health::Critical, "no");
-    agent.ask(write(Some("2"), vec![("written", critical.clone())])).unwrap();
-    agent.ask(write(None, vec![("ttl", said("ttl", "1", Health::Warning, "so so"))])).unwrap();
+    let critical = check_with("written", "2", Health::Critical, "no");
+    agent.execute(write(Some("2"), vec![("written", critical.clone())])).unwrap();
+    agent.execute(write(None, vec![("ttl", check_with("ttl", "1", Health::Warning, "so so"))])).unwrap();
     let seen = |agent: &Agent, id: &str| {
         let it = agent.node.check(id).unwrap();
         (it.status, it.output.to_string())
@@ -385,20 +388,20 @@ fn what_is_written_about_the_agent_itself_is_registered_there() {
     // Nothing is written by half.
     for (checks, error) in [
         (
-            vec![("new", said("new", "", Health::Passing, "")), ("probed", critical.clone())],
+            vec![("new", check_with("new", "", Health::Passing, "")), ("probed", critical.clone())],
             RegistryError::Probed("probed".into()),
         ),
         (vec![("serfHealth", critical.clone())], RegistryError::Probed("serfHealth".into())),
-        (vec![("new", said("new", "9", Health::Passing, ""))], RegistryError::NoService("9".into())),
+        (vec![("new", check_with("new", "9", Health::Passing, ""))], RegistryError::NoService("9".into())),
     ] {
-        assert_eq!(agent.ask(write(Some("3"), checks)), refused(error));
+        assert_eq!(agent.execute(write(Some("3"), checks)), refused(error));
         assert!(agent.web().len() == 2 && agent.node.check("new").is_none());
     }
     let erase = |what| RegistryCommand::Erase(Erase { node: "a".into(), what });
-    agent.ask(erase(Erased::Check("written".into()))).unwrap();
-    agent.ask(erase(Erased::Service("1".into()))).unwrap();
+    agent.execute(erase(Erased::Check("written".into()))).unwrap();
+    agent.execute(erase(Erased::Service("1".into()))).unwrap();
     assert_eq!(agent.web(), [("2".into(), Health::Passing)]);
-    assert_eq!(agent.ask(erase(Erased::Node)), refused(RegistryError::IsAlive("a".into())));
+    assert_eq!(agent.execute(erase(Erased::Node)), refused(RegistryError::IsAlive("a".into())));
 }
 
 #[test]
@@ -409,11 +412,11 @@ fn too_much_is_refused_and_nothing_of_it_is_kept() {
     let command =
         RegistryCommand::Register { id: "1".into(), service, checks: vec![], replace_checks: false };
     assert!(matches!(
-        agent.ask(command),
+        agent.execute(command),
         Err(CommandError::Registry(RegistryError::TooLarge { what: "registration", .. }))
     ));
     assert!(agent.web().is_empty());
-    // Nobody else could read these.
+    // No other member could read these.
     let long = "x".repeat(1025);
     let service = |name: &str| Service { name: name.into(), ..Service::default() };
     let register = |id: &str, service, checks| RegistryCommand::Register {
@@ -432,19 +435,19 @@ fn too_much_is_refused_and_nothing_of_it_is_kept() {
         (far, "node name", 255),
     ] {
         let error = RegistryError::TooLarge { what: field, size: 1025, max };
-        assert_eq!(agent.ask(command), refused(error));
+        assert_eq!(agent.execute(command), refused(error));
         assert_eq!(agent.node.registry().records().iter().count(), 1, "only what it says of itself");
     }
 }
 
 #[test]
-fn what_is_reserved_is_announced_and_nobody_else_touches_it() {
+fn what_is_reserved_is_announced_and_no_client_changes_it() {
     let mut config = Config::lan("a", "10.0.0.1:7946".parse().unwrap());
     config.registry.reserved = vec!["mine".into()];
     let mut agent = Agent::start_configured(config, None, 1);
     let service = |name: &str| Service { name: name.into(), ..Service::default() };
     let announced = RegistryCommand::Announce { id: "mine".into(), service: Some(service("mine")) };
-    assert_eq!(agent.ask(announced), Ok(Reply::Done));
+    assert_eq!(agent.execute(announced), Ok(Reply::Done));
     let register = |id: &str, name: &str| RegistryCommand::Register {
         id: id.into(),
         service: service(name),
@@ -476,11 +479,11 @@ fn what_is_reserved_is_announced_and_nobody_else_touches_it() {
         RegistryCommand::Erase(erase),
     ] {
         let refused = Err(CommandError::Registry(RegistryError::Reserved("mine".into())));
-        assert_eq!(agent.ask(command.clone()), refused, "{command:?}");
+        assert_eq!(agent.execute(command.clone()), refused, "{command:?}");
     }
     assert_eq!(agent.catalog.service("mine").count(), 1);
-    assert_eq!(agent.ask(register("other", "yours")), Ok(Reply::Done));
+    assert_eq!(agent.execute(register("other", "yours")), Ok(Reply::Done));
     let withdrawn = RegistryCommand::Announce { id: "mine".into(), service: None };
-    assert_eq!(agent.ask(withdrawn), Ok(Reply::Done));
+    assert_eq!(agent.execute(withdrawn), Ok(Reply::Done));
     assert_eq!(agent.catalog.service("mine").count(), 0);
 }

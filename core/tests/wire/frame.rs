@@ -83,7 +83,7 @@ fn what_was_closed_is_found_again_in_any_pieces(state: Vec<u8>, names: Vec<u16>,
 }
 
 #[quickcheck]
-fn messages_of_a_talk_follow_each_other_in_any_pieces(said: Vec<Vec<u8>>, piece: u8, choices: u8) {
+fn messages_of_a_talk_follow_each_other_in_any_pieces(payloads: Vec<Vec<u8>>, piece: u8, choices: u8) {
     let choice = |bit: u8| choices >> bit & 1 == 1;
     let (mut config, mut keyring) = (config(), none());
     if choice(0) {
@@ -93,13 +93,13 @@ fn messages_of_a_talk_follow_each_other_in_any_pieces(said: Vec<Vec<u8>>, piece:
         config.security.label = "blue".into();
     }
     // Long ones are compressed where that saves bytes.
-    let said: Vec<Vec<u8>> =
-        said.into_iter().map(|said| said.repeat(if choice(2) { 100 } else { 1 })).collect();
+    let payloads: Vec<Vec<u8>> =
+        payloads.into_iter().map(|payloads| payloads.repeat(if choice(2) { 100 } else { 1 })).collect();
     for (from, to) in [(Side::Dialled, Side::Accepted), (Side::Accepted, Side::Dialled)] {
         let mut stream = BytesMut::new();
-        for (i, said) in said.iter().enumerate() {
+        for (i, payloads) in payloads.iter().enumerate() {
             let first = i == 0 && from == Side::Dialled;
-            frame::close_registry(said, first, &config, &keyring, || [9; 12], &mut stream);
+            frame::close_registry(payloads, first, &config, &keyring, || [9; 12], &mut stream);
         }
         let mut decoder = FrameDecoder::new(to);
         let mut found = Vec::new();
@@ -110,7 +110,7 @@ fn messages_of_a_talk_follow_each_other_in_any_pieces(said: Vec<Vec<u8>>, piece:
                 piece = &[];
             }
         }
-        assert_eq!(found, said);
+        assert_eq!(found, payloads);
         assert_eq!(decoder.finish(), None);
         if !stream.is_empty() {
             decoder.feed(&stream[stream.len() - 1..], &config, &keyring).ok();
@@ -148,7 +148,7 @@ fn user_messages_and_pings_are_found() {
 }
 
 #[test]
-fn each_side_takes_only_what_the_other_may_say() {
+fn each_side_takes_only_what_the_other_may_send() {
     let (mut ping, mut ack) = (Vec::new(), Vec::new());
     Ping { seq: 1, node: "a", source: Source::default() }.encode(&mut ping);
     Ack { seq: 1, payload: b"" }.encode(&mut ack);

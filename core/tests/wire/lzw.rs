@@ -128,7 +128,7 @@ fn model(codes: impl Iterator<Item = u32>) -> Result<Vec<u8>, ()> {
 }
 
 #[quickcheck]
-fn any_sequence_of_codes_means_what_the_textbook_says(choices: Vec<u16>, many: bool) {
+fn any_sequence_of_codes_decodes_as_in_the_textbook(choices: Vec<u16>, many: bool) {
     // Mostly codes that exist at their place, now and then one that does not.
     let mut defined = 257;
     let times = if many { 60 } else { 1 };

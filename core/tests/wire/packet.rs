@@ -318,7 +318,7 @@ fn filters_are_written_and_read() {
     out.clear();
     encode_filters::<&str, &str, &str>(&[], &[], &mut out);
     assert_eq!(out, [0xc0]);
-    // An empty filter crashed the original.
+    // An empty filter crashed Serf.
     let filters = Filters::from_encoded(b"\x91\xa0").unwrap();
     assert_eq!(filters.iter().map(|filter| filter.err()).collect::<Vec<_>>(), [Some(Malformed::Empty)]);
     assert!(Filters::from_encoded(b"\x91\x05").is_err());

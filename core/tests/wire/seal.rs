@@ -130,7 +130,7 @@ fn every_key_of_the_ring_opens_and_the_first_seals() {
 }
 
 #[test]
-fn the_keyring_changes_by_the_rules_of_the_original() {
+fn the_keyring_changes_by_the_rules_of_memberlist() {
     let (a, b, c): (&[u8], &[u8], &[u8]) = (&[1; 16], &[2; 24], &[3; 32]);
     let mut ring = Keyring::default();
     let keys = |ring: &Keyring| ring.keys().map(<[u8]>::to_vec).collect::<Vec<_>>();

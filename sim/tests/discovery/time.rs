@@ -1,4 +1,4 @@
-//! The time that futures see: that of whoever polls them.
+//! The time that futures see: that of the host that polls them.
 //!
 //! It stands in for `tokio::time` in the parts of the client library that are tried here.
 

@@ -1,4 +1,4 @@
-//! What faults excuse, for how long, and of whom.
+//! What faults excuse, for how long, and for which hosts.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ const fn secs(n: u64) -> Duration {
 }
 
 fn look(history: &mut History) -> Option<String> {
-    history.tell(&Observation::Input(&Input::Timeout))
+    history.feed(&Observation::Input(&Input::Timeout))
 }
 
 #[test]
@@ -45,28 +45,28 @@ fn who_was_slow_once_is_in_time_again() {
     }
 }
 
-/// n0 says that a member is suspect, at an incarnation that it never had.
+/// n0 claims that a member is suspect, at an incarnation that it never had.
 fn invents(history: &mut History, node: &str) -> Option<String> {
     let mut payload = Vec::new();
     Suspect { incarnation: 7, node, from: "n0" }.encode(&mut payload);
     history.output(&Output::Datagram { to: address(1), payload: Bytes::from(payload) })
 }
 
-/// Checkers among whom such a fault is under way.
+/// Checkers while such a fault is active.
 fn under(trouble: FaultKind) -> History {
     let mut history = History::new();
     history.cluster.trouble(secs(100), trouble.clone()).run(Duration::from_millis(1));
-    assert_eq!(history.tell(&Observation::Fault { begins: true, what: &trouble, lasts: None }), None);
+    assert_eq!(history.feed(&Observation::Fault { begins: true, what: &trouble, lasts: None }), None);
     history
 }
 
 #[test]
-fn only_those_whom_a_damaged_packet_names_are_left_out() {
+fn only_members_that_a_damaged_packet_names_are_left_out() {
     let mut history = under(FaultKind::Corrupt { rate: 0.1, links: LinkPick::default() });
     let mut damaged = Vec::new();
     Suspect { incarnation: 7, node: "n2", from: "n1" }.encode(&mut damaged);
     assert_eq!(
-        history.tell(&Observation::Input(&Input::Datagram { from: address(1), payload: &damaged })),
+        history.feed(&Observation::Input(&Input::Datagram { from: address(1), payload: &damaged })),
         None
     );
     assert_eq!(invents(&mut history, "n2"), None);
@@ -74,7 +74,7 @@ fn only_those_whom_a_damaged_packet_names_are_left_out() {
 }
 
 #[test]
-fn who_lies_may_have_lied_about_anybody_and_who_is_cut_off_about_nobody() {
+fn forgery_excuses_claims_about_any_member_and_a_partition_about_none() {
     let hostile = FaultKind::Hostile { members: Pick::All, every: secs(50), lies: vec![ForgedMessage::Ack] };
     assert_eq!(invents(&mut under(hostile), "n3"), None);
     let truncated = FaultKind::Truncate { rate: 0.1, links: LinkPick::default() };
@@ -106,7 +106,7 @@ fn a_name_goes_to_another_address_only_when_it_is_free() {
     assert_eq!(history.state(Cause::Timer, Some(State::Left), State::Alive), None);
     history.cluster = there(2);
     assert_finds(look(&mut history), &["M1 incarnation-monotone", "incarnation 1 after 1, elsewhere"]);
-    // The dead keep their names, unless the configuration says otherwise.
+    // The dead keep their names, unless configured otherwise.
     let mut history = History::of(there(2));
     assert_eq!(history.state(Cause::Timer, Some(State::Dead), State::Alive), None);
     history.cluster = there(8);

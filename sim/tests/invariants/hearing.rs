@@ -1,4 +1,4 @@
-//! What hosts make of what they hear: accusations, requests for help, queries, and claims about others.
+//! How hosts handle what they receive: accusations, requests for help, queries, and claims about others.
 
 use std::time::Duration;
 
@@ -22,14 +22,14 @@ fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
 
 /// Host 0's next input: its last step is over.
 fn look(history: &mut History) -> Option<String> {
-    history.tell(&Observation::Input(&Input::Timeout))
+    history.feed(&Observation::Input(&Input::Timeout))
 }
 
 /// Host 1 sends this to host 0, which is about to handle it.
 fn arrives(history: &mut History, payload: &[u8]) -> Option<String> {
     let sent = Output::Datagram { to: address(0), payload: Bytes::copy_from_slice(payload) };
-    assert_eq!(history.tell_at(1, &Observation::Output(&sent)), None);
-    history.tell(&Observation::Input(&Input::Datagram { from: address(1), payload }))
+    assert_eq!(history.feed_at(1, &Observation::Output(&sent)), None);
+    history.feed(&Observation::Input(&Input::Datagram { from: address(1), payload }))
 }
 
 fn suspect(node: &str, incarnation: u32) -> Vec<u8> {
@@ -41,7 +41,7 @@ fn dead(node: &str, incarnation: u32) -> Vec<u8> {
 }
 
 #[test]
-fn whoever_is_accused_contradicts_in_the_same_step() {
+fn an_accused_member_refutes_in_the_same_step() {
     for (accusation, of_itself) in
         [(suspect("n0", 1), true), (dead("n0", 1), true), (suspect("n0", 0), false)]
     {
@@ -53,7 +53,7 @@ fn whoever_is_accused_contradicts_in_the_same_step() {
         } else {
             assert_eq!(found, None);
         }
-        // Told as it is, and handled.
+        // Reported unchanged, and handled.
         let mut history = History::new();
         assert_eq!(arrives(&mut history, &accusation), None);
         history.cluster.inject(address(1), 0, &accusation);
@@ -64,7 +64,7 @@ fn whoever_is_accused_contradicts_in_the_same_step() {
 }
 
 #[test]
-fn what_is_heard_of_others_counts() {
+fn received_claims_about_others_count() {
     let versions = Cluster::lan(4).start().member(0, 1).map(|member| member.identity().versions);
     let alive = |node, at, incarnation| {
         let (addr, port) = (address(at).ip(), address(at).port());
@@ -79,11 +79,11 @@ fn what_is_heard_of_others_counts() {
         (alive("n9", 9, 1), Some("received alive at incarnation 1, and holds nothing")),
     ] {
         let mut history = History::new();
-        // That nobody has issued the incarnations of n9 is another matter.
+        // That no host has issued the incarnations of n9 is another matter.
         let sent = Output::Datagram { to: address(0), payload: payload.clone().into() };
-        history.tell_at(1, &Observation::Output(&sent));
+        history.feed_at(1, &Observation::Output(&sent));
         assert_eq!(
-            history.tell(&Observation::Input(&Input::Datagram { from: address(1), payload: &payload })),
+            history.feed(&Observation::Input(&Input::Datagram { from: address(1), payload: &payload })),
             None
         );
         match wrong {
@@ -92,9 +92,9 @@ fn what_is_heard_of_others_counts() {
         }
         // Handled, it counts.
         let mut history = History::new();
-        history.tell_at(1, &Observation::Output(&sent));
+        history.feed_at(1, &Observation::Output(&sent));
         assert_eq!(
-            history.tell(&Observation::Input(&Input::Datagram { from: address(1), payload: &payload })),
+            history.feed(&Observation::Input(&Input::Datagram { from: address(1), payload: &payload })),
             None
         );
         history.cluster.inject(address(1), 0, &payload);
@@ -104,7 +104,7 @@ fn what_is_heard_of_others_counts() {
 
 /// n1, which holds n0 suspect, sends it its state.
 #[test]
-fn whoever_reads_in_a_state_that_it_is_suspect_contradicts_too() {
+fn a_member_refutes_a_suspicion_in_a_push_pull_too() {
     let mut cluster = Cluster::lan(4).seed(3).start();
     cluster.inject(address(2), 1, &suspect("n0", 1));
     assert_eq!(cluster.state(1, 0), Some(State::Suspect));
@@ -127,13 +127,13 @@ fn whoever_reads_in_a_state_that_it_is_suspect_contradicts_too() {
     let (first, second) = bytes.split_at(bytes.len() / 2);
     let accepted = StreamEvent::Accepted { from: address(1) };
     for event in [accepted, StreamEvent::Data(first), StreamEvent::Data(second)] {
-        assert_eq!(history.tell(&Observation::Input(&Input::Stream { id, event })), None);
+        assert_eq!(history.feed(&Observation::Input(&Input::Stream { id, event })), None);
     }
     assert_finds(look(&mut history), &["M6 self is alive", "accused at incarnation 1, and stays at 1"]);
 }
 
 #[test]
-fn whoever_leaves_need_not_contradict() {
+fn a_leaving_member_need_not_refute() {
     let mut history = History::new();
     assert_eq!(history.command(1, Command::Leave), None);
     let accusation = dead("n0", 1);
@@ -142,7 +142,7 @@ fn whoever_leaves_need_not_contradict() {
 }
 
 #[test]
-fn a_helper_says_once_for_each_request_that_it_failed() {
+fn a_helper_sends_one_nack_for_each_failed_request() {
     let target = address(2);
     let request = encoded(|out| {
         let (source, target, port) = (Source::new(address(1), "n1"), target.ip(), target.port());
@@ -150,19 +150,19 @@ fn a_helper_says_once_for_each_request_that_it_failed() {
     });
     let nack =
         Output::Datagram { to: address(1), payload: Bytes::from(encoded(|out| Nack { seq: 4 }.encode(out))) };
-    for asks in [1, 2] {
+    for requests in [1, 2] {
         let mut history = History::new();
-        for _ in 0..asks {
+        for _ in 0..requests {
             assert_eq!(arrives(&mut history, &request), None);
         }
         history.cluster.run(Duration::from_millis(400));
-        for _ in 0..asks {
+        for _ in 0..requests {
             assert_eq!(history.output(&nack), None);
         }
-        let what = format!("{} nacks of probe 4, requested {asks} times", asks + 1);
+        let what = format!("{} nacks of probe 4, requested {requests} times", requests + 1);
         assert_finds(history.output(&nack), &["M14 nack timing", &what]);
     }
-    // A packet that is replayed after so long asks unseen.
+    // The request in a packet that is replayed this late is not observed.
     let mut history = History::new();
     assert_eq!(arrives(&mut history, &request), None);
     history.cluster.run(Duration::from_millis(400));
@@ -172,12 +172,12 @@ fn a_helper_says_once_for_each_request_that_it_failed() {
     // A nack that never leaves; or an ack in its place.
     let ack = encoded(|out| Ack { seq: 4, payload: &[] }.encode(out));
     let ack = Output::Datagram { to: address(1), payload: Bytes::from(ack) };
-    for (said, wrong) in [(None, true), (Some(&nack), false), (Some(&ack), false)] {
+    for (response, wrong) in [(None, true), (Some(&nack), false), (Some(&ack), false)] {
         let mut history = History::new();
         assert_eq!(arrives(&mut history, &request), None);
         history.cluster.run(Duration::from_millis(400));
         assert_eq!(look(&mut history), None, "there is still time");
-        assert_eq!(said.and_then(|said| history.output(said)), None);
+        assert_eq!(response.and_then(|response| history.output(response)), None);
         history.cluster.run(Duration::from_millis(2));
         match wrong {
             true => assert_finds(look(&mut history), &["M14 nack timing", "neither ack nor nack of probe 4"]),
@@ -187,24 +187,24 @@ fn a_helper_says_once_for_each_request_that_it_failed() {
 }
 
 #[test]
-fn queries_are_delivered_by_those_whom_their_filters_let_pass() {
+fn queries_are_delivered_by_members_that_match_their_filters() {
     let mut cluster = Cluster::lan(4).seed(3).start();
     cluster.set_tags(1, &[("role", "web")]);
     cluster.set_tags(2, &[("role", "db")]);
     cluster.run(Duration::from_secs(2));
-    let asked = |nodes: &[&str], tags: &[(&str, &str)]| QueryParams {
+    let queried = |nodes: &[&str], tags: &[(&str, &str)]| QueryParams {
         name: "who".into(),
         nodes: nodes.iter().map(|name| (*name).to_owned()).collect(),
         tags: tags.iter().map(|(tag, expr)| ((*tag).to_owned(), (*expr).to_owned())).collect(),
         ..QueryParams::default()
     };
     for (params, passes) in [
-        (asked(&[], &[]), [true, true, true, true]),
-        (asked(&["n1", "n3"], &[]), [false, true, false, true]),
-        (asked(&[], &[("role", "^w")]), [false, true, false, false]),
-        (asked(&[], &[("role", "^$")]), [true, false, false, true]),
-        (asked(&["n1", "n2"], &[("role", "b")]), [false, true, true, false]),
-        (asked(&[], &[("role", "b"), ("role", "^d")]), [false, false, true, false]),
+        (queried(&[], &[]), [true, true, true, true]),
+        (queried(&["n1", "n3"], &[]), [false, true, false, true]),
+        (queried(&[], &[("role", "^w")]), [false, true, false, false]),
+        (queried(&[], &[("role", "^$")]), [true, false, false, true]),
+        (queried(&["n1", "n2"], &[("role", "b")]), [false, true, true, false]),
+        (queried(&[], &[("role", "b"), ("role", "^d")]), [false, false, true, false]),
     ] {
         let mut history = History::of(cluster.fork());
         let id = QueryId { ltime: LamportTime(1), id: 7 };

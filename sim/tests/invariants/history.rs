@@ -1,4 +1,4 @@
-//! Checkers that are told a history beside the one of a cluster.
+//! Checkers that are fed a history beside the one of a cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use tidings_core::{Cause, Command, Decision, Event, Input, Output, ProbeResult, Reply, State, Token, Trace};
 use tidings_sim::{Checks, Cluster, Observation, Watch};
 
-/// Checkers, and the cluster they believe to see. What is told without a host is told of host 0.
+/// Checkers, and the cluster they believe to see. An observation without a host belongs to host 0.
 pub(crate) struct History {
     pub(crate) cluster: Cluster,
     checks: Checks,
@@ -16,7 +16,7 @@ impl History {
     pub(crate) fn of(cluster: Cluster) -> Self {
         let mut history = History { cluster, checks: Checks::new() };
         for host in history.cluster.living() {
-            assert_eq!(history.tell_at(host, &Observation::Started), None);
+            assert_eq!(history.feed_at(host, &Observation::Started), None);
         }
         history
     }
@@ -27,23 +27,23 @@ impl History {
     }
 
     /// What is found when a host does this.
-    pub(crate) fn tell_at(&mut self, host: usize, observed: &Observation<'_>) -> Option<String> {
+    pub(crate) fn feed_at(&mut self, host: usize, observed: &Observation<'_>) -> Option<String> {
         self.checks.see(&self.cluster, host, observed).map(|found| found.to_string())
     }
 
-    pub(crate) fn tell(&mut self, observed: &Observation<'_>) -> Option<String> {
-        self.tell_at(0, observed)
+    pub(crate) fn feed(&mut self, observed: &Observation<'_>) -> Option<String> {
+        self.feed_at(0, observed)
     }
 
     /// What is found once this much time has passed.
     pub(crate) fn after(&mut self, time: Duration) -> Option<String> {
         self.cluster.run(time);
-        // Any observation will do to see that time has passed; this one tells nothing else.
+        // Any observation will do to see that time has passed; this one has no other effect.
         self.decide(Cause::Command, Decision::Awareness { before: 0, after: 0 })
     }
 
     pub(crate) fn decide_at(&mut self, host: usize, cause: Cause, decision: Decision) -> Option<String> {
-        self.tell_at(host, &Observation::Output(&Output::Trace(Box::new(Trace { cause, decision }))))
+        self.feed_at(host, &Observation::Output(&Output::Trace(Box::new(Trace { cause, decision }))))
     }
 
     pub(crate) fn decide(&mut self, cause: Cause, decision: Decision) -> Option<String> {
@@ -51,11 +51,11 @@ impl History {
     }
 
     pub(crate) fn output(&mut self, output: &Output) -> Option<String> {
-        self.tell(&Observation::Output(output))
+        self.feed(&Observation::Output(output))
     }
 
     pub(crate) fn event_at(&mut self, host: usize, event: Event) -> Option<String> {
-        self.tell_at(host, &Observation::Output(&Output::Event(event)))
+        self.feed_at(host, &Observation::Output(&Output::Event(event)))
     }
 
     pub(crate) fn event(&mut self, event: Event) -> Option<String> {
@@ -63,7 +63,7 @@ impl History {
     }
 
     pub(crate) fn command_at(&mut self, host: usize, token: u64, command: Command) -> Option<String> {
-        self.tell_at(host, &Observation::Input(&Input::Command { token: Token(token), command }))
+        self.feed_at(host, &Observation::Input(&Input::Command { token: Token(token), command }))
     }
 
     pub(crate) fn command(&mut self, token: u64, command: Command) -> Option<String> {
@@ -71,7 +71,7 @@ impl History {
     }
 
     pub(crate) fn reply_at(&mut self, host: usize, token: u64, reply: Reply) -> Option<String> {
-        self.tell_at(host, &Observation::Output(&Output::Reply { token: Token(token), result: Ok(reply) }))
+        self.feed_at(host, &Observation::Output(&Output::Reply { token: Token(token), result: Ok(reply) }))
     }
 
     pub(crate) fn suspicion(&mut self, from: &str, confirmations: u32, remaining: u64) -> Option<String> {

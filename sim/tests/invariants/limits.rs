@@ -1,4 +1,4 @@
-//! What is held against what was said before it, and against the clock.
+//! Invariants that compare a message with earlier ones, and with the clock.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     payload
 }
 
-/// Four members, of whom n0 holds n2 suspect.
+/// Four members; n0 suspects n2.
 fn doubting() -> Cluster {
     let mut cluster = Cluster::lan(4).seed(3).start();
     let suspect = encoded(|out| Suspect { incarnation: 1, node: "n2", from: "n1" }.encode(out));
@@ -33,7 +33,7 @@ fn doubting() -> Cluster {
 
 /// A time-out of host 0 has it look at what it holds now.
 fn look(history: &mut History) -> Option<String> {
-    history.tell(&Observation::Input(&Input::Timeout))
+    history.feed(&Observation::Input(&Input::Timeout))
 }
 
 fn sent(history: &mut History, to: usize, payload: Vec<u8>) -> Option<String> {
@@ -41,7 +41,7 @@ fn sent(history: &mut History, to: usize, payload: Vec<u8>) -> Option<String> {
 }
 
 #[test]
-fn nobody_holds_an_incarnation_that_was_never_issued_however_it_came() {
+fn no_member_holds_an_incarnation_that_was_never_issued_however_it_came() {
     let mut history = History::new();
     let versions = history.cluster.member(0, 1).map(|member| member.identity().versions);
     let alive = |incarnation| {
@@ -75,7 +75,7 @@ fn a_suspect_is_cleared_by_a_higher_incarnation_only() {
 }
 
 #[test]
-fn tags_change_with_the_incarnation_and_the_application_is_told() {
+fn tags_change_with_the_incarnation_and_the_application_is_notified() {
     let tagged = |host, config: &mut tidings_core::Config| {
         if host == 2 {
             config.tags.insert("rack", "b");
@@ -109,7 +109,7 @@ fn gossip_keeps_to_the_packet_size_and_direct_messages_to_their_own() {
 }
 
 #[test]
-fn probes_are_as_patient_as_health_says() {
+fn probe_timeouts_follow_local_health() {
     let late = |passed: u64| {
         let mut history = History::new();
         history.probe("n1", 1);
@@ -132,7 +132,7 @@ fn probes_are_as_patient_as_health_says() {
 }
 
 #[test]
-fn whoever_pings_a_suspect_tells_it_on_whose_behalf_ever() {
+fn direct_and_indirect_pings_notify_a_suspect() {
     let ping = || {
         let source = Source::new(address(0), "n0");
         encoded(|out| Ping { seq: 9, node: "n2", source }.encode(out))
@@ -155,9 +155,9 @@ fn a_nack_leaves_at_its_time() {
     for (passed, wrong) in [(399, true), (400, false), (402, true)] {
         let mut history = History::new();
         let ask = Output::Datagram { to: address(0), payload: Bytes::from(request.clone()) };
-        assert_eq!(history.tell_at(1, &Observation::Output(&ask)), None);
+        assert_eq!(history.feed_at(1, &Observation::Output(&ask)), None);
         let arrival = Input::Datagram { from: address(1), payload: &request };
-        assert_eq!(history.tell(&Observation::Input(&arrival)), None);
+        assert_eq!(history.feed(&Observation::Input(&arrival)), None);
         history.cluster.run(millis(passed));
         let found = sent(&mut history, 1, encoded(|out| Nack { seq: 4 }.encode(out)));
         assert_eq!(found.is_some(), wrong, "{passed}: {found:?}");
@@ -190,18 +190,18 @@ fn an_event_older_than_the_window_is_not_delivered() {
 }
 
 #[test]
-fn queries_are_somebody_s_and_their_answers_in_time() {
+fn queries_have_an_originator_and_their_answers_are_in_time() {
     let id = QueryId { ltime: LamportTime(1), id: 7 };
-    let heard = |history: &mut History, text: &str| {
+    let received = |history: &mut History, text: &str| {
         let (deadline, payload) = (Time::ZERO, Bytes::new());
         let query = Query { id, name: name(text), payload, source: name("n1"), deadline };
         history.event_at(2, Event::Query(Box::new(query)))
     };
     let mut history = History::new();
-    assert_finds(heard(&mut history, "who"), &["S3 no phantom", "query who was never issued"]);
+    assert_finds(received(&mut history, "who"), &["S3 no phantom", "query who was never issued"]);
     let params = QueryParams { name: "who".into(), ..QueryParams::default() };
     assert_eq!(history.command(3, Command::Query(Box::new(params))), None);
-    assert_eq!(heard(&mut history, "who"), None);
+    assert_eq!(received(&mut history, "who"), None);
     assert_eq!(history.reply_at(0, 3, Reply::QueryStarted { id, timeout: millis(800) }), None);
     let ack = |from: &str| Event::Answer(Answer { query: id, kind: AnswerKind::Ack { from: name(from) } });
     history.cluster.run(millis(800));
@@ -229,7 +229,7 @@ fn queries_and_answers_that_are_too_large_must_be_refused_too() {
         let mut history = History::new();
         assert_eq!(history.command(9, command), None);
         let found =
-            history.tell(&Observation::Output(&Output::Reply { token: Token(9), result: Ok(Reply::Done) }));
+            history.feed(&Observation::Output(&Output::Reply { token: Token(9), result: Ok(Reply::Done) }));
         match what {
             None => assert_eq!(found, None),
             Some(what) => assert_finds(found, &["S6 size limits", what]),

@@ -51,7 +51,7 @@ fn those_who_hold_each_other_dead_must_find_each_other() {
         }
         history.cluster.heal();
         let what = FaultKind::Loss { rate: 0.0, links: LinkPick::default() };
-        assert_eq!(history.tell(&Observation::Fault { begins: false, what: &what, lasts: None }), None);
+        assert_eq!(history.feed(&Observation::Fault { begins: false, what: &what, lasts: None }), None);
         assert_eq!(history.after(secs(100)), None, "there is still time");
         assert_finds(history.after(secs(2000)), &["L3 heal", "still holds"]);
     }
@@ -66,7 +66,7 @@ fn a_newcomer_must_know_all_and_be_known_to_all() {
     assert_finds(history.after(secs(100)), &["L9 join", "n2 joined", "does not know n1"]);
 }
 
-/// Two hosts of one name: the first knows n0, the second n2, which finds nobody dead, or nobody.
+/// Two hosts of one name: the first knows n0, the second n2, which declares no member dead, or no member at all.
 fn doubles(second_joins: bool) -> Cluster {
     let mut cluster = Cluster::lan(2).start();
     let mut blind = Config::lan("n2", address(2));
@@ -99,7 +99,7 @@ fn a_contest_about_a_name_must_end_with_one_who_has_it() {
 }
 
 #[test]
-fn whoever_knows_nobody_contests_no_name() {
+fn an_isolated_node_contests_no_name() {
     assert_eq!(contest(false).after(secs(1000)), None);
 }
 
@@ -116,7 +116,7 @@ fn a_name_must_be_held_where_it_was_left() {
 }
 
 #[test]
-fn nobody_gives_up_a_name_that_most_know_it_by() {
+fn no_member_gives_up_a_name_that_most_know_it_by() {
     let lost = |matching, responses| {
         let event = Event::NameLost { matching, responses };
         History::of(doubles(true)).event_at(1, event)
@@ -134,7 +134,7 @@ fn real_histories_keep_every_promise() {
     for seed in 0..6 {
         let mut cluster = Cluster::lan(9).seed(seed).traced().start();
         cluster.watch_from_now(Checks::new());
-        // Everybody is doubted now and then, and refutes.
+        // Every member is suspected now and then, and refutes.
         cluster.loss(0.3).run(secs(60)).heal().run(secs(120));
         // Halves, and a single member alone, find each other again; newcomers come in.
         cluster.partition(&[0, 1, 2, 3]).run(secs(60)).heal().run(secs(250));

@@ -1,5 +1,5 @@
-//! Every part of a checker fires on a history that breaks it, and is quiet on the nearest one that
-//! does not. The broken histories are made by hand: the checker is told of what never happened.
+//! Every part of a checker fires on a history that breaks it, and is quiet on the nearest one that does not. The broken
+//! histories are made by hand: the checker is fed what never happened.
 
 mod excuses;
 mod hearing;

@@ -34,7 +34,7 @@ fn who_suspects_counts_once_and_never_lengthens_the_suspicion() {
 
 #[test]
 fn suspects_die_within_the_window_and_by_others_at_any_time() {
-    // Among four: 4 s to six times that, and up to a quarter less where it was heard of late.
+    // Among four: 4 s to six times that, and up to a quarter less where the accusation arrived late.
     for (millis, cause, wrong) in [
         (2990, Cause::Timer, true),
         (3000, Cause::Timer, false),
@@ -52,7 +52,7 @@ fn suspects_die_within_the_window_and_by_others_at_any_time() {
 }
 
 #[test]
-fn states_follow_each_other_as_the_rules_of_precedence_say() {
+fn states_follow_the_rules_of_precedence() {
     use State::{Alive, Dead, Forgotten, Left, Suspect};
     let all = [Alive, Suspect, Dead, Left, Forgotten];
     let legal = |before: Option<State>, after: State| match before {
@@ -73,7 +73,7 @@ fn states_follow_each_other_as_the_rules_of_precedence_say() {
 }
 
 #[test]
-fn one_probe_at_a_time_and_neither_of_oneself_nor_of_the_gone() {
+fn one_probe_at_a_time_and_neither_of_oneself_nor_of_the_departed() {
     let mut history = History::new();
     assert_eq!(history.probe("n1", 1), None);
     assert_eq!(history.probe_over("n1", 1), None);
@@ -91,7 +91,7 @@ fn one_probe_at_a_time_and_neither_of_oneself_nor_of_the_gone() {
 }
 
 #[test]
-fn nothing_is_sent_too_often_too_large_or_with_an_incarnation_nobody_has() {
+fn nothing_is_sent_too_often_too_large_or_with_an_unissued_incarnation() {
     // Among four, four times.
     let finished = |transmits| {
         let decision = Decision::BroadcastFinished { member: None, transmits, dropped: false };
@@ -117,7 +117,7 @@ fn nothing_is_sent_too_often_too_large_or_with_an_incarnation_nobody_has() {
 }
 
 #[test]
-fn the_application_is_told_changes_only() {
+fn the_application_gets_changes_only() {
     let mut history = History::new();
     let member = history.cluster.member(0, 1).unwrap();
     for (kind, wrong) in [
@@ -140,7 +140,7 @@ fn the_application_is_told_changes_only() {
 }
 
 #[test]
-fn clocks_only_advance_and_ones_own_events_come_after_all_heard() {
+fn clocks_only_advance_and_ones_own_events_come_after_all_received() {
     let mut cluster = Cluster::lan(4).seed(3).start();
     for _ in 0..5 {
         cluster.event(0, "tick", &[]);
@@ -155,33 +155,33 @@ fn clocks_only_advance_and_ones_own_events_come_after_all_heard() {
     };
     assert_eq!(history.command(1, command("a")), None);
     assert_eq!(history.event(event("a", 3)), None);
-    // Somebody else's event of the same time is nothing special.
+    // Another member's event of the same time is nothing special.
     assert_eq!(history.event(event("a", 2)), None);
     assert_eq!(history.command(2, command("b")), None);
     assert_finds(history.event(event("b", 3)), &["S1 Lamport", "its own event has time 3"]);
     assert_finds(history.event(event("a", 6)), &["S1 Lamport", "the event clock shows 6"]);
     assert_finds(history.event(event("a", 3)), &["S2 at most once", "of time 3 delivered again"]);
     assert_finds(history.event(event("c", 4)), &["S3 no phantom", "never issued"]);
-    assert_eq!(history.tell(&Observation::Input(&Input::Timeout)), None);
+    assert_eq!(history.feed(&Observation::Input(&Input::Timeout)), None);
     history.cluster = Cluster::lan(4).seed(3).start();
-    assert_finds(history.tell(&Observation::Input(&Input::Timeout)), &["S1 Lamport", "clocks"]);
+    assert_finds(history.feed(&Observation::Input(&Input::Timeout)), &["S1 Lamport", "clocks"]);
 }
 
 #[test]
-fn answers_come_once_from_those_asked_and_before_the_end() {
+fn answers_come_once_from_the_targets_and_before_the_end() {
     let id = |id| QueryId { ltime: LamportTime(1), id };
     let ack = |query, from: &str| {
         Event::Answer(Answer { query: id(query), kind: AnswerKind::Ack { from: name(from) } })
     };
-    let says = |query, from: &str| {
+    let responds = |query, from: &str| {
         let kind = AnswerKind::Response { from: name(from), payload: Bytes::new() };
         Event::Answer(Answer { query: id(query), kind })
     };
     let mut history = History::new();
-    for fine in [ack(1, "n1"), says(1, "n1"), ack(1, "n2"), ack(2, "n1")] {
+    for fine in [ack(1, "n1"), responds(1, "n1"), ack(1, "n2"), ack(2, "n1")] {
         assert_eq!(history.event(fine), None);
     }
-    assert_finds(history.event(says(1, "n1")), &["S4 query", "answered twice"]);
+    assert_finds(history.event(responds(1, "n1")), &["S4 query", "answered twice"]);
     assert_finds(history.event(ack(1, "n2")), &["S4 query", "answered twice"]);
     let done = AnswerKind::Done { after: Duration::from_secs(1) };
     assert_eq!(history.event(Event::Answer(Answer { query: id(1), kind: done })), None);
@@ -207,19 +207,19 @@ fn what_is_too_large_must_be_refused() {
 
 #[test]
 fn the_time_of_a_status_never_goes_back() {
-    let fresh = || Cluster::lan(4).seed(3).start();
-    let mut later = fresh();
+    let new_cluster = || Cluster::lan(4).seed(3).start();
+    let mut later = new_cluster();
     later.join(1, &[2]);
     later.run(Duration::from_secs(2));
     let time = |cluster: &Cluster| cluster.member(0, 1).unwrap().status_ltime();
-    assert!(time(&later) > time(&fresh()));
+    assert!(time(&later) > time(&new_cluster()));
     let mut history = History::of(later);
-    assert_eq!(history.tell(&Observation::Input(&Input::Timeout)), None);
-    history.cluster = fresh();
-    assert_finds(history.tell(&Observation::Input(&Input::Timeout)), &["S5 intent order", "n0, n1"]);
+    assert_eq!(history.feed(&Observation::Input(&Input::Timeout)), None);
+    history.cluster = new_cluster();
+    assert_finds(history.feed(&Observation::Input(&Input::Timeout)), &["S5 intent order", "n0, n1"]);
 }
 
-/// n1 joined at a time; elsewhere it is said to leave at that very time.
+/// n1 joined at a time; elsewhere a leave intent has that very time.
 #[test]
 fn an_intent_of_the_same_time_as_the_status_does_not_count() {
     let mut joined = Cluster::lan(4).seed(3).start();
@@ -227,7 +227,7 @@ fn an_intent_of_the_same_time_as_the_status_does_not_count() {
     joined.run(Duration::from_secs(2));
     let status = |cluster: &Cluster| cluster.member(0, 1).map(|held| (held.status(), held.status_ltime()));
     let (_, ltime) = status(&joined).unwrap();
-    let said_to_leave = |ltime| {
+    let leave_intent = |ltime| {
         let mut cluster = Cluster::lan(4).seed(3).start();
         let (mut body, mut payload) = (Vec::new(), Vec::new());
         Leave { ltime, node: "n1", prune: false }.encode(&mut body);
@@ -237,15 +237,15 @@ fn an_intent_of_the_same_time_as_the_status_does_not_count() {
         cluster
     };
     let mut history = History::of(joined.fork());
-    history.cluster = said_to_leave(LamportTime(ltime.0 + 1));
-    assert_eq!(history.tell(&Observation::Input(&Input::Timeout)), None);
+    history.cluster = leave_intent(LamportTime(ltime.0 + 1));
+    assert_eq!(history.feed(&Observation::Input(&Input::Timeout)), None);
     let mut history = History::of(joined);
-    history.cluster = said_to_leave(ltime);
-    assert_finds(history.tell(&Observation::Input(&Input::Timeout)), &["S5 intent order", "n0, n1"]);
+    history.cluster = leave_intent(ltime);
+    assert_finds(history.feed(&Observation::Input(&Input::Timeout)), &["S5 intent order", "n0, n1"]);
 }
 
 #[test]
-fn what_an_earlier_life_heard_is_not_delivered_again() {
+fn what_an_earlier_run_received_is_not_delivered_again() {
     let mut cluster = Cluster::lan(4).seed(3).configure(|_, config| config.snapshot = true).start();
     for _ in 0..3 {
         cluster.event(0, "tick", &[]);
@@ -266,13 +266,13 @@ fn what_an_earlier_life_heard_is_not_delivered_again() {
     assert!(history.event_at(2, event(4)).is_none_or(|found| !found.contains("S2")));
 }
 
-/// Whether it is S7 that is broken. (That applications are told of tags, M16, nobody sees to here.)
+/// Whether S7 is violated. (M16, that applications are notified of tags, is not upheld here.)
 fn is_out_of_order(found: Option<String>) -> bool {
     found.is_some_and(|found| found.contains("S7 tags"))
 }
 
-/// Tags of n2 as host 0 comes to hold them. In its first life n2 publishes turn=1 at incarnation 2,
-/// turn=2 at 3 and turn=3 at 4; then its process dies, and starts with nothing: no tags at incarnation 1.
+/// Tags of n2 as host 0 comes to hold them. In its first run n2 publishes turn=1 at incarnation 2, turn=2 at 3 and
+/// turn=3 at 4; then its process dies, and starts with nothing: no tags at incarnation 1.
 #[test]
 fn tags_follow_the_incarnation_at_which_they_were_published() {
     let mut before = Cluster::lan(4).seed(3).start();
@@ -288,8 +288,8 @@ fn tags_follow_the_incarnation_at_which_they_were_published() {
     assert_eq!([held(&before), held(&later), held(&last)], [Some(2), Some(3), Some(4)]);
     let meta = |cluster: &Cluster| cluster.member(0, 2).unwrap().identity().meta.clone();
     let (none, second) = (meta(&Cluster::lan(4).seed(3).start()), meta(&later));
-    // What host 0 hears after it held turn=1, and whether it may believe that.
-    for (incarnation, heard, fine) in [
+    // What host 0 receives after it held turn=1, and whether it may accept that.
+    for (incarnation, received, fine) in [
         (3, &second, true),
         // Tags it has published, but not at that incarnation.
         (3, &none, false),
@@ -299,25 +299,25 @@ fn tags_follow_the_incarnation_at_which_they_were_published() {
         let mut history = History::of(Cluster::lan(4).seed(3).start());
         for cluster in [&before, &later, &last] {
             history.cluster = cluster.fork();
-            assert!(!is_out_of_order(history.tell_at(2, &Observation::Input(&Input::Timeout))));
+            assert!(!is_out_of_order(history.feed_at(2, &Observation::Input(&Input::Timeout))));
         }
         history.cluster = before.fork();
-        assert!(!is_out_of_order(history.tell(&Observation::Input(&Input::Timeout))));
+        assert!(!is_out_of_order(history.feed(&Observation::Input(&Input::Timeout))));
         history.cluster.crash(2).restart(2);
         let n2 = history.cluster.host(2).addr();
         let versions = Some(history.cluster.member(0, 2).unwrap().identity().versions);
         let mut payload = Vec::new();
         let (addr, port) = (n2.ip(), n2.port());
-        Alive { node: "n2", addr, port, meta: heard, incarnation, versions }.encode(&mut payload);
+        Alive { node: "n2", addr, port, meta: received, incarnation, versions }.encode(&mut payload);
         history.cluster.inject(address(1), 0, &payload);
-        let found = history.tell(&Observation::Input(&Input::Timeout));
-        assert_eq!(!is_out_of_order(found), fine, "{incarnation}, {heard:?}");
+        let found = history.feed(&Observation::Input(&Input::Timeout));
+        assert_eq!(!is_out_of_order(found), fine, "{incarnation}, {received:?}");
     }
 }
 
-/// What a life said at a higher incarnation counts after what the next one said at a lower.
+/// A claim of one run at a higher incarnation overrides that of the next run at a lower one.
 #[test]
-fn tags_of_an_earlier_life_may_come_after_those_of_the_present_one() {
+fn tags_of_an_earlier_run_may_come_after_those_of_the_present_one() {
     let mut cluster = Cluster::lan(4).seed(3).start();
     for turn in ["1", "2"] {
         cluster.set_tags(2, &[("turn", turn)]);
@@ -326,12 +326,12 @@ fn tags_of_an_earlier_life_may_come_after_those_of_the_present_one() {
     let old = cluster.fork();
     let mut history = History::of(Cluster::lan(4).seed(3).start());
     history.cluster = old;
-    assert!(!is_out_of_order(history.tell_at(2, &Observation::Input(&Input::Timeout))));
-    // A newcomer holds the present life, as it began.
+    assert!(!is_out_of_order(history.feed_at(2, &Observation::Input(&Input::Timeout))));
+    // A newcomer holds the current run, as it began.
     history.cluster = Cluster::lan(4).seed(3).start();
-    assert_eq!(history.tell_at(0, &Observation::Started), None);
+    assert_eq!(history.feed_at(0, &Observation::Started), None);
     let present = history.cluster.member(0, 2).unwrap();
     assert_eq!(present.incarnation(), 1);
     history.cluster = cluster;
-    assert!(!is_out_of_order(history.tell(&Observation::Input(&Input::Timeout))));
+    assert!(!is_out_of_order(history.feed(&Observation::Input(&Input::Timeout))));
 }

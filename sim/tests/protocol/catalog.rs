@@ -19,7 +19,7 @@ fn printer(service: Option<&str>) -> RegistryCommand {
     })
 }
 
-/// Who says something of that node, as a host knows it.
+/// The owners of records about that node, as a host knows them.
 fn speakers(cluster: &Cluster, host: usize) -> Vec<String> {
     let registry = node(cluster, host).registry();
     let about = registry.records().iter().filter(|record| &*record.key().node == "printer");
@@ -40,7 +40,7 @@ fn of_two_claims_made_at_once_one_stands_everywhere() {
 }
 
 #[test]
-fn a_node_that_is_no_agent_is_written_to_through_anybody() {
+fn a_node_that_is_no_agent_is_written_to_through_any_member() {
     let mut cluster = cluster(6);
     cluster.run(secs(10));
     write(&mut cluster, 1, printer(Some("a")));
@@ -55,7 +55,7 @@ fn a_node_that_is_no_agent_is_written_to_through_anybody() {
     assert!(!knows(&cluster, 1, "n1", "a", "v1") && knows(&cluster, 1, "n1", "b", "v1"));
     write(&mut cluster, 5, erase(Erased::Node));
     cluster.eventually(secs(3), |c| (0..6).all(|host| speakers(c, host).is_empty()));
-    // What is gone already stays so.
+    // What is already removed stays removed.
     write(&mut cluster, 5, erase(Erased::Node));
     assert_eq!(refused(&cluster), 0);
 }
@@ -75,7 +75,7 @@ fn who_speaks_for_a_node_is_replaced_when_it_has_failed() {
     cluster.eventually(secs(30), |c| (0..4).all(|host| speakers(c, host) == ["n2"]));
 }
 
-/// What the catalog is asked about a member.
+/// A catalog request about a member.
 fn about(node: &str, service: Option<&str>, check: Option<&str>) -> RegistryCommand {
     let info = Some(NodeInfo { address: "192.0.2.1".into(), ..NodeInfo::default() });
     let service = service.map(|id| (id.into(), web("written")));
@@ -118,7 +118,7 @@ fn a_catalog_write_about_another_agent_is_that_agents_to_decide() {
 }
 
 #[test]
-fn a_catalog_write_that_nobody_can_decide_says_why() {
+fn a_catalog_write_that_no_member_can_decide_returns_the_reason() {
     let mut cluster = Cluster::lan(4)
         .configure(|i, config| {
             config.registry.enabled = i != 3;

@@ -8,7 +8,7 @@ use tidings_sim::run::run_watched;
 use tidings_sim::{Cluster, FaultKind, HostId, Pick, RestartMode, Script, each_seed};
 
 use crate::fail::decisions;
-use crate::{assert_nobody_heard, draw, ms, node, secs};
+use crate::{assert_never_reported, draw, ms, node, secs};
 
 const VICTIM: HostId = 1;
 
@@ -103,19 +103,19 @@ fn a_paused_process_is_not_taken_for_a_crashed_one() {
     each_seed(0..8, |seed| {
         let mut cluster = running(10, seed);
         cluster.freeze(VICTIM).run(ms(4500)).thaw(VICTIM).run(secs(30));
-        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+        assert_never_reported(&cluster, MemberEventKind::Failed);
     });
 }
 
 /// The settings of `adapters/agent/docs/timings.md`.
 #[test]
-fn patience_with_pauses_costs_no_time_with_crashes() {
+fn tolerance_of_pauses_costs_no_time_with_crashes() {
     let plan = Cluster::lan(10).configure(|_, config| {
         (config.suspicion.mult, config.suspicion.confirmations) = (15.0, Some(2));
     });
     let mut cluster = plan.start();
     cluster.freeze(VICTIM).run(secs(15)).thaw(VICTIM).run(secs(30));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     assert_failed_between(cluster.crash(VICTIM), ms(1500), secs(3));
 }
 
@@ -129,7 +129,7 @@ fn firewalls_that_reject_on_some_links_fail_no_member() {
         }
         cluster.run(secs(120));
         assert!(decisions.borrow().iter().any(|(.., it)| matches!(it, Decision::ProbeRefused { .. })));
-        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+        assert_never_reported(&cluster, MemberEventKind::Failed);
     });
 }
 
@@ -153,8 +153,8 @@ fn an_announced_restart_goes_unnoticed_and_a_crash_after_it_does_not() {
                 stop_announced(&mut cluster, VICTIM);
                 cluster.run(downtime).restart(VICTIM).run(secs(3));
             }
-            assert_nobody_heard(&cluster, MemberEventKind::Failed);
-            assert_nobody_heard(&cluster, MemberEventKind::Update);
+            assert_never_reported(&cluster, MemberEventKind::Failed);
+            assert_never_reported(&cluster, MemberEventKind::Update);
             assert_failed_between(cluster.run(secs(8)).crash(VICTIM), ms(1500), secs(3));
         }
     });
@@ -167,7 +167,7 @@ fn a_member_that_missed_the_announcement_learns_it_from_the_suspicion() {
         stop_announced(&mut cluster, 2);
         stop_announced(&mut cluster, VICTIM);
         cluster.run(ms(300)).restart(2).run(secs(9)).restart(VICTIM).run(secs(30));
-        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+        assert_never_reported(&cluster, MemberEventKind::Failed);
     });
 }
 

@@ -1,4 +1,4 @@
-//! Examining a cluster: whoever is at fault is named, by every member that is asked.
+//! Diagnosis of a cluster: every member that runs it names the faulty one.
 
 use tidings_core::diagnosis::{Diagnosis, Evidence, diagnose};
 use tidings_core::{Command, Reply};
@@ -17,7 +17,7 @@ fn examine(cluster: &mut Cluster, by: HostId) -> Diagnosis {
     diagnose(&evidence(cluster, by))
 }
 
-/// What is wrong now, and with whom.
+/// The current problems, by member.
 fn present(diagnosis: &Diagnosis) -> Vec<String> {
     let present = diagnosis.findings.iter().filter(|finding| !finding.past);
     present.map(|finding| format!("{} {}", finding.trouble, finding.members.join(" "))).collect()
@@ -54,7 +54,7 @@ fn who_is_at_fault_is_named() {
     }
 }
 
-/// What was heard of a member before it fell silent does not count as heard now.
+/// Packets from before a member fell silent do not count as current.
 #[test]
 fn trouble_after_other_trouble_is_named_for_what_it_is() {
     let block = |links| FaultKind::Block { datagrams: true, streams: true, links };
@@ -72,14 +72,14 @@ fn trouble_after_other_trouble_is_named_for_what_it_is() {
 }
 
 #[test]
-fn a_healthy_cluster_is_done_soon_and_says_so() {
-    // Among many, a query may pass somebody by; then its whole time is waited for.
+fn a_healthy_cluster_is_done_soon_and_reported_healthy() {
+    // Among many, a query may miss a member; then its whole time is waited for.
     for (n, most, witnesses) in [(1, secs(1), 1), (2, secs(1), 2), (5, secs(1), 5), (40, secs(4), 36)] {
         let mut cluster = Cluster::lan(n).start();
         cluster.run(secs(2));
-        let asked = cluster.now();
+        let requested = cluster.now();
         let evidence = evidence(&mut cluster, n - 1);
-        let took = cluster.now().since(asked);
+        let took = cluster.now().since(requested);
         let diagnosis = diagnose(&evidence);
         assert!(took < most && diagnosis.findings.is_empty(), "{n} members, {took:?}: {diagnosis:#?}");
         assert!(diagnosis.witnesses >= witnesses && diagnosis.members == n, "{diagnosis:#?}");
@@ -89,7 +89,7 @@ fn a_healthy_cluster_is_done_soon_and_says_so() {
 }
 
 #[test]
-fn a_member_that_died_is_told_from_one_that_hangs() {
+fn a_member_that_died_is_distinguished_from_one_that_hangs() {
     let mut cluster = Cluster::lan(5).start();
     cluster.run(secs(2)).crash(4).freeze(3);
     let diagnosis = examine(&mut cluster, 0);
@@ -113,13 +113,13 @@ fn both_sides_of_a_cluster_that_fell_in_two_name_the_other() {
 
 /// What was wrong is remembered for three minutes, as something that is over.
 #[test]
-fn trouble_that_is_over_is_told_as_such_and_forgotten() {
+fn trouble_that_is_over_is_reported_as_such_and_forgotten() {
     let mut cluster = Cluster::lan(6).start();
     let links = links(Some(2), None, true);
     cluster.trouble(secs(20), FaultKind::Block { datagrams: true, streams: false, links }).run(secs(22));
     let diagnosis = examine(&mut cluster, 0);
-    let told: Vec<_> = diagnosis.findings.iter().map(|it| (it.trouble.as_str(), it.past)).collect();
-    assert_eq!(told[..1], [("unsteady", true)], "{diagnosis:#?}");
+    let reported: Vec<_> = diagnosis.findings.iter().map(|it| (it.trouble.as_str(), it.past)).collect();
+    assert_eq!(reported[..1], [("unsteady", true)], "{diagnosis:#?}");
     cluster.run(secs(240));
     assert!(examine(&mut cluster, 0).findings.is_empty());
 }

@@ -11,16 +11,16 @@ fn send(name: &str, payload: Vec<u8>) -> Command {
 }
 
 #[test]
-fn an_event_reaches_everybody_once() {
+fn an_event_reaches_every_member_once() {
     for n in [1, 2, 5, 30] {
         let mut cluster = Cluster::lan(n).start();
         cluster.event(n / 2, "deploy", b"v2");
         cluster.run(secs(60));
         for host in 0..n {
-            let heard = cluster.user_events(host, "deploy");
-            assert_eq!(heard.len(), 1, "n{host} of {n}: {heard:?}");
-            assert_eq!(&heard[0].payload[..], b"v2");
-            assert_eq!(heard[0].ltime, LamportTime(1));
+            let received = cluster.user_events(host, "deploy");
+            assert_eq!(received.len(), 1, "n{host} of {n}: {received:?}");
+            assert_eq!(&received[0].payload[..], b"v2");
+            assert_eq!(received[0].ltime, LamportTime(1));
         }
     }
 }
@@ -35,12 +35,12 @@ fn events_keep_their_clock_and_flags() {
         cluster.run(secs(2));
     }
     for host in 0..3 {
-        let heard: Vec<_> = cluster
+        let received: Vec<_> = cluster
             .user_events(host, "tick")
             .into_iter()
             .map(|event| (event.ltime.0, event.coalesce))
             .collect();
-        assert_eq!(heard, [(1, true), (2, false), (3, true)]);
+        assert_eq!(received, [(1, true), (2, false), (3, true)]);
         assert_eq!(node(&cluster, host).stats().event_time, 4);
     }
 }
@@ -71,10 +71,10 @@ fn loss_delays_an_event_but_does_not_stop_it() {
 
 #[test]
 fn copies_of_an_event_are_dropped() {
-    // (name, time, payload, whether it is news): `core/docs/serf.md#user-events`.
+    // (name, time, payload, whether it is new): `core/docs/serf.md#user-events`.
     let mut cluster = Cluster::lan(1).alone().start();
     let from = outsider();
-    for (name, ltime, payload, news) in [
+    for (name, ltime, payload, is_new) in [
         ("a", 9, "1", true),
         ("a", 9, "1", false),
         ("a", 9, "2", true),
@@ -90,8 +90,8 @@ fn copies_of_an_event_are_dropped() {
     ] {
         let before = cluster.user_events(0, name).len();
         cluster.inject(from, 0, &wire::user_event(name, ltime, payload.as_bytes()));
-        let heard = cluster.user_events(0, name).len() - before;
-        assert_eq!(heard, usize::from(news), "{name} at {ltime} with {payload}");
+        let received = cluster.user_events(0, name).len() - before;
+        assert_eq!(received, usize::from(is_new), "{name} at {ltime} with {payload}");
     }
     assert_eq!(node(&cluster, 0).stats().event_time, 2001);
     assert_eq!(node(&cluster, 0).metrics().too_old, 2);
@@ -109,14 +109,14 @@ fn the_end_of_the_clock_is_survived() {
 }
 
 #[test]
-fn no_forged_time_parts_those_who_heard_it_from_those_who_did_not() {
+fn no_forged_time_parts_those_who_received_it_from_those_who_did_not() {
     for forged in [(1 << 63) - 1, 1 << 63, (1 << 63) + 1, 3 << 62, u64::MAX] {
         let mut cluster = Cluster::lan(4).alone().start();
         for host in [1, 2] {
             cluster.join(host, &[0]);
         }
         cluster.run(secs(5));
-        // Who hears it does not get to pass it on.
+        // The receiver has no chance to forward it.
         cluster.partition(&[0]);
         for message in [
             wire::user_event("forged", forged, b""),
@@ -136,31 +136,31 @@ fn no_forged_time_parts_those_who_heard_it_from_those_who_did_not() {
             let name = format!("of n{host}");
             cluster.event(host, &name, b"");
             cluster.run(secs(5));
-            let heard: Vec<usize> = (0..4).map(|at| cluster.user_events(at, &name).len()).collect();
-            assert_eq!(heard, [1; 4], "{name}, with a forged time of {forged}");
+            let received: Vec<usize> = (0..4).map(|at| cluster.user_events(at, &name).len()).collect();
+            assert_eq!(received, [1; 4], "{name}, with a forged time of {forged}");
         }
     }
 }
 
 /// Seed 7700 of the simulator's mixed faults: it followed what it refused, alone.
 #[test]
-fn a_forged_time_that_is_refused_makes_nobody_deaf() {
+fn a_forged_time_that_is_refused_makes_no_member_deaf() {
     for forged in [(1 << 63) + 1, 3 << 62] {
         let mut cluster = Cluster::lan(3).start();
         cluster.inject(address(1), 0, &wire::user_event("forged", forged, b""));
         cluster.event(2, "honest", b"");
         cluster.run(secs(2));
         for (name, times) in [("forged", 0), ("honest", 1)] {
-            let heard: Vec<usize> = (0..3).map(|at| cluster.user_events(at, name).len()).collect();
-            assert_eq!(heard, [times; 3], "{name}, with a forged time of {forged}");
+            let received: Vec<usize> = (0..3).map(|at| cluster.user_events(at, name).len()).collect();
+            assert_eq!(received, [times; 3], "{name}, with a forged time of {forged}");
         }
     }
 }
 
 #[test]
-fn old_events_that_overtake_the_answer_to_a_join_stay_unheard() {
+fn old_events_that_overtake_the_answer_to_a_join_are_not_delivered() {
     let mut cluster = Cluster::lan(2).alone().start();
-    // Nobody was there to be told: the event is still to be gossiped.
+    // There was no member to send it to: the event is still to be gossiped.
     cluster.event(0, "old", b"news");
     let gossip = wire::user_event("old", 1, b"news");
     let addresses = vec![address(0).to_string()];
@@ -175,7 +175,7 @@ fn old_events_that_overtake_the_answer_to_a_join_stay_unheard() {
 }
 
 #[test]
-fn a_newcomer_hears_old_events_only_if_it_asks() {
+fn a_newcomer_gets_old_events_only_on_request() {
     for replay in [false, true] {
         let mut cluster = Cluster::lan(3).alone().start();
         cluster.join(1, &[0]);
@@ -251,7 +251,7 @@ fn many_events_at_once_all_arrive() {
 }
 
 #[test]
-fn a_message_is_sent_as_often_as_the_limit_says() {
+fn a_message_is_sent_as_often_as_the_limit_allows() {
     // `core/docs/gossip.md#dissemination`: 4 times in a cluster of 4, 8 times in one of 12.
     for (n, limit) in [(4, 4), (12, 8)] {
         let mut cluster = Cluster::lan(n).configure(|_, config| config.gossip.rings = false).start();
@@ -269,7 +269,7 @@ fn a_message_is_sent_as_often_as_the_limit_says() {
 }
 
 #[test]
-fn events_of_some_names_are_told_one_by_one_although_they_allow_folding() {
+fn events_of_some_names_are_delivered_one_by_one_although_they_allow_coalescing() {
     let coalesce = tidings_core::config::Coalesce { period: secs(3), quiescent: secs(1) };
     let mut cluster = Cluster::lan(2)
         .configure(|i, config| {
@@ -282,9 +282,9 @@ fn events_of_some_names_are_told_one_by_one_although_they_allow_folding() {
         cluster.ask(0, command).unwrap();
     }
     cluster.run(secs(5));
-    let mut heard: Vec<u8> = cluster.user_events(1, "rs").iter().map(|event| event.payload[0]).collect();
+    let mut received: Vec<u8> = cluster.user_events(1, "rs").iter().map(|event| event.payload[0]).collect();
     // They may overtake each other on their way.
-    heard.sort_unstable();
-    assert_eq!(heard, [0, 1, 2, 3, 4]);
+    received.sort_unstable();
+    assert_eq!(received, [0, 1, 2, 3, 4]);
     assert_eq!(cluster.user_events(0, "rs").len(), 1, "others fold them");
 }

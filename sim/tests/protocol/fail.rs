@@ -1,4 +1,4 @@
-//! Finding failures: how soon, by whom, and never of the living.
+//! Failure detection: how soon, by which member, and without false positives.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::rc::Rc;
 use tidings_core::{Config, Decision, Event, MemberEventKind, Output, ProbeResult, Status, Time};
 use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick, each_seed};
 
-use crate::{assert_heard_once, assert_nobody_heard, cut_datagrams, heard_of, ms, node, secs};
+use crate::{assert_never_reported, assert_reported_once, cut_datagrams, ms, node, reported_members, secs};
 
 /// What nodes decide from now on: when, who, and what.
 pub(crate) fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, Decision)>>> {
@@ -18,7 +18,7 @@ pub(crate) fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, 
 }
 
 #[test]
-fn a_crash_is_seen_by_everybody_without_fast_detection() {
+fn a_crash_is_seen_by_all_members_without_fast_detection() {
     for n in [3, 5, 12] {
         let mut cluster = Cluster::lan(n).configure(|_, config| config.suspicion.fast = false).start();
         let victim = n - 1;
@@ -27,10 +27,10 @@ fn a_crash_is_seen_by_everybody_without_fast_detection() {
         let crash = cluster.now();
         // Probed within a pass or two, one interval to give up, the longest suspicion at worst.
         cluster.eventually(secs(45), |c| c.all_hold(victim, Some(Status::Failed)));
-        assert_heard_once(&cluster, &rest, MemberEventKind::Failed, victim);
-        let heard = rest.iter().flat_map(|host| cluster.heard(*host, MemberEventKind::Failed, victim));
-        let heard: Vec<Time> = heard.collect();
-        let (first, last) = (*heard.iter().min().unwrap(), *heard.iter().max().unwrap());
+        assert_reported_once(&cluster, &rest, MemberEventKind::Failed, victim);
+        let received = rest.iter().flat_map(|host| cluster.heard(*host, MemberEventKind::Failed, victim));
+        let received: Vec<Time> = received.collect();
+        let (first, last) = (*received.iter().min().unwrap(), *received.iter().max().unwrap());
         assert!(
             first.since(crash) >= secs(4),
             "suspicion lasts 4 s at least, it was {:?}",
@@ -38,16 +38,19 @@ fn a_crash_is_seen_by_everybody_without_fast_detection() {
         );
         assert!(last.since(first) <= secs(1), "the word took {:?} to spread", last.since(first));
         cluster.run(secs(60));
-        assert_heard_once(&cluster, &rest, MemberEventKind::Failed, victim);
+        assert_reported_once(&cluster, &rest, MemberEventKind::Failed, victim);
         for host in rest {
-            assert_eq!(heard_of(&cluster, host, MemberEventKind::Failed), [cluster.host(victim).name()]);
+            assert_eq!(
+                reported_members(&cluster, host, MemberEventKind::Failed),
+                [cluster.host(victim).name()]
+            );
         }
     }
 }
 
 /// Between sites the time-out is longer than what remains of the interval after it.
 #[test]
-fn helpers_that_fail_say_so_in_time() {
+fn helpers_that_fail_nack_in_time() {
     let profiles = [Config::lan, Config::wan, Config::local];
     for profile in profiles {
         let mut cluster = Cluster::lan(6)
@@ -136,7 +139,7 @@ fn helpers_reach_around_a_broken_link() {
     cluster.cut(0, 1).cut(1, 0);
     cluster.run(secs(60));
     cluster.assert(|c| c.converged());
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     assert_eq!(node(&cluster, 1).metrics().refutations, 0, "nobody even suspected it");
     let failed = node(&cluster, 0).metrics().probes_failed;
     assert_eq!(failed, 0, "the helpers' acks count");
@@ -148,7 +151,7 @@ fn a_stream_reaches_where_datagrams_do_not() {
     let decisions = decisions(&mut cluster);
     cut_datagrams(&mut cluster, 0, 1);
     cluster.run(secs(20));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     let by_stream = node(&cluster, 0).metrics().probes_by_stream;
     assert!(by_stream >= 10, "{by_stream} probes went by stream");
     let by_stream = |decision: &Decision| {
@@ -174,7 +177,7 @@ fn blocked_streams_between_living_members_are_named_as_the_likely_cause() {
     cluster
         .trouble(secs(100_000), FaultKind::Block { datagrams: false, streams: true, links })
         .run(secs(120));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     let reasons = cluster.host(0).events().iter().filter_map(|(_, event)| match event {
         Event::SyncFailed { reason, .. } => Some(reason.as_str()),
         _ => None,
@@ -188,23 +191,23 @@ fn blocked_streams_between_living_members_are_named_as_the_likely_cause() {
 }
 
 #[test]
-fn loss_alone_fails_nobody() {
+fn loss_alone_fails_no_member() {
     let mut cluster = Cluster::lan(10).start();
     cluster.loss(0.2);
     cluster.run(secs(120));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     cluster.heal();
     cluster.run(secs(10));
     cluster.assert(|c| c.converged());
 }
 
 #[test]
-fn slow_and_uneven_links_fail_nobody() {
+fn slow_and_uneven_links_fail_no_member() {
     let latency = Latency::Uniform { min: ms(60), max: ms(180) };
     let mut cluster = Cluster::lan(10).latency(latency).alone().start();
     cluster.join_all(0).eventually(secs(900), |c| c.converged());
     cluster.run(secs(120));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     cluster.assert(|c| c.converged());
 }
 
@@ -247,7 +250,7 @@ fn the_last_of_many_failures_is_found_as_soon_as_the_first() {
     }
 }
 
-/// Members that die before anybody missed the ones before them leave suspicions behind that they cannot confirm.
+/// Members that die before earlier failures are detected leave suspicions behind that they cannot confirm.
 #[test]
 fn failures_in_quick_succession_are_found_as_soon_as_single_ones() {
     each_seed(0..10, |seed| {
@@ -269,13 +272,13 @@ fn failures_in_quick_succession_are_found_as_soon_as_single_ones() {
     });
 }
 
-/// One slow member suspects everybody, and nobody else does: that is no reason to wait for their word any shorter.
+/// One slow member suspects all others, unconfirmed: that must not shorten their time to refute.
 #[test]
-fn whoever_hears_nobody_does_not_take_the_others_for_dead_any_sooner() {
+fn a_deaf_member_does_not_take_the_others_for_dead_any_sooner() {
     each_seed(0..10, |seed| {
         let mut cluster = Cluster::lan(6).seed(seed).start();
         cluster.partition(&[0]).run(secs(24));
-        let failed = heard_of(&cluster, 0, MemberEventKind::Failed);
+        let failed = reported_members(&cluster, 0, MemberEventKind::Failed);
         assert!(failed.is_empty(), "seed {seed}: {failed:?}");
     });
 }

@@ -1,4 +1,4 @@
-//! How news spreads: promptly, cheaply, and by push/pull where gossip was lost; coordinates.
+//! How updates spread: promptly, cheaply, and by push/pull where gossip was lost; coordinates.
 
 use std::time::Duration;
 
@@ -17,16 +17,16 @@ fn spread(n: usize, eager: bool) -> (Duration, usize) {
         .start();
     cluster.run(secs(10));
     let (packets, sent) = (cluster.capture(), cluster.now());
-    let heard = cluster.collect(|at, host, output| match output {
+    let received = cluster.collect(|at, host, output| match output {
         Output::Event(Event::User(_)) => Some((at, host)),
         _ => None,
     });
     cluster.event(n / 3, "spread", b"");
     cluster.run(secs(15));
-    let mut heard = heard.take();
-    let took = heard.last().expect("somebody heard it").0.since(sent);
-    heard.sort_by_key(|(_, host)| *host);
-    assert!(heard.iter().map(|(_, host)| *host).eq(0..n), "each once: {heard:?}");
+    let mut received = received.take();
+    let took = received.last().expect("somebody heard it").0.since(sent);
+    received.sort_by_key(|(_, host)| *host);
+    assert!(received.iter().map(|(_, host)| *host).eq(0..n), "each once: {received:?}");
     let carries = |all: &[Read]| {
         let anyway = all.iter().any(|m| matches!(m.kind, 0 | 1 | 2 | 11));
         !anyway && all.iter().any(|m| m.serf == Some(3))
@@ -39,21 +39,21 @@ fn spread(n: usize, eager: bool) -> (Duration, usize) {
 fn prompt_gossip_is_fast_and_costs_no_more() {
     let n = if cfg!(debug_assertions) { 50 } else { 100 };
     let (prompt, prompt_packets) = spread(n, true);
-    let (patient, patient_packets) = spread(n, false);
+    let (deferred, deferred_packets) = spread(n, false);
     assert!(prompt < ms(150), "it took {prompt:?}");
-    assert!(patient > prompt, "waiting for rounds took {patient:?}");
-    // Both send as many copies; patient ones ride on a few more pings that leave anyway.
+    assert!(deferred > prompt, "waiting for rounds took {deferred:?}");
+    // Both send as many copies; deferred ones piggyback on a few more pings that leave anyway.
     let limit = if n < 100 { 8 } else { 12 };
     assert!(
-        prompt_packets <= n * limit && prompt_packets <= patient_packets + patient_packets / 50,
-        "{prompt_packets} datagrams promptly, {patient_packets} patiently"
+        prompt_packets <= n * limit && prompt_packets <= deferred_packets + deferred_packets / 50,
+        "{prompt_packets} datagrams promptly, {deferred_packets} patiently"
     );
 }
 
 #[test]
-fn gossip_alone_reaches_nearly_everybody_nearly_always() {
-    // Below ten members each node sends four copies: chance leaves somebody out of up to one event
-    // in fifteen until the next push/pull, about as among real agents. From ten on it is eight.
+fn gossip_alone_reaches_nearly_all_members_nearly_always() {
+    // Below ten members each node sends four copies: chance leaves a member out of up to one event in fifteen until the
+    // next push/pull, about as among real agents. From ten on it is eight.
     for (n, missed_max) in [(4, 0), (6, 4), (9, 16), (12, 0), (30, 4)] {
         let mut cluster = Cluster::lan(n)
             .seed(3)
@@ -72,9 +72,9 @@ fn gossip_alone_reaches_nearly_everybody_nearly_always() {
     }
 }
 
-/// In these sizes nearly all others are among those told lately.
+/// In these sizes nearly all others are among the recent gossip targets.
 #[test]
-fn rounds_of_gossip_go_on_until_all_is_told() {
+fn rounds_of_gossip_go_on_until_all_is_sent() {
     for n in [13, 14, 16, 17, 20] {
         let mut cluster = Cluster::lan(n)
             .configure(|_, config| {
@@ -156,7 +156,7 @@ fn packets_keep_to_their_size() {
 
 #[test]
 fn gossip_alone_spreads_a_failure() {
-    // Only n0 can find out: nobody else probes often enough to notice.
+    // Only n0 can find out: no other member probes often enough to notice.
     let mut cluster = Cluster::lan(6)
         .configure(|i, config| {
             config.suspicion.fixed = Some(secs(3));
@@ -169,8 +169,8 @@ fn gossip_alone_spreads_a_failure() {
     cluster.eventually(secs(30), |c| (0..5).all(|h| c.status(h, 5) == Some(Status::Failed)));
     let first = cluster.heard(0, MemberEventKind::Failed, 5)[0];
     for host in 1..5 {
-        let heard = cluster.heard(host, MemberEventKind::Failed, 5);
-        assert!(heard[0].since(first) < secs(1) || heard[0] < first, "n{host} heard at {heard:?}");
+        let received = cluster.heard(host, MemberEventKind::Failed, 5);
+        assert!(received[0].since(first) < secs(1) || received[0] < first, "n{host} heard at {received:?}");
     }
 }
 
@@ -205,7 +205,7 @@ impl Coordinate {
     }
 }
 
-/// The last coordinate each host told.
+/// The last coordinate each host reported.
 fn coordinates(n: usize, packets: &[Packet]) -> Vec<Option<Coordinate>> {
     (0..n)
         .map(|host| {
@@ -218,18 +218,18 @@ fn coordinates(n: usize, packets: &[Packet]) -> Vec<Option<Coordinate>> {
 }
 
 #[test]
-fn coordinates_come_to_tell_the_round_trip_times() {
+fn coordinates_come_to_predict_the_round_trip_times() {
     let (near, far) = (Latency::Constant(ms(5)), Latency::Constant(ms(40)));
     let plan = Cluster::lan(6).zones(|host| host as u32 % 2).between_zones(0, 1, far);
     let mut cluster = plan.between_zones(0, 0, near.clone()).between_zones(1, 1, near).start();
     cluster.run(secs(600));
     let packets = cluster.capture();
     cluster.run(secs(30));
-    let told = coordinates(6, &packets.borrow());
+    let reported = coordinates(6, &packets.borrow());
     for a in 0..6 {
         for b in 0..a {
             let real = if a % 2 == b % 2 { 0.010 } else { 0.080 };
-            let (Some(one), Some(other)) = (&told[a], &told[b]) else { panic!("no coordinates") };
+            let (Some(one), Some(other)) = (&reported[a], &reported[b]) else { panic!("no coordinates") };
             let distance = one.distance(other);
             assert!((distance - real).abs() < real * 0.25 + 0.005, "n{a} to n{b}: {distance}, really {real}");
         }
@@ -247,7 +247,7 @@ fn without_coordinates_acks_carry_none() {
 }
 
 #[test]
-fn snapshot_lines_tell_who_was_there() {
+fn snapshot_lines_list_the_members() {
     let mut cluster = Cluster::lan(3).configure(|i, config| config.snapshot = i == 0).alone().start();
     let written = cluster.collect(|_, host, output| match output {
         Output::Persist(persist) => Some((host, persist.clone())),

@@ -4,7 +4,7 @@ use tidings_core::{Event, LamportTime, MemberEventKind, Refusal, State, Status, 
 use tidings_sim::{Cluster, address};
 
 use crate::wire::{self, NodeState, QueryMessage, V};
-use crate::{assert_no_open_streams, draw, heard_of, ms, node, outsider, random_bytes, secs};
+use crate::{assert_no_open_streams, draw, ms, node, outsider, random_bytes, reported_members, secs};
 
 /// Datagrams and stream halves recorded between real agents.
 fn recorded(proto: &str) -> Vec<Vec<u8>> {
@@ -35,7 +35,7 @@ fn survives(attack: impl FnOnce(&mut Cluster)) -> Cluster {
             let state = cluster.state(host, other);
             assert_eq!(state, Some(State::Alive), "n{other} at n{host}");
         }
-        for name in heard_of(&cluster, host, MemberEventKind::Failed) {
+        for name in reported_members(&cluster, host, MemberEventKind::Failed) {
             assert!(!["n0", "n1", "n2"].contains(&name.as_str()), "{name} flapped at n{host}");
         }
     }
@@ -213,7 +213,7 @@ fn impossible_claims_are_refused() {
 }
 
 #[test]
-fn what_would_end_an_original_is_not_passed_on() {
+fn what_would_crash_serf_is_not_forwarded() {
     let cluster = survives(|cluster| {
         let ask = |name: &str, id| QueryMessage::new(name, outsider(), 7, id);
         let fatal = [
@@ -354,10 +354,10 @@ fn a_replayed_conversation_changes_nothing() {
     cluster.join_all(0).eventually(secs(30), |c| c.converged());
     cluster.event(1, "once", b"");
     cluster.run(secs(10));
-    let told = packets.take();
+    let reported = packets.take();
     cluster.forget_events();
     for _ in 0..2 {
-        for packet in &told {
+        for packet in &reported {
             let Some(&to) = cluster.net().addresses.get(&packet.to) else { continue };
             cluster.inject(address(packet.from), to, &packet.payload);
         }
@@ -367,13 +367,13 @@ fn a_replayed_conversation_changes_nothing() {
     for host in 0..3 {
         assert!(cluster.user_events(host, "once").is_empty(), "n{host} heard it before");
         for kind in [MemberEventKind::Failed, MemberEventKind::Leave, MemberEventKind::Join] {
-            assert!(heard_of(&cluster, host, kind).is_empty(), "n{host} {kind}");
+            assert!(reported_members(&cluster, host, kind).is_empty(), "n{host} {kind}");
         }
     }
 }
 
 #[test]
-fn acks_nobody_waits_for_are_ignored() {
+fn unexpected_acks_are_ignored() {
     survives(|cluster| {
         for seq in 0..5_000 {
             cluster.inject(outsider(), 0, &wire::ack(seq, V::Nil));

@@ -4,7 +4,7 @@ use tidings_core::config::Coalesce;
 use tidings_core::{Command, CommandError, Event, LamportTime, MemberEventKind, Status, Tags};
 use tidings_sim::{Cluster, address};
 
-use crate::{assert_heard_once, heard_of, held, ms, node, outsider, secs, wire};
+use crate::{assert_reported_once, held, ms, node, outsider, reported_members, secs, wire};
 
 #[test]
 fn an_intent_may_come_before_its_member() {
@@ -28,7 +28,7 @@ fn an_intent_may_come_before_its_member() {
         cluster.inject(outsider(), 0, &wire::alive("ghost", outsider(), 1));
         let member = held(&cluster, 0, "ghost").unwrap();
         assert_eq!((member.status(), member.status_ltime()), (status, LamportTime(ltime)), "{intents:02x?}");
-        assert_eq!(heard_of(&cluster, 0, MemberEventKind::Join), ["n0", "ghost"]);
+        assert_eq!(reported_members(&cluster, 0, MemberEventKind::Join), ["n0", "ghost"]);
     }
 }
 
@@ -71,12 +71,12 @@ fn intents_move_a_known_member() {
         cluster.inject(outsider(), 0, &message);
         assert_eq!(held(&cluster, 0, "ghost").map(|it| it.status()), status, "after {message:02x?}");
     }
-    let told: Vec<_> =
+    let reported: Vec<_> =
         [MemberEventKind::Join, MemberEventKind::Leave, MemberEventKind::Failed, MemberEventKind::Reap]
-            .map(|kind| heard_of(&cluster, 0, kind).iter().filter(|name| *name == "ghost").count())
+            .map(|kind| reported_members(&cluster, 0, kind).iter().filter(|name| *name == "ghost").count())
             .into();
-    // Failed and then made to leave tells twice; so does the prune of a failed one.
-    assert_eq!(told, [3, 3, 2, 1]);
+    // Failed and then made to leave gives two events; so does the prune of a failed one.
+    assert_eq!(reported, [3, 3, 2, 1]);
     assert_eq!(node(&cluster, 0).stats().member_time, 17);
 }
 
@@ -89,24 +89,24 @@ fn a_leave_of_a_living_node_is_contradicted() {
     cluster.assert(|c| c.all_hold(0, Some(Status::Alive)));
     assert!(node(&cluster, 0).stats().member_time > 50);
 
-    // At the time of its own last word, which others may not have heard.
-    let said = cluster.member(0, 0).unwrap().status_ltime();
-    cluster.inject(address(1), 0, &wire::leave_intent("n0", said.0 - 1, true));
-    assert_eq!(cluster.member(0, 0).unwrap().status_ltime(), said, "it was contradicted already");
-    cluster.inject(address(1), 0, &wire::leave_intent("n0", said.0, true));
+    // At the time of its own last intent, which others may not have received.
+    let claimed = cluster.member(0, 0).unwrap().status_ltime();
+    cluster.inject(address(1), 0, &wire::leave_intent("n0", claimed.0 - 1, true));
+    assert_eq!(cluster.member(0, 0).unwrap().status_ltime(), claimed, "it was contradicted already");
+    cluster.inject(address(1), 0, &wire::leave_intent("n0", claimed.0, true));
     cluster.run(secs(5));
     for host in 0..3 {
-        assert!(cluster.member(host, 0).unwrap().status_ltime() > said, "host {host} has not heard it");
+        assert!(cluster.member(host, 0).unwrap().status_ltime() > claimed, "host {host} has not heard it");
     }
 }
 
 #[test]
-fn a_member_that_is_said_to_leave_and_stays_is_asked() {
-    // Only n2 hears of the leave; what it passes on is lost, and the others hold an equal time. No
-    // push/pull tells one from the other. (Seed 611 of the simulator's mixed faults, once.)
+fn a_member_that_is_stuck_in_leaving_is_queried() {
+    // Only n2 receives the leave; what it passes on is lost, and the others hold an equal time. No push/pull
+    // distinguishes the two. (Seed 611 of the simulator's mixed faults, once.)
     let plan = Cluster::lan(3).configure(|_, config| {
         config.push_pull.interval = Some(secs(2));
-        // Digests would tell them.
+        // Digests would repair it.
         config.gossip.rings = false;
     });
     let mut cluster = plan.start();
@@ -120,7 +120,7 @@ fn a_member_that_is_said_to_leave_and_stays_is_asked() {
     cluster.run(secs(8));
     let held = [0, 1, 2].map(|at| cluster.status(at, 0).unwrap());
     assert_eq!(held, [Status::Alive, Status::Alive, Status::Leaving]);
-    // A leave takes 11 s at most; it is asked within as much again.
+    // A leave takes 11 s at most; it is queried within as much again.
     cluster.run(secs(14)).assert(|c| (0..3).all(|at| c.status(at, 0) == Some(Status::Alive)));
     assert_eq!(cluster.member(1, 0).unwrap().status_ltime(), LamportTime(52));
 }
@@ -141,8 +141,8 @@ fn the_failed_and_the_left_are_forgotten_in_time() {
     cluster.eventually(secs(45), |c| c.all_hold(2, Some(Status::Failed)));
     let failed = cluster.now();
     cluster.eventually(secs(120), |c| (0..2).all(|h| node(c, h).view().len() == 2));
-    assert_heard_once(&cluster, &[0, 1], MemberEventKind::Reap, 2);
-    assert_heard_once(&cluster, &[0, 1], MemberEventKind::Reap, 3);
+    assert_reported_once(&cluster, &[0, 1], MemberEventKind::Reap, 2);
+    assert_reported_once(&cluster, &[0, 1], MemberEventKind::Reap, 3);
     for host in 0..2 {
         let after = cluster.heard(host, MemberEventKind::Reap, 3)[0].since(left);
         assert!((secs(35)..=secs(50)).contains(&after), "left for {after:?}");
@@ -164,10 +164,10 @@ fn tags_change_everywhere() {
     expected.insert("dc", "east");
     for host in 0..5 {
         assert_eq!(cluster.member(host, 2).unwrap().tags(), expected, "n{host}");
-        assert_heard_once(&cluster, &[host], MemberEventKind::Update, 2);
+        assert_reported_once(&cluster, &[host], MemberEventKind::Update, 2);
     }
     cluster.run(secs(60));
-    assert_heard_once(&cluster, &[0, 1, 2, 3, 4], MemberEventKind::Update, 2);
+    assert_reported_once(&cluster, &[0, 1, 2, 3, 4], MemberEventKind::Update, 2);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn tags_have_512_bytes() {
 }
 
 #[test]
-fn member_events_are_folded_when_asked_for() {
+fn member_events_are_coalesced_if_configured() {
     let coalesce = Coalesce { period: secs(3), quiescent: secs(1) };
     let mut cluster = Cluster::lan(8)
         .configure(|i, config| {
@@ -223,16 +223,16 @@ fn member_events_are_folded_when_asked_for() {
         .alone()
         .start();
     cluster.join_all(0).run(ms(500));
-    assert!(heard_of(&cluster, 0, MemberEventKind::Join).is_empty(), "not before the quiet period");
+    assert!(reported_members(&cluster, 0, MemberEventKind::Join).is_empty(), "not before the quiet period");
     cluster.run(secs(4));
-    let mut names = heard_of(&cluster, 0, MemberEventKind::Join);
+    let mut names = reported_members(&cluster, 0, MemberEventKind::Join);
     names.sort();
     let mut expected: Vec<String> = (0..8).map(|h| format!("n{h}")).collect();
     expected.sort();
     assert_eq!(names, expected);
-    let news = cluster.host(0).events().iter().filter(|(_, e)| matches!(e, Event::Members(_)));
-    assert!(news.count() <= 2, "one event lists them all");
-    assert_eq!(heard_of(&cluster, 1, MemberEventKind::Join).len(), 8, "others are told at once");
+    let changes = cluster.host(0).events().iter().filter(|(_, e)| matches!(e, Event::Members(_)));
+    assert!(changes.count() <= 2, "one event lists them all");
+    assert_eq!(reported_members(&cluster, 1, MemberEventKind::Join).len(), 8, "others are told at once");
 }
 
 #[test]
@@ -254,8 +254,8 @@ fn folded_user_events_keep_the_newest() {
     assert_eq!(cluster.user_events(1, "urgent").len(), 1, "what may not be folded passes at once");
     assert!(cluster.user_events(1, "deploy").is_empty());
     cluster.run(secs(5));
-    let heard = cluster.user_events(1, "deploy");
-    assert_eq!(heard.len(), 1);
-    assert_eq!(&heard[0].payload[..], b"4");
+    let received = cluster.user_events(1, "deploy");
+    assert_eq!(received.len(), 1);
+    assert_eq!(&received[0].payload[..], b"4");
     assert_eq!(cluster.user_events(0, "deploy").len(), 5);
 }

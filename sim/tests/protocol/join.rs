@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use tidings_core::{Command, CommandError, Config, MemberEventKind, Reply, Status, Tags, Time, Versions};
 use tidings_sim::{Cluster, HostId, Latency, address};
 
-use crate::{assert_heard_once, assert_no_open_streams, assert_nobody_heard, heard_of, ms, node, secs};
+use crate::{
+    assert_never_reported, assert_no_open_streams, assert_reported_once, ms, node, reported_members, secs,
+};
 
 /// A host joins through these addresses.
 fn join_at(cluster: &mut Cluster, host: HostId, addresses: &[&str]) -> Result<Reply, CommandError> {
@@ -18,7 +20,7 @@ fn a_lone_node_is_its_own_member() {
     let mut cluster = Cluster::lan(1).alone().start();
     cluster.run(secs(5));
     cluster.assert(|c| c.converged());
-    assert_eq!(heard_of(&cluster, 0, MemberEventKind::Join), ["n0"]);
+    assert_eq!(reported_members(&cluster, 0, MemberEventKind::Join), ["n0"]);
     assert_eq!(cluster.net().datagrams, 0, "there is nobody to talk to");
 }
 
@@ -32,7 +34,7 @@ fn two_nodes_see_each_other_at_once() {
     cluster.run(ms(10));
     cluster.assert(|c| c.converged());
     for (host, other) in [(0, 1), (1, 0)] {
-        assert_heard_once(&cluster, &[host], MemberEventKind::Join, other);
+        assert_reported_once(&cluster, &[host], MemberEventKind::Join, other);
         let member = cluster.member(host, other).unwrap();
         let mut tags = Tags::new();
         tags.insert("role", format!("r{}", 1 - host));
@@ -54,12 +56,12 @@ fn every_member_is_announced_exactly_once() {
         cluster.eventually(secs(90), |c| c.converged());
         cluster.run(secs(40));
         cluster.assert(|c| c.converged());
-        let everybody: Vec<usize> = (0..n).collect();
+        let all_members: Vec<usize> = (0..n).collect();
         for host in 0..n {
-            assert_heard_once(&cluster, &everybody, MemberEventKind::Join, host);
+            assert_reported_once(&cluster, &all_members, MemberEventKind::Join, host);
         }
         for kind in [MemberEventKind::Failed, MemberEventKind::Leave, MemberEventKind::Reap] {
-            assert_nobody_heard(&cluster, kind);
+            assert_never_reported(&cluster, kind);
         }
         cluster.run(secs(1));
     }
@@ -77,7 +79,7 @@ fn exchanges_close_their_streams() {
 }
 
 #[test]
-fn a_join_through_a_host_without_an_agent_says_so() {
+fn a_join_through_a_host_without_an_agent_reports_it() {
     let mut cluster = Cluster::lan(2).alone().start();
     cluster.crash(0);
     let reply = join_at(&mut cluster, 1, &["10.0.0.1:7946"]);
@@ -159,7 +161,7 @@ fn joining_merges_two_clusters() {
     cluster.run(secs(5));
     assert_eq!(node(&cluster, 1).view().len(), 3);
     cluster.join(5, &[1]);
-    // Gossip may miss somebody; push/pull does not.
+    // Gossip may miss a member; push/pull does not.
     cluster.eventually(secs(90), |c| c.converged());
 }
 

@@ -13,11 +13,11 @@ const SIZE: usize = 64 << 10;
 /// What an application may put in one message.
 const FULL: usize = SIZE - 500;
 
-/// Everybody allows 64 KiB; `strangers` know nothing of what only nodes of our kind say to each other.
-fn cluster(n: usize, strangers: fn(HostId) -> bool) -> Cluster {
+/// All members allow 64 KiB; the given ones emulate Serf, and ignore messages that only Tidings members exchange.
+fn cluster(n: usize, emulates_serf: fn(HostId) -> bool) -> Cluster {
     let mut cluster = Cluster::lan(n)
         .configure(move |host, config| {
-            config.stranger = strangers(host);
+            config.stranger = emulates_serf(host);
             config.events.size_limit = SIZE;
             config.queries.size_limit = SIZE;
             config.queries.response_size_limit = SIZE;
@@ -41,7 +41,7 @@ fn noise(seed: usize, len: usize) -> Bytes {
     std::iter::repeat_with(next).take(len).collect()
 }
 
-fn ask(cluster: &mut Cluster, by: HostId, payload: Bytes, timeout: Duration) -> QueryId {
+fn send_query(cluster: &mut Cluster, by: HostId, payload: Bytes, timeout: Duration) -> QueryId {
     let params = QueryParams { name: "large".into(), payload, ack: true, timeout, ..QueryParams::default() };
     match cluster.ask(by, Command::Query(Box::new(params))) {
         Ok(Reply::QueryStarted { id, .. }) => id,
@@ -71,7 +71,7 @@ fn events_arrive(cluster: &mut Cluster, senders: &[HostId], hosts: &[HostId], wi
 #[track_caller]
 fn queries_are_answered(cluster: &mut Cluster, by: HostId, hosts: &[HostId], large: bool) {
     let question = if large { noise(99, FULL) } else { Bytes::new() };
-    let id = ask(cluster, by, question.clone(), secs(30));
+    let id = send_query(cluster, by, question.clone(), secs(30));
     cluster.eventually(secs(20), |c| hosts.iter().all(|at| c.queries(*at, "large").contains(&id)));
     for at in hosts {
         let got = cluster.host(*at).events().iter().filter_map(|(_, event)| match event {
@@ -115,7 +115,7 @@ fn members_that_know_nothing_of_offers_get_large_messages_as_well() {
     let all: Vec<HostId> = (0..30).collect();
     events_arrive(&mut cluster, &[0, 6], &all, secs(20));
     queries_are_answered(&mut cluster, 3, &all, true);
-    // A stranger asks: large answers of all come back to it.
+    // A Serf member queries: large answers of all come back to it.
     queries_are_answered(&mut cluster, 4, &all, false);
     cluster.run(secs(120));
     assert_at_rest(&cluster);
@@ -150,22 +150,22 @@ fn no_member_gives_a_message_to_all() {
 }
 
 #[test]
-fn who_asks_is_told_whom_a_large_query_did_not_reach() {
+fn the_originator_learns_which_members_a_large_query_missed() {
     let mut cluster = cluster(5, |host| host == 4);
     let links = LinkPick { from: Pick::All, to: Pick::These(vec![4]), both: true };
     cluster.trouble(secs(1000), FaultKind::Block { datagrams: false, streams: true, links }).run(secs(1));
-    let id = ask(&mut cluster, 0, noise(1, FULL), secs(10));
+    let id = send_query(&mut cluster, 0, noise(1, FULL), secs(10));
     cluster.run(secs(11));
     let answers = cluster.answers(0, id);
     assert_eq!(answers.acks.len(), 4, "{answers:?}");
-    let unasked = cluster.host(0).events().iter().filter_map(|(_, event)| match event {
+    let undelivered = cluster.host(0).events().iter().filter_map(|(_, event)| match event {
         Event::Unasked { query, members } => Some((*query, members.clone())),
         _ => None,
     });
-    assert_eq!(unasked.collect::<Vec<_>>(), [(id, vec!["n4".into()])]);
+    assert_eq!(undelivered.collect::<Vec<_>>(), [(id, vec!["n4".into()])]);
 }
 
-/// Whoever forges a query makes nobody send streams to an address of its choice.
+/// A forged query makes no member open a stream to an address of the forger's choice.
 #[test]
 fn large_answers_go_to_members_alone() {
     let mut cluster = cluster(3, |_| false);

@@ -3,7 +3,7 @@
 use tidings_core::{Command, CommandError, MemberEventKind, Reply, State, Status};
 use tidings_sim::{Cluster, address};
 
-use crate::{assert_heard_once, assert_nobody_heard, force_leave, held, node, outsider, secs, wire};
+use crate::{assert_never_reported, assert_reported_once, force_leave, held, node, outsider, secs, wire};
 
 #[test]
 fn a_leave_is_seen_as_one() {
@@ -13,8 +13,8 @@ fn a_leave_is_seen_as_one() {
     cluster.assert(|c| c.all_hold(4, Some(Status::Left)));
     cluster.run(secs(60));
     cluster.assert(|c| c.all_hold(4, Some(Status::Left)));
-    assert_heard_once(&cluster, &rest, MemberEventKind::Leave, 4);
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_reported_once(&cluster, &rest, MemberEventKind::Leave, 4);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn a_leaver_that_then_stops_stays_left() {
     cluster.crash(4);
     cluster.run(secs(120));
     cluster.assert(|c| c.all_hold(4, Some(Status::Left)));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]
@@ -88,9 +88,9 @@ fn many_leave_at_once() {
     let rest: Vec<usize> = (0..6).collect();
     for host in 6..12 {
         cluster.assert(|c| c.all_hold(host, Some(Status::Left)));
-        assert_heard_once(&cluster, &rest, MemberEventKind::Leave, host);
+        assert_reported_once(&cluster, &rest, MemberEventKind::Leave, host);
     }
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn one_that_left_may_come_back() {
     cluster.eventually(secs(10), |c| c.converged());
     cluster.run(secs(60));
     cluster.assert(|c| c.converged());
-    assert_heard_once(&cluster, &[0, 1, 2], MemberEventKind::Join, 3);
+    assert_reported_once(&cluster, &[0, 1, 2], MemberEventKind::Join, 3);
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_failed_member_can_be_made_to_have_left() {
     assert_eq!(force_leave(&mut cluster, 1, "n3", false), Ok(Reply::Done));
     cluster.run(secs(3));
     cluster.assert(|c| c.all_hold(3, Some(Status::Left)));
-    assert_heard_once(&cluster, &rest, MemberEventKind::Leave, 3);
+    assert_reported_once(&cluster, &rest, MemberEventKind::Leave, 3);
     assert_eq!(node(&cluster, 0).stats().failed, 0);
     assert_eq!(node(&cluster, 0).stats().left, 1);
 }
@@ -129,7 +129,7 @@ fn a_pruned_member_is_forgotten_everywhere() {
     assert_eq!(force_leave(&mut cluster, 0, "n3", true), Ok(Reply::Done));
     cluster.run(secs(5));
     cluster.assert(|c| c.all_hold(3, None));
-    assert_heard_once(&cluster, &rest, MemberEventKind::Reap, 3);
+    assert_reported_once(&cluster, &rest, MemberEventKind::Reap, 3);
     for host in rest {
         assert_eq!(node(&cluster, host).view().len(), 3);
         assert_eq!(node(&cluster, host).stats().members, 3);
@@ -158,11 +158,11 @@ fn a_living_member_refuses_to_have_left() {
     cluster.eventually(secs(10), |c| c.all_hold(3, Some(Status::Alive)));
     cluster.run(secs(30));
     cluster.assert(|c| c.converged());
-    assert_nobody_heard(&cluster, MemberEventKind::Leave);
+    assert_never_reported(&cluster, MemberEventKind::Leave);
 }
 
 #[test]
-fn forcing_out_a_stranger_changes_nothing() {
+fn forcing_out_an_unknown_member_changes_nothing() {
     let mut cluster = Cluster::lan(2).start();
     let _ = force_leave(&mut cluster, 0, "stranger", true);
     cluster.run(secs(5));
@@ -202,7 +202,7 @@ fn a_living_member_that_is_pruned_is_taken_back() {
     let mut cluster = Cluster::lan(4).start();
     let _ = force_leave(&mut cluster, 0, "n3", true);
     cluster.eventually(secs(10), |c| c.all_hold(3, Some(Status::Alive)));
-    // One has not heard the contradiction, and prunes it when its time is over.
+    // One has not received the refutation, and prunes it when its time is over.
     let at = cluster.member(1, 3).unwrap().status_ltime();
     cluster.inject(address(0), 1, &wire::leave_intent("n3", at.0 + 1, true));
     cluster.run(secs(60));

@@ -1,6 +1,6 @@
 //! The protocol as whole clusters keep it, in virtual time, one file a topic.
 //!
-//! Hosts know each other from the start unless a plan says `alone()`.
+//! Hosts know each other from the start unless a plan has `alone()`.
 
 #[path = "../../../core/tests/reference/mod.rs"]
 mod wire;
@@ -58,28 +58,29 @@ fn held(cluster: &Cluster, at: HostId, name: &str) -> Option<Member> {
     node(cluster, at).view().get(name).cloned()
 }
 
-/// The members that a host's application heard this of, each time it did.
-fn heard_of(cluster: &Cluster, at: HostId, kind: MemberEventKind) -> Vec<String> {
-    let news = cluster.host(at).events().iter().filter_map(|(_, event)| match event {
-        Event::Members(news) if news.kind == kind => Some(&news.members),
+/// The members in the events of this kind that a host delivered, with repetitions.
+fn reported_members(cluster: &Cluster, at: HostId, kind: MemberEventKind) -> Vec<String> {
+    let changes = cluster.host(at).events().iter().filter_map(|(_, event)| match event {
+        Event::Members(changes) if changes.kind == kind => Some(&changes.members),
         _ => None,
     });
-    news.flatten().map(|member| member.name().to_owned()).collect()
+    changes.flatten().map(|member| member.name().to_owned()).collect()
 }
 
 #[track_caller]
-fn assert_heard_once(cluster: &Cluster, hosts: &[HostId], kind: MemberEventKind, of: HostId) {
+fn assert_reported_once(cluster: &Cluster, hosts: &[HostId], kind: MemberEventKind, of: HostId) {
     let name = cluster.host(of).name();
     for host in hosts {
-        let times = heard_of(cluster, *host, kind).iter().filter(|heard| *heard == name).count();
+        let times =
+            reported_members(cluster, *host, kind).iter().filter(|received| *received == name).count();
         assert_eq!(times, 1, "n{host} heard {kind} of {name} {times} times");
     }
 }
 
 #[track_caller]
-fn assert_nobody_heard(cluster: &Cluster, kind: MemberEventKind) {
+fn assert_never_reported(cluster: &Cluster, kind: MemberEventKind) {
     for host in 0..cluster.hosts().len() {
-        let names = heard_of(cluster, host, kind);
+        let names = reported_members(cluster, host, kind);
         assert!(names.is_empty(), "n{host} heard {kind} of {names:?}");
     }
 }

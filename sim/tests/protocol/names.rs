@@ -4,10 +4,10 @@ use tidings_core::{Command, Event, MemberEventKind, Refusal, Status};
 use tidings_sim::{Cluster, HostId, Start, address};
 
 use crate::registry::{cluster as with_registry, register, web};
-use crate::{assert_nobody_heard, node, outsider, secs, wire};
+use crate::{assert_never_reported, node, outsider, secs, wire};
 
-/// Host 3 of `n` crashes and is back at another address after a while, knowing one member. It keeps its old
-/// address as well, or that is nobody's any more: then it was given to the last host, which does not run.
+/// Host 3 of `n` crashes and is back at another address after a while, knowing one member. It keeps its old address as
+/// well, or that is unused now: then it was given to the last host, which does not run.
 fn moves(cluster: &mut Cluster, after: u64, keeps_both: bool) {
     cluster.crash(3).run(secs(after));
     cluster.reconfigure(3, |config| config.advertise = address(77));
@@ -32,7 +32,7 @@ fn name_lost(cluster: &Cluster, host: HostId) -> bool {
     cluster.host(host).events().iter().any(|(_, event)| matches!(event, Event::NameLost { .. }))
 }
 
-/// Before anybody has missed it, while it is suspected, when it is held failed, and after SWIM forgot it.
+/// Before a probe fails, while it is suspected, when it is held failed, and after SWIM forgot it.
 #[test]
 fn a_host_that_is_back_elsewhere_is_itself_again_within_seconds() {
     for (n, keeps_both) in [(4, false), (12, false), (4, true)] {
@@ -49,7 +49,7 @@ fn a_host_that_is_back_elsewhere_is_itself_again_within_seconds() {
     }
 }
 
-/// Whoever looks a service up must not be sent to the old address with the new port.
+/// A client that looks a service up must not be sent to the old address with the new port.
 #[test]
 fn its_services_move_with_it() {
     let mut cluster = with_registry(5);
@@ -157,7 +157,7 @@ fn joining_another_data_centre_is_refused_by_name() {
     let addresses = vec![address(0).to_string()];
     let error = cluster.ask(1, Command::Join { addresses, replay: false }).unwrap_err().to_string();
     assert!(error.contains("ams") && error.contains("fra"), "{error}");
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     assert!((0..2).all(|host| node(&cluster, host).view().len() == 1));
 }
 

@@ -1,4 +1,4 @@
-//! User events told once and in order, whatever happens to members and network.
+//! User events delivered once and in order, whatever happens to members and network.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +17,8 @@ fn faithful(n: usize) -> Plan {
     })
 }
 
-/// The events that a host's application was told in all its lives: times and names.
-fn told(cluster: &Cluster, host: HostId) -> Vec<(u64, String)> {
+/// The events that a host delivered in all its runs: times and names.
+fn delivered(cluster: &Cluster, host: HostId) -> Vec<(u64, String)> {
     let events = cluster.host(host).events().iter().filter_map(|(_, event)| match event {
         Event::User(event) => Some((event.ltime.0, event.name.to_string())),
         _ => None,
@@ -26,19 +26,19 @@ fn told(cluster: &Cluster, host: HostId) -> Vec<(u64, String)> {
     events.collect()
 }
 
-/// All hosts were told the same so many events, in the order of their times and names.
+/// All hosts delivered the same so many events, in the order of their times and names.
 #[track_caller]
 fn assert_in_order(cluster: &Cluster, count: usize) {
-    let first = told(cluster, 0);
+    let first = delivered(cluster, 0);
     assert!(first.is_sorted(), "{first:?}");
     assert_eq!(first.len(), count);
     for host in 1..cluster.hosts().len() {
-        assert_eq!(told(cluster, host), first, "n{host}");
+        assert_eq!(delivered(cluster, host), first, "n{host}");
     }
 }
 
 #[test]
-fn events_of_one_moment_are_told_in_one_order() {
+fn events_of_one_moment_are_delivered_in_one_order() {
     let mut late = 0;
     each_seed(0..20, |seed| {
         let mut cluster = faithful(5).seed(seed).start();
@@ -50,12 +50,12 @@ fn events_of_one_moment_are_told_in_one_order() {
         }
         cluster.run(secs(60));
         for host in 0..5 {
-            let told = told(&cluster, host);
-            assert_eq!(told.len(), 20);
-            late += usize::from(!told.is_sorted());
+            let delivered = delivered(&cluster, host);
+            assert_eq!(delivered.len(), 20);
+            late += usize::from(!delivered.is_sorted());
         }
     });
-    // Of a thousand packets' worth of gossip, one reaches somebody only with the next push/pull. That an event is
+    // Of a thousand packets' worth of gossip, one reaches a member only with the next push/pull. That an event is
     // missing does not show where another one has its time.
     assert!(late <= 10, "{late} of 100 members were told something late");
 }
@@ -72,17 +72,17 @@ fn loss_hardly_changes_the_order() {
         }
         cluster.run(secs(90));
         for host in 0..8 {
-            let told = told(&cluster, host);
-            assert_eq!(told.len(), 40);
-            late += usize::from(!told.is_sorted());
+            let delivered = delivered(&cluster, host);
+            assert_eq!(delivered.len(), 40);
+            late += usize::from(!delivered.is_sorted());
         }
     });
-    // All copies that a sender made may be lost; then nobody has the event to give it on in time.
+    // All copies that a sender made may be lost; then no member can forward the event in time.
     assert!(late <= 8, "{late} of 80 members were told something late");
 }
 
 #[test]
-fn a_missing_event_is_fetched_before_later_ones_are_told() {
+fn a_missing_event_is_fetched_before_later_ones_are_delivered() {
     let mut cluster = faithful(3).start();
     cluster.partition(&[2]);
     cluster.event(0, "b-first", b"");
@@ -103,7 +103,7 @@ fn talk(cluster: &mut Cluster, draw: &mut SeededRng, sent: &mut usize) {
 }
 
 #[test]
-fn none_is_told_twice_and_none_that_others_remember_is_missed() {
+fn none_is_delivered_twice_and_none_that_others_remember_is_missed() {
     const N: usize = 5;
     each_seed(0..10, |seed| {
         let (mut cluster, mut draw) = (faithful(N).alone().seed(seed).traced().start(), draw(seed));
@@ -118,11 +118,11 @@ fn none_is_told_twice_and_none_that_others_remember_is_missed() {
                     cluster.crash(victim);
                     kills += 1;
                     let past = DeliveredEvents::read(cluster.host(victim).disk().snapshot(), false);
-                    let told = told(&cluster, victim);
-                    // It was killed between the note and the telling.
+                    let delivered = delivered(&cluster, victim);
+                    // It was killed between recording the event and delivering it.
                     let lost = (0..sent).map(|n| format!("e{n}")).filter(|name| {
                         let is_noted = |ltime| past.contains(LamportTime(ltime), name, b"");
-                        (1..=sent as u64).any(is_noted) && told.iter().all(|(_, it)| it != name)
+                        (1..=sent as u64).any(is_noted) && delivered.iter().all(|(_, it)| it != name)
                     });
                     noted.extend(lost.map(|name| (victim, name)));
                     talk(&mut cluster, &mut draw, &mut sent);
@@ -140,12 +140,14 @@ fn none_is_told_twice_and_none_that_others_remember_is_missed() {
         }
         cluster.run(secs(180));
         assert!(noted.len() <= kills, "{noted:?} were lost by {kills} kills");
-        let heard: Vec<Vec<(u64, String)>> = (0..N).map(|host| told(&cluster, host)).collect();
-        for (_, name) in heard.iter().flatten() {
-            let times: Vec<usize> =
-                heard.iter().map(|told| told.iter().filter(|(_, it)| it == name).count()).collect();
+        let received: Vec<Vec<(u64, String)>> = (0..N).map(|host| delivered(&cluster, host)).collect();
+        for (_, name) in received.iter().flatten() {
+            let times: Vec<usize> = received
+                .iter()
+                .map(|delivered| delivered.iter().filter(|(_, it)| it == name).count())
+                .collect();
             assert!(times.iter().all(|times| *times <= 1), "{name} was told {times:?} times");
-            // What few have heard may have been forgotten with them.
+            // An event that few members received may be lost with them.
             let missed = (0..N).filter(|host| times[*host] == 0 && !noted.contains(&(*host, name.clone())));
             let missed: Vec<HostId> = missed.collect();
             assert!(missed.is_empty() || times.iter().sum::<usize>() < 3, "{name} was missed by {missed:?}");
@@ -154,7 +156,7 @@ fn none_is_told_twice_and_none_that_others_remember_is_missed() {
 }
 
 #[test]
-fn what_was_missed_is_made_up_for_and_a_newcomer_is_told_nothing() {
+fn missed_events_are_fetched_but_not_by_a_newcomer() {
     for is_killed in [false, true] {
         let mut cluster = faithful(4).alone().start();
         cluster.join(1, &[0]);
@@ -171,22 +173,22 @@ fn what_was_missed_is_made_up_for_and_a_newcomer_is_told_nothing() {
             cluster.event(n % 2, &format!("missed{n}"), b"");
             cluster.run(secs(4));
         }
-        // It joins as if it were new, without asking for old events.
+        // It joins as if it were new, without requesting old events.
         if is_killed {
             cluster.restart(2)
         } else {
             cluster.heal()
         };
-        cluster.eventually(secs(90), |c| told(c, 2).len() == 6);
+        cluster.eventually(secs(90), |c| delivered(c, 2).len() == 6);
         cluster.join(3, &[0]);
         cluster.run(secs(60));
-        assert_eq!(told(&cluster, 3), []);
+        assert_eq!(delivered(&cluster, 3), []);
         cluster.event(3, "after", b"");
         cluster.run(secs(5));
-        assert_eq!(told(&cluster, 3), [(7, "after".to_owned())]);
+        assert_eq!(delivered(&cluster, 3), [(7, "after".to_owned())]);
         for host in 0..3 {
-            let told = told(&cluster, host);
-            assert!(told.len() == 7 && told.is_sorted(), "n{host}: {told:?}");
+            let delivered = delivered(&cluster, host);
+            assert!(delivered.len() == 7 && delivered.is_sorted(), "n{host}: {delivered:?}");
         }
     }
 }
@@ -201,7 +203,7 @@ fn announce(cluster: &mut Cluster, within: u64) -> EventReceipts {
 }
 
 #[test]
-fn whoever_sends_an_event_learns_who_has_it() {
+fn the_sender_of_an_event_gets_receipts() {
     for n in [1, 2, 5, 30] {
         let mut cluster = faithful(n).start();
         let start = cluster.now();
@@ -220,7 +222,7 @@ fn whoever_sends_an_event_learns_who_has_it() {
 }
 
 #[test]
-fn members_of_the_original_cannot_say_whether_they_have_an_event() {
+fn serf_members_send_no_receipts() {
     let mut cluster = faithful(5).configure(|i, config| config.stranger = i > 2).start();
     let start = cluster.now();
     let report = announce(&mut cluster, 10);

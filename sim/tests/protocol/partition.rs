@@ -3,7 +3,7 @@
 use tidings_core::{Command, Config, Event, MemberEventKind, State, Status};
 use tidings_sim::{Cluster, HostId, Start, address, each_seed, run, script};
 
-use crate::{assert_heard_once, assert_nobody_heard, force_leave, held, ms, secs};
+use crate::{assert_never_reported, assert_reported_once, force_leave, held, ms, secs};
 
 /// Whether all of one side hold all of the other failed.
 fn have_given_up(cluster: &Cluster, side: &[HostId], other: &[HostId]) -> bool {
@@ -16,7 +16,7 @@ fn both_sides_of_a_partition_give_each_other_up_and_find_each_other_again() {
     let (left, right) = ([0, 1, 2], [3, 4, 5]);
     cluster.partition(&left);
     cluster.eventually(secs(90), |c| have_given_up(c, &left, &right) && have_given_up(c, &right, &left));
-    // Longer than the dead are told of themselves: only reconnecting can heal it.
+    // Longer than gossip to dead members lasts: only reconnecting can heal it.
     cluster.run(secs(60));
     cluster.heal();
     cluster.forget_events();
@@ -25,11 +25,11 @@ fn both_sides_of_a_partition_give_each_other_up_and_find_each_other_again() {
     cluster.assert(|c| c.converged());
     for a in left {
         for b in right {
-            assert_heard_once(&cluster, &[a], MemberEventKind::Join, b);
-            assert_heard_once(&cluster, &[b], MemberEventKind::Join, a);
+            assert_reported_once(&cluster, &[a], MemberEventKind::Join, b);
+            assert_reported_once(&cluster, &[b], MemberEventKind::Join, a);
         }
     }
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn one_forced_out_while_unreachable_comes_back() {
         cluster.run(secs(60));
         cluster.assert(|c| c.all_hold(5, Some(Status::Left)));
         cluster.heal();
-        // Nobody dials one that left; n5 dials those it thinks failed.
+        // No member dials one that left; n5 dials those it thinks failed.
         cluster.eventually(secs(300), |c| c.converged());
         cluster.run(secs(120));
         cluster.assert(|c| c.converged());
@@ -61,10 +61,10 @@ fn events_of_the_other_side_arrive_after_the_partition() {
     cluster.eventually(secs(300), |c| (0..6).all(|h| c.user_events(h, "meanwhile").len() == 1));
 }
 
-/// Of a cut of one second there is time to hear and refute. After one of two seconds, half of what a
-/// suspicion takes here, one in fifty still fails somebody for a moment.
+/// Of a cut of one second there is time to refute. After one of two seconds, half of what a suspicion takes here, one in
+/// fifty still fails a member for a moment.
 #[test]
-fn a_short_partition_fails_nobody() {
+fn a_short_partition_fails_no_member() {
     let mut cluster = Cluster::lan(6).start();
     for _ in 0..5 {
         cluster.partition(&[0, 1, 2]);
@@ -72,7 +72,7 @@ fn a_short_partition_fails_nobody() {
         cluster.heal();
         cluster.run(secs(20));
     }
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     cluster.assert(|c| c.converged());
 }
 
@@ -87,14 +87,14 @@ fn reconnecting_is_announced() {
 }
 
 #[test]
-fn a_restart_before_anybody_notices_is_no_failure() {
+fn an_unnoticed_restart_is_no_failure() {
     let mut cluster = Cluster::lan(5).start();
     cluster.crash(4);
     cluster.run(ms(300));
     cluster.restart(4);
     cluster.run(secs(30));
     cluster.assert(|c| c.converged());
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_restart_outbids_what_the_others_remember() {
             let member = cluster.member(host, 3).unwrap();
             assert!(member.incarnation() > before, "round {round} at n{host}: {member:?}");
         }
-        assert_heard_once(&cluster, &[0, 1, 2], MemberEventKind::Join, 3);
+        assert_reported_once(&cluster, &[0, 1, 2], MemberEventKind::Join, 3);
     }
 }
 
@@ -130,17 +130,17 @@ fn a_restart_with_other_tags_is_an_update() {
     for host in 0..4 {
         assert_eq!(cluster.member(host, 3).unwrap().tags(), tags, "n{host}");
     }
-    assert_heard_once(&cluster, &[0, 1, 2], MemberEventKind::Update, 3);
+    assert_reported_once(&cluster, &[0, 1, 2], MemberEventKind::Update, 3);
 }
 
-/// The simulator's mixed faults, held to its invariants: whatever happened, the cluster heals, and news
-/// reaches everybody once.
+/// The simulator's mixed faults, held to its invariants: whatever happened, the cluster heals, and events reach every
+/// member once.
 #[test]
 fn the_cluster_heals_whatever_happened() {
     each_seed(0..10, |seed| assert_eq!(run::run(&script::mixed(7), seed).violation, None));
 }
 
-/// Restarts host 3 of 4 at another address, after `end` ended its earlier life.
+/// Restarts host 3 of 4 at another address, after `end` ended its earlier run.
 fn moved(end: impl Fn(&mut Cluster), edit: impl Fn(&mut Config)) -> Cluster {
     let mut cluster = Cluster::lan(4).configure(|_, config| edit(config)).start();
     end(&mut cluster);
@@ -164,7 +164,7 @@ fn one_that_left_may_return_at_another_address() {
     for host in 0..3 {
         assert_eq!(cluster.member(host, 3).unwrap().addr(), address(77));
     }
-    assert_heard_once(&cluster, &[0, 1, 2], MemberEventKind::Join, 3);
+    assert_reported_once(&cluster, &[0, 1, 2], MemberEventKind::Join, 3);
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn the_newcomer_loses_the_vote_about_a_name() {
 }
 
 #[test]
-fn without_votes_nobody_loses_a_name() {
+fn without_votes_no_member_loses_a_name() {
     let cluster = contested(false);
     for host in 0..4 {
         assert_eq!(lost(&cluster, host), []);

@@ -12,8 +12,8 @@ fn named(name: &str) -> QueryParams {
     QueryParams { name: name.into(), ..QueryParams::default() }
 }
 
-/// Asks; returns the query's number and how long it is open.
-fn ask(cluster: &mut Cluster, host: HostId, params: QueryParams) -> (QueryId, Duration) {
+/// Sends a query; returns its number and how long it is open.
+fn send_query(cluster: &mut Cluster, host: HostId, params: QueryParams) -> (QueryId, Duration) {
     match cluster.ask(host, Command::Query(Box::new(params))) {
         Ok(Reply::QueryStarted { id, timeout }) => (id, timeout),
         other => panic!("the query was not started: {other:?}"),
@@ -33,24 +33,24 @@ fn names(hosts: &[usize]) -> Vec<String> {
 }
 
 #[test]
-fn everybody_acknowledges_and_answers_once() {
+fn every_member_acknowledges_and_answers_once() {
     for n in [1, 3, 12] {
         let mut cluster = Cluster::lan(n).start();
-        let (id, timeout) = ask(&mut cluster, 0, QueryParams { ack: true, ..named("load") });
+        let (id, timeout) = send_query(&mut cluster, 0, QueryParams { ack: true, ..named("load") });
         // `core/docs/serf.md#queries`: 200 ms x 16 x ceil(log10(n + 1)).
         assert_eq!(timeout, if n == 12 { ms(6400) } else { ms(3200) });
         cluster.run(secs(11));
         let answers = sorted(cluster.answers(0, id));
-        let everybody = names(&(0..n).collect::<Vec<_>>());
-        assert_eq!(answers.acks, everybody);
+        let all_members = names(&(0..n).collect::<Vec<_>>());
+        assert_eq!(answers.acks, all_members);
         let who: Vec<String> = answers.responses.iter().map(|(from, _)| from.clone()).collect();
-        assert_eq!(who, everybody);
+        assert_eq!(who, all_members);
         assert!(answers.responses.iter().all(|(from, payload)| from.as_bytes() == payload));
         assert!(answers.done.is_some_and(|done| done < secs(1)), "nobody else could answer: {answers:?}");
     }
 }
 
-/// What a query waits for, by what is asked, who is dead, and how long it is to last.
+/// What a query waits for, by what is requested, who is dead, and how long it is to last.
 #[test]
 fn a_query_is_done_when_all_who_live_have_answered() {
     let ping = || QueryParams { ack: true, ..named("_serf_ping") };
@@ -70,39 +70,39 @@ fn a_query_is_done_when_all_who_live_have_answered() {
             cluster.crash(4);
             cluster.eventually(secs(45), |c| c.all_hold(4, Some(tidings_core::Status::Failed)));
         }
-        let (id, _) = ask(&mut cluster, 0, params);
+        let (id, _) = send_query(&mut cluster, 0, params);
         cluster.run(secs(5));
         let answers = cluster.answers(0, id);
         assert!(answers.done.is_some_and(|after| done.contains(&after)), "{shown}: {answers:?}");
     }
 }
 
-/// One that dies while it is asked is not waited for.
+/// One that dies during the query is not waited for.
 #[test]
 fn a_query_does_not_wait_for_the_dead() {
     let mut cluster = Cluster::lan(5).configure(|_, config| config.queries.timeout_mult = 1000).start();
     cluster.crash(4);
-    let (id, timeout) = ask(&mut cluster, 0, named("load"));
+    let (id, timeout) = send_query(&mut cluster, 0, named("load"));
     let took = cluster.eventually(timeout, |c| c.answers(0, id).done.is_some());
     assert!((secs(1)..secs(3)).contains(&took), "it took {took:?}");
     assert_eq!(cluster.answers(0, id).responses.len(), 4);
 }
 
 #[test]
-fn a_query_says_what_was_asked() {
+fn a_query_carries_its_parameters() {
     let mut cluster = Cluster::lan(2).start();
-    ask(
+    send_query(
         &mut cluster,
         0,
         QueryParams { payload: Bytes::from_static(b"now?"), timeout: secs(7), ..named("load") },
     );
-    let asked = cluster.now();
+    let requested = cluster.now();
     cluster.run(secs(1));
     let events = cluster.host(1).events();
     let [(at, Event::Query(got))] = events else { panic!("{events:?}") };
     assert_eq!((&*got.name, &got.payload[..], &*got.source), ("load", &b"now?"[..], "n0"));
     assert_eq!(got.deadline, *at + secs(7));
-    assert!(at.since(asked) <= ms(500));
+    assert!(at.since(requested) <= ms(500));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn queries_that_last_for_ever_keep_no_other_out() {
     assert!((0..3).all(|host| cluster.queries(host, "for ever").len() >= 1_024));
     cluster.answer_queries(true);
     for round in 0..3 {
-        let (id, _) = ask(&mut cluster, 0, named("load"));
+        let (id, _) = send_query(&mut cluster, 0, named("load"));
         cluster.run(secs(11));
         assert_eq!(cluster.answers(0, id).responses.len(), 3, "round {round}");
         cluster.forget_events();
@@ -129,7 +129,7 @@ fn queries_that_last_for_ever_keep_no_other_out() {
 fn without_ack_there_is_none() {
     let mut cluster = Cluster::lan(3).start();
     cluster.answer_queries(false);
-    let (id, _) = ask(&mut cluster, 0, named("quiet"));
+    let (id, _) = send_query(&mut cluster, 0, named("quiet"));
     cluster.run(secs(5));
     let answers = cluster.answers(0, id);
     assert!(answers.acks.is_empty() && answers.responses.is_empty(), "{answers:?}");
@@ -167,7 +167,7 @@ fn filters_choose_who_answers() {
         (QueryParams { nodes: vec!["n0".into(), "n1".into()], ..by_tags(&[("role", "db")]) }, vec![1]),
     ] {
         let shown = format!("{params:?}");
-        let (id, _) = ask(&mut cluster, 0, QueryParams { ack: true, timeout: secs(2), ..params });
+        let (id, _) = send_query(&mut cluster, 0, QueryParams { ack: true, timeout: secs(2), ..params });
         cluster.run(secs(3));
         assert_eq!(sorted(cluster.answers(0, id)).acks, names(&expected), "{shown}");
         cluster.forget_events();
@@ -175,7 +175,7 @@ fn filters_choose_who_answers() {
 }
 
 #[test]
-fn a_filter_that_is_no_expression_is_refused_or_matches_nobody() {
+fn a_filter_that_is_no_expression_is_refused_or_matches_no_member() {
     let mut cluster = Cluster::lan(3).start();
     let params = QueryParams { tags: vec![("role".into(), "(".into())], ack: true, ..named("who") };
     if let Ok(Reply::QueryStarted { id, .. }) = cluster.ask(0, Command::Query(Box::new(params))) {
@@ -190,12 +190,12 @@ fn relays_carry_answers_around_a_broken_link() {
     // Answers of n5 do not get to n0 directly; its probes do, by the others.
     cut_datagrams(&mut cluster, 5, 0);
     let params = |relay_factor| QueryParams { ack: true, relay_factor, timeout: secs(3), ..named("far") };
-    let (direct, _) = ask(&mut cluster, 0, params(0));
+    let (direct, _) = send_query(&mut cluster, 0, params(0));
     cluster.run(secs(5));
     assert_eq!(sorted(cluster.answers(0, direct)).acks, names(&[0, 1, 2, 3, 4]));
     cluster.forget_events();
 
-    let (relayed, _) = ask(&mut cluster, 0, params(3));
+    let (relayed, _) = send_query(&mut cluster, 0, params(3));
     cluster.run(secs(5));
     let answers = sorted(cluster.answers(0, relayed));
     assert_eq!(answers.acks, names(&[0, 1, 2, 3, 4, 5]));
@@ -208,7 +208,7 @@ fn relays_carry_answers_around_a_broken_link() {
 fn answers_have_a_deadline() {
     let mut cluster = Cluster::lan(2).start();
     cluster.answer_queries(false);
-    let (id, _) = ask(&mut cluster, 0, QueryParams { timeout: secs(2), ..named("slow") });
+    let (id, _) = send_query(&mut cluster, 0, QueryParams { timeout: secs(2), ..named("slow") });
     cluster.run(secs(3));
     let payload = Bytes::from_static(b"late");
     let reply = cluster.ask(1, Command::Respond { id, payload });
@@ -219,10 +219,10 @@ fn answers_have_a_deadline() {
 /// It was asleep when the answer came, and when its timer was to close the query: it reads the answer first.
 #[test]
 fn an_answer_that_is_read_after_the_deadline_counts_for_nothing() {
-    for (asleep, heard) in [(ms(500), 1), (secs(3), 0)] {
+    for (asleep, received) in [(ms(500), 1), (secs(3), 0)] {
         let mut cluster = Cluster::lan(2).start();
         cluster.answer_queries(false);
-        let (id, _) = ask(&mut cluster, 0, QueryParams { timeout: secs(2), ..named("asleep") });
+        let (id, _) = send_query(&mut cluster, 0, QueryParams { timeout: secs(2), ..named("asleep") });
         cluster.run(secs(1));
         cluster.freeze(0);
         let payload = Bytes::from_static(b"in time");
@@ -231,7 +231,7 @@ fn an_answer_that_is_read_after_the_deadline_counts_for_nothing() {
         cluster.thaw(0);
         cluster.run(secs(2));
         let answers = cluster.answers(0, id);
-        assert_eq!(answers.responses.len(), heard, "asleep for {asleep:?}");
+        assert_eq!(answers.responses.len(), received, "asleep for {asleep:?}");
         assert!(answers.done.is_some());
     }
 }
@@ -240,7 +240,7 @@ fn an_answer_that_is_read_after_the_deadline_counts_for_nothing() {
 fn an_answer_is_given_once() {
     let mut cluster = Cluster::lan(2).start();
     cluster.answer_queries(false);
-    let (id, _) = ask(&mut cluster, 0, named("once"));
+    let (id, _) = send_query(&mut cluster, 0, named("once"));
     cluster.run(secs(1));
     let respond = |payload| Command::Respond { id, payload: Bytes::from_static(payload) };
     assert_eq!(cluster.ask(1, respond(b"first")), Ok(Reply::Done));
@@ -263,7 +263,7 @@ fn sizes_are_limited() {
     cluster.answer_queries(false);
     let params = QueryParams { payload: vec![0; 1024].into(), ..named("large") };
     assert_eq!(cluster.ask(0, Command::Query(Box::new(params))), Err(CommandError::QueryTooLarge(1024)));
-    let (id, _) = ask(&mut cluster, 0, named("small"));
+    let (id, _) = send_query(&mut cluster, 0, named("small"));
     cluster.run(secs(1));
     let respond = |n: usize| Command::Respond { id, payload: vec![0; n].into() };
     assert_eq!(cluster.ask(1, respond(1024)), Err(CommandError::ResponseTooLarge(1024)));
@@ -277,7 +277,7 @@ fn internal_names_are_reserved_except_for_the_ping() {
         let reply = cluster.ask(0, Command::Query(Box::new(named(name))));
         assert_eq!(reply, Err(CommandError::ReservedQuery), "{name}");
     }
-    let (id, _) = ask(&mut cluster, 0, QueryParams { ack: true, ..named("_serf_ping") });
+    let (id, _) = send_query(&mut cluster, 0, QueryParams { ack: true, ..named("_serf_ping") });
     cluster.run(secs(5));
     assert_eq!(sorted(cluster.answers(0, id)).acks, names(&[0, 1, 2]));
     for host in 0..3 {
@@ -286,7 +286,7 @@ fn internal_names_are_reserved_except_for_the_ping() {
 }
 
 #[test]
-fn old_protocols_ask_nothing() {
+fn old_protocols_send_no_queries() {
     let mut cluster = Cluster::lan(2).configure(|_, config| config.protocol = 3).start();
     let reply = cluster.ask(0, Command::Query(Box::new(named("load"))));
     assert_eq!(reply, Err(CommandError::NotSupported));
@@ -296,9 +296,9 @@ fn old_protocols_ask_nothing() {
 fn a_repeated_query_gets_no_second_ack() {
     let mut cluster = Cluster::lan(1).alone().start();
     let packets = cluster.capture();
-    let ask = wire::QueryMessage { flags: 1, ..wire::QueryMessage::new("hello", outsider(), 7, 77) };
-    let other = wire::QueryMessage { id: 78, ..ask.clone() };
-    for (message, acks) in [(&ask, 1), (&ask, 1), (&other, 2), (&ask, 2), (&other, 2)] {
+    let send_query = wire::QueryMessage { flags: 1, ..wire::QueryMessage::new("hello", outsider(), 7, 77) };
+    let other = wire::QueryMessage { id: 78, ..send_query.clone() };
+    for (message, acks) in [(&send_query, 1), (&send_query, 1), (&other, 2), (&send_query, 2), (&other, 2)] {
         cluster.inject(outsider(), 0, &message.bytes());
         cluster.run(ms(10));
         let sent = packets.borrow();
@@ -314,13 +314,13 @@ fn a_filtered_query_is_still_passed_on() {
     let mut cluster = Cluster::lan(2).start();
     let packets = cluster.capture();
     for (id, flags, passed) in [(1, 0, true), (2, 2, false)] {
-        let mut ask = wire::QueryMessage::new("elsewhere", outsider(), 7, id);
-        ask.flags = flags;
+        let mut send_query = wire::QueryMessage::new("elsewhere", outsider(), 7, id);
+        send_query.flags = flags;
         let mut filter = vec![0];
         wire::V::Array(vec![wire::raw("nobody")]).encode(&mut filter);
-        ask.filters = vec![wire::raw(filter)];
+        send_query.filters = vec![wire::raw(filter)];
         packets.take();
-        cluster.inject(outsider(), 0, &ask.bytes());
+        cluster.inject(outsider(), 0, &send_query.bytes());
         cluster.run(secs(2));
         let sent = packets.take();
         let sent = sent.iter().filter(|p| p.from == 0);
@@ -334,7 +334,7 @@ fn a_filtered_query_is_still_passed_on() {
 #[test]
 fn queries_are_remembered_against_a_newcomer_s_repetition() {
     let mut cluster = Cluster::lan(5).start();
-    let (id, _) = ask(&mut cluster, 1, QueryParams { ack: true, ..named("load") });
+    let (id, _) = send_query(&mut cluster, 1, QueryParams { ack: true, ..named("load") });
     cluster.run(secs(30));
     for host in 0..5 {
         assert_eq!(cluster.queries(host, "load"), [id], "n{host}");

@@ -4,9 +4,9 @@ use tidings_core::{Command, MemberEventKind, State, Status};
 use tidings_sim::{Cluster, HostId, Packet, Start, address};
 
 use crate::wire::{self, Read};
-use crate::{assert_heard_once, assert_nobody_heard, node, secs};
+use crate::{assert_never_reported, assert_reported_once, node, secs};
 
-fn somebody_suspects(cluster: &Cluster, of: HostId) -> bool {
+fn is_suspected(cluster: &Cluster, of: HostId) -> bool {
     cluster.living().iter().any(|at| cluster.state(*at, of) == Some(State::Suspect))
 }
 
@@ -14,11 +14,11 @@ fn somebody_suspects(cluster: &Cluster, of: HostId) -> bool {
 fn a_short_pause_is_suspected_and_refuted() {
     let mut cluster = Cluster::lan(5).start();
     cluster.freeze(4);
-    cluster.eventually(secs(10), |c| somebody_suspects(c, 4));
+    cluster.eventually(secs(10), |c| is_suspected(c, 4));
     cluster.thaw(4);
     cluster.eventually(secs(3), |c| (0..4).all(|at| c.state(at, 4) == Some(State::Alive)));
     cluster.run(secs(30));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     for host in 0..5 {
         let member = cluster.member(host, 4).unwrap();
         assert_eq!((member.state(), member.incarnation()), (State::Alive, 2), "at n{host}");
@@ -26,10 +26,10 @@ fn a_short_pause_is_suspected_and_refuted() {
 }
 
 #[test]
-fn suspicion_is_no_news_for_the_application() {
+fn suspicion_is_no_event_for_the_application() {
     let mut cluster = Cluster::lan(5).start();
     cluster.freeze(4);
-    cluster.eventually(secs(10), |c| somebody_suspects(c, 4));
+    cluster.eventually(secs(10), |c| is_suspected(c, 4));
     cluster.assert(|c| c.all_hold(4, Some(Status::Alive)));
     cluster.thaw(4);
     cluster.run(secs(10));
@@ -45,7 +45,7 @@ fn a_long_pause_fails_and_returns() {
     cluster.eventually(secs(45), |c| c.all_hold(4, Some(Status::Failed)));
     cluster.thaw(4);
     cluster.eventually(secs(120), |c| c.converged());
-    assert_heard_once(&cluster, &[0, 1, 2, 3], MemberEventKind::Join, 4);
+    assert_reported_once(&cluster, &[0, 1, 2, 3], MemberEventKind::Join, 4);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn accusations_are_outbid() {
             assert_eq!(cluster.member(host, 0).unwrap().incarnation(), expected, "n{host} of {claim:02x?}");
         }
     }
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn an_accusation_at_the_last_incarnation_does_no_harm() {
 }
 
 #[test]
-fn an_incarnation_that_cannot_be_true_is_believed_by_nobody() {
+fn no_member_accepts_an_impossible_incarnation() {
     let mut cluster = Cluster::lan(3).start();
     let n0 = address(0);
     for claim in [
@@ -107,7 +107,7 @@ fn whatever_incarnation_was_believed_can_be_contradicted() {
         cluster.run(secs(5));
         cluster.assert(|c| c.converged());
         assert_eq!(cluster.member(1, 0).unwrap().incarnation(), (1 << 31) + 1, "forged: {forged}");
-        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+        assert_never_reported(&cluster, MemberEventKind::Failed);
     }
 }
 
@@ -123,7 +123,7 @@ fn a_newcomer_learns_of_a_member_whose_incarnation_was_forged() {
         cluster.run(secs(60));
     }
     cluster.assert(|c| c.converged());
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 /// Pings from `host` to `target`, with what travelled in the same packet.
@@ -134,12 +134,12 @@ fn pings(packets: &[Packet], host: HostId, target: &str) -> Vec<Vec<Read>> {
 }
 
 #[test]
-fn a_ping_to_a_suspect_tells_it_so() {
+fn a_ping_to_a_suspect_carries_the_suspicion() {
     for buddy in [true, false] {
         let mut cluster = Cluster::lan(3)
             .configure(|_, config| {
                 config.suspicion.buddy = buddy;
-                // Whatever else could tell it is off, and the suspicion lasts.
+                // Whatever else could notify it is off, and the suspicion lasts.
                 config.gossip.piggyback = false;
                 config.probe.indirect_checks = 0;
                 config.suspicion.fixed = Some(secs(60));
@@ -153,16 +153,17 @@ fn a_ping_to_a_suspect_tells_it_so() {
         let pings = pings(&packets.borrow(), 0, "n2");
         assert!(!pings.is_empty(), "a suspect is still probed");
         for ping in pings {
-            let told = ping.iter().any(|m| m.kind == 3 && m.text("Node") == "n2" && m.text("From") == "n0");
-            assert_eq!(told, buddy, "{ping:?}");
+            let reported =
+                ping.iter().any(|m| m.kind == 3 && m.text("Node") == "n2" && m.text("From") == "n0");
+            assert_eq!(reported, buddy, "{ping:?}");
         }
     }
 }
 
 #[test]
-fn the_dead_are_told_for_a_while() {
-    for (told, hears) in [(secs(30), true), (secs(1), false)] {
-        let mut cluster = Cluster::lan(4).configure(|_, config| config.gossip.to_the_dead = told).start();
+fn the_dead_get_gossip_for_a_while() {
+    for (reported, receives) in [(secs(30), true), (secs(1), false)] {
+        let mut cluster = Cluster::lan(4).configure(|_, config| config.gossip.to_the_dead = reported).start();
         cluster.crash(3);
         cluster.eventually(secs(60), |c| c.all_hold(3, Some(Status::Failed)));
         cluster.run(secs(2));
@@ -171,8 +172,8 @@ fn the_dead_are_told_for_a_while() {
         cluster.run(secs(2));
         let packets = packets.take();
         let to_it = packets.iter().filter(|p| p.to == address(3));
-        let mut news = to_it.flat_map(|p| wire::read_packet(&p.payload)).filter(|m| m.serf == Some(3));
-        assert_eq!(news.next().is_some(), hears, "told for {told:?}");
+        let mut changes = to_it.flat_map(|p| wire::read_packet(&p.payload)).filter(|m| m.serf == Some(3));
+        assert_eq!(changes.next().is_some(), receives, "told for {reported:?}");
     }
 }
 
@@ -180,7 +181,7 @@ fn the_dead_are_told_for_a_while() {
 fn one_declared_dead_in_error_comes_back_by_itself() {
     let mut cluster =
         Cluster::lan(4).configure(|_, config| config.members.reconnect_interval = secs(100_000)).start();
-    // It is heard no more, but hears: also of its own death.
+    // Its packets are lost, but it still receives: also its own dead message.
     for other in 0..3 {
         cluster.cut(3, other);
     }
@@ -189,10 +190,10 @@ fn one_declared_dead_in_error_comes_back_by_itself() {
     cluster.eventually(secs(60), |c| c.converged());
 }
 
-/// Those who hold its earlier life to have left take no notice of what it says, and whom it joined
-/// through knows nothing of that life. The acks of its pings tell it; push/pull is off.
+/// Members that hold its earlier run as left ignore its messages, and the member it joined through does not know that
+/// run. It learns of it from the acks of its pings; push/pull is off.
 #[test]
-fn one_that_returns_with_nothing_is_told_at_what_incarnation_it_left() {
+fn one_that_returns_with_nothing_learns_at_what_incarnation_it_left() {
     let returned = |buddy| {
         let mut cluster = Cluster::lan(5)
             .configure(|_, config| {
@@ -216,9 +217,9 @@ fn one_that_returns_with_nothing_is_told_at_what_incarnation_it_left() {
     assert_eq!((returned(true), returned(false)), (4, 0));
 }
 
-/// Two hosts that have heard other things of n2, of which n2 knows nothing, and who now meet. There is neither
-/// gossip nor a push/pull with it. At which incarnation n2 speaks then.
-fn after_they_compare(told: [&[Vec<u8>]; 2]) -> u32 {
+/// Two hosts that have received different claims about n2, of which n2 knows nothing, and who now meet. There is neither
+/// gossip nor a push/pull with it. Returns n2's incarnation afterwards.
+fn after_they_compare(reported: [&[Vec<u8>]; 2]) -> u32 {
     let mut cluster = Cluster::lan(3)
         .configure(|_, config| {
             config.gossip.interval = secs(3600);
@@ -229,7 +230,7 @@ fn after_they_compare(told: [&[Vec<u8>]; 2]) -> u32 {
         })
         .alone()
         .start();
-    for (host, messages) in told.iter().enumerate() {
+    for (host, messages) in reported.iter().enumerate() {
         messages.iter().for_each(|message| cluster.inject(address(2), host, message));
     }
     cluster.run(secs(1));
@@ -239,26 +240,26 @@ fn after_they_compare(told: [&[Vec<u8>]; 2]) -> u32 {
     cluster.member(2, 2).unwrap().incarnation()
 }
 
-/// n2 says something of itself, at an incarnation.
-fn said(incarnation: u64, meta: &[u8]) -> Vec<u8> {
+/// An alive message of n2 at an incarnation.
+fn alive_at(incarnation: u64, meta: &[u8]) -> Vec<u8> {
     wire::alive_with("n2", address(2), incarnation, meta)
 }
 
 const ONE: &[u8] = b"\xff\x81\xa1k\xa1v";
 const OTHER: &[u8] = b"\xff\x81\xa1k\xa1w";
 
-/// An earlier life said one thing at an incarnation, the present one another: nobody can tell which
-/// is newer. Whoever compares the two tells the member, which outbids them.
+/// Two runs made different claims at one incarnation: neither is known to be newer. A node that sees both notifies the
+/// member, which raises its incarnation.
 #[test]
 fn two_claims_at_one_incarnation_are_brought_before_their_member() {
-    assert_eq!(after_they_compare([&[said(5, ONE)], &[said(5, OTHER)]]), 6);
-    assert_eq!(after_they_compare([&[said(5, ONE)], &[said(5, ONE)]]), 1, "they agree");
+    assert_eq!(after_they_compare([&[alive_at(5, ONE)], &[alive_at(5, OTHER)]]), 6);
+    assert_eq!(after_they_compare([&[alive_at(5, ONE)], &[alive_at(5, ONE)]]), 1, "they agree");
 }
 
-/// A suspicion raises the incarnation above that of the tags held. What the member said at the higher one
-/// is no second claim: to tell it both would have it believe what nobody said.
+/// A suspicion raises the incarnation above that of the tags held. What the member sent at the higher one is no second
+/// claim: sending it both would present a claim that was never made.
 #[test]
 fn what_is_held_of_a_suspect_is_no_claim() {
-    let suspect = [said(5, ONE), wire::suspect("n2", 6, "n1")];
-    assert_eq!(after_they_compare([&suspect, &[said(6, OTHER)]]), 1);
+    let suspect = [alive_at(5, ONE), wire::suspect("n2", 6, "n1")];
+    assert_eq!(after_they_compare([&suspect, &[alive_at(6, OTHER)]]), 1);
 }

@@ -72,7 +72,7 @@ fn syncs(cluster: &Cluster) -> u64 {
     cluster.living().into_iter().map(|host| node(cluster, host).metrics().registry_syncs).sum()
 }
 
-/// Messages that anybody has refused.
+/// Messages that any member has refused.
 pub(crate) fn refused(cluster: &Cluster) -> u64 {
     cluster.living().into_iter().map(|host| node(cluster, host).metrics().refused).sum()
 }
@@ -81,7 +81,7 @@ pub(crate) fn refused(cluster: &Cluster) -> u64 {
 fn a_change_reaches_all_by_gossip() {
     for n in [2, 5, 40] {
         let mut cluster = cluster(n);
-        // What the joins had to tell has been told.
+        // The updates from the joins have spread.
         cluster.run(secs(120));
         assert!(agree(&cluster, &all(&cluster)), "{n} members");
         let before = syncs(&cluster);
@@ -109,7 +109,7 @@ fn two_that_register_in_the_same_moment_both_appear() {
 }
 
 #[test]
-fn members_without_a_registry_hear_nothing_of_it() {
+fn members_without_a_registry_receive_nothing_of_it() {
     // One in four keeps a registry; then only two of thirty.
     for (n, keeps) in [(12, 4), (30, 15)] {
         let marked = |i: usize| i.is_multiple_of(keeps);
@@ -223,7 +223,7 @@ fn after_a_partition_both_sides_know_what_happened_on_the_other() {
 }
 
 #[test]
-fn who_was_cut_off_for_a_moment_asks_what_it_missed() {
+fn a_member_that_was_briefly_cut_off_requests_what_it_missed() {
     // In a large cluster, the next exchange of states is minutes away.
     let mut cluster = joined(Cluster::lan(40).configure(|_, config| config.push_pull.interval = None));
     cluster.run(secs(30));
@@ -241,7 +241,7 @@ fn who_was_cut_off_for_a_moment_asks_what_it_missed() {
 }
 
 #[test]
-fn who_starts_again_without_memory_takes_back_what_it_said() {
+fn a_member_that_restarts_without_data_withdraws_its_records() {
     let mut cluster = cluster(6);
     register(&mut cluster, 3, "old", web("v1"));
     cluster.eventually(secs(2), |c| (0..6).all(|host| knows(c, host, "n3", "old", "v1")));
@@ -258,7 +258,7 @@ fn who_starts_again_without_memory_takes_back_what_it_said() {
 }
 
 #[test]
-fn with_a_member_that_is_forgotten_goes_what_it_said() {
+fn reaping_a_member_removes_its_records() {
     let mut cluster = cluster(5);
     register(&mut cluster, 2, "a", web("v1"));
     cluster.eventually(secs(2), |c| (0..5).all(|host| knows(c, host, "n2", "a", "v1")));
@@ -272,7 +272,7 @@ fn with_a_member_that_is_forgotten_goes_what_it_said() {
 }
 
 #[test]
-fn what_the_departed_said_is_not_told_to_newcomers_again_and_again() {
+fn records_of_departed_members_are_not_sent_to_newcomers_again_and_again() {
     let mut cluster = Cluster::lan(6).configure(|_, config| config.registry.enabled = true).alone().start();
     for host in 1..5 {
         cluster.join(host, &[0]);
@@ -296,7 +296,7 @@ fn what_the_departed_said_is_not_told_to_newcomers_again_and_again() {
 }
 
 #[test]
-fn those_who_parted_agree_again_about_one_who_is_gone() {
+fn those_who_parted_agree_again_about_a_departed_member() {
     let mut cluster = cluster(5);
     cluster.run(secs(60));
     cluster.partition(&[0, 1]);
@@ -314,18 +314,26 @@ fn those_who_parted_agree_again_about_one_who_is_gone() {
     cluster.eventually(secs(60), |c| agree(c, &rest) && knows(c, 3, "n1", "late", "v1"));
 }
 
-/// What anybody can send in the name of an owner.
+/// What any sender can send in the name of an owner.
 #[test]
 fn no_record_silences_the_owner_it_is_forged_of() {
     let key = |kind, id: &str| Key { owner: "n2".into(), node: "n2".into(), kind, id: id.into() };
-    let gone = |generation, version| Update::Delete(key(Kind::Service, "a"), Stamp { generation, version });
+    let deletion =
+        |generation, version| Update::Delete(key(Kind::Service, "a"), Stamp { generation, version });
     let head = |generation, version, floor| {
         let body = Body::Node(NodeInfo { floor, ..NodeInfo::default() }.into());
         Update::Put(Record::of(0, key(Kind::Node, ""), Stamp { generation, version }, body))
     };
     let ends = [1 << 32, (1 << 62) - 1, 1 << 63, 3 << 62, u64::MAX - 1, u64::MAX];
     let forged = ends.into_iter().flat_map(|end| {
-        [gone(1, end), gone(end, 5), gone(end, end), head(end, end, 1), head(end, end, end), head(1, 9, end)]
+        [
+            deletion(1, end),
+            deletion(end, 5),
+            deletion(end, end),
+            head(end, end, 1),
+            head(end, end, end),
+            head(1, 9, end),
+        ]
     });
     for update in forged {
         let mut cluster = cluster(5);

@@ -1,11 +1,11 @@
-//! Removals: whatever gets in their way, all members tell the same in the end, and nobody stays `leaving`.
+//! Removals: whatever gets in their way, all members agree in the end, and none stays `leaving`.
 
 use std::collections::BTreeSet;
 
 use tidings_core::{Command, CommandError, MemberEventKind, RemovalReport, Reply, Status};
 use tidings_sim::{Cluster, HostId, each_seed};
 
-use crate::{assert_nobody_heard, cut_datagrams, draw, force_leave, ms, node, secs};
+use crate::{assert_never_reported, cut_datagrams, draw, force_leave, ms, node, secs};
 
 fn removal(node: &str, prune: bool) -> Command {
     Command::Remove { node: node.into(), prune }
@@ -26,7 +26,7 @@ fn held(cluster: &Cluster, of: HostId) -> BTreeSet<&'static str> {
 }
 
 #[test]
-fn a_removal_ends_when_all_agree_and_says_so() {
+fn a_removal_ends_when_all_agree_and_reports_it() {
     // What becomes of the fifth of five, whether it is pruned, how it is known then, and how soon.
     type Fate = fn(&mut Cluster);
     let fails: Fate = |c| {
@@ -61,18 +61,18 @@ fn a_removal_ends_when_all_agree_and_says_so() {
         cluster.assert(|c| c.all_hold(4, expected));
         cluster.run(secs(120)).assert(|c| c.all_hold(4, expected));
         if status == Status::Alive {
-            assert_nobody_heard(&cluster, MemberEventKind::Reap);
-            assert_nobody_heard(&cluster, MemberEventKind::Leave);
+            assert_never_reported(&cluster, MemberEventKind::Reap);
+            assert_never_reported(&cluster, MemberEventKind::Leave);
         }
     }
 }
 
 #[test]
-fn a_name_that_nobody_knows_is_an_error_and_one_that_others_know_is_not() {
+fn a_name_that_no_member_knows_is_an_error_and_one_that_others_know_is_not() {
     let mut cluster = Cluster::lan(4).start();
     let unknown = CommandError::UnknownMember("stranger".into());
     assert_eq!(cluster.ask(0, removal("stranger", true)), Err(unknown));
-    // A newcomer is not told of those who went before it.
+    // A new member does not learn of those that departed before it joined.
     cluster.crash(3).eventually(secs(60), |c| c.all_hold(3, Some(Status::Failed)));
     cluster.crash(2).run(secs(60));
     cluster.restart(2).run(secs(10)).assert(|c| c.status(2, 3).is_none());
@@ -82,16 +82,16 @@ fn a_name_that_nobody_knows_is_an_error_and_one_that_others_know_is_not() {
 }
 
 #[test]
-fn who_does_not_answer_is_told_of() {
+fn a_member_that_does_not_answer_is_reported() {
     let mut cluster = Cluster::lan(5).start();
     cluster.crash(4).eventually(secs(60), |c| c.all_hold(4, Some(Status::Failed)));
     let report = cluster.freeze(3).ask(0, removal("n4", false));
-    // While it was awaited, it was found dead, and had no say any more.
+    // While it was awaited, it was found dead, and its answer no longer counts.
     let Ok(Reply::Removed(report)) = report else { panic!("{report:?}") };
     assert!(report.is_settled() && report.asked == 3, "{report:?}");
     cluster.thaw(3).eventually(secs(120), |c| c.all_hold(4, Some(Status::Left)) && c.converged());
 
-    // Of one that answers no queries, and is alive otherwise, the report tells.
+    // The report names a member that is alive but answers no queries.
     cut_datagrams(&mut cluster, 3, 0);
     let Ok(Reply::Removed(report)) = cluster.ask(0, removal("n4", true)) else {
         panic!("it was not removed")
@@ -101,17 +101,17 @@ fn who_does_not_answer_is_told_of() {
 }
 
 #[test]
-fn a_prune_that_somebody_missed_is_made_up_for_by_others() {
-    for asker_dies in [false, true] {
+fn a_prune_that_a_member_missed_is_made_up_for_by_others() {
+    for originator_dies in [false, true] {
         let mut cluster = Cluster::lan(6).start();
         cluster.crash(5).eventually(secs(60), |c| c.all_hold(5, Some(Status::Failed)));
         cluster.partition(&[4]);
         force_leave(&mut cluster, 0, "n5", true).unwrap();
         cluster.run(secs(2)).assert(|c| (0..4).all(|at| c.status(at, 5).is_none()));
-        if asker_dies {
+        if originator_dies {
             cluster.crash(0);
         }
-        // Longer than the asker sees to it.
+        // Longer than the originator retries.
         cluster.run(secs(400)).assert(|c| c.status(4, 5) == Some(Status::Failed));
         cluster.heal();
         cluster.eventually(secs(400), |c| c.all_hold(5, None));
@@ -120,9 +120,9 @@ fn a_prune_that_somebody_missed_is_made_up_for_by_others() {
 }
 
 #[test]
-fn a_pruned_member_that_somebody_still_takes_for_alive_does_not_come_back() {
+fn a_pruned_member_that_another_still_takes_for_alive_does_not_come_back() {
     let mut cluster = Cluster::lan(6).start();
-    // The fifth is frozen while the sixth dies and is pruned, and tells then of the time before.
+    // The fifth is frozen while the sixth dies and is pruned, and then gossips its old state.
     cluster.freeze(4).crash(5);
     cluster.run(secs(60)).assert(|c| (0..4).all(|at| c.status(at, 5) == Some(Status::Failed)));
     force_leave(&mut cluster, 0, "n5", true).unwrap();
@@ -165,12 +165,12 @@ fn many_removals_at_once_take_their_turns() {
     cluster.eventually(secs(300), |c| (STAY..STAY + GO).all(|of| c.all_hold(of, Some(Status::Failed))));
     let removals: Vec<_> =
         (STAY..STAY + GO).map(|of| cluster.command(0, removal(&format!("n{of}"), true))).collect();
-    let heard = |cluster: &Cluster| node(cluster, 0).metrics().datagrams_in;
+    let received = |cluster: &Cluster| node(cluster, 0).metrics().datagrams_in;
     let mut most = 0;
     while removals.iter().any(|token| cluster.reply(0, *token).is_none()) {
-        let before = heard(&cluster);
+        let before = received(&cluster);
         cluster.run(ms(50));
-        most = most.max(heard(&cluster) - before);
+        most = most.max(received(&cluster) - before);
         assert!(cluster.now().since(tidings_core::Time::ZERO) < secs(900), "it takes too long");
     }
     for token in removals {
@@ -227,11 +227,11 @@ fn stir(cluster: &mut Cluster, seed: u64) -> Vec<bool> {
 }
 
 #[test]
-fn whatever_happens_all_members_tell_the_same_after_the_last_removal() {
+fn whatever_happens_all_members_agree_after_the_last_removal() {
     each_seed(0..20, |seed| {
         let mut cluster = Cluster::lan(STAY + GO).seed(seed).start();
         let lives = stir(&mut cluster, seed);
-        // The last removals are made while some still cannot be reached, by somebody who is gone soon after.
+        // The last removals are made while some still cannot be reached, by a member that departs soon after.
         let mut luck = draw(seed + 1_000_000);
         let prune = luck.chance(0.5);
         let by = luck.index(STAY);
@@ -248,7 +248,7 @@ fn whatever_happens_all_members_tell_the_same_after_the_last_removal() {
             (STAY..STAY + GO).all(|of| {
                 let held = held(c, of);
                 let is_same = if lives[of] { held.contains("alive") } else { !held.contains("alive") };
-                // Whoever came later does not know of those who had left.
+                // A member that joined later does not know of those who had left.
                 let others = !held.contains("leaving") && !held.contains("failed");
                 is_same && others && (held.len() == 1 || !lives[of] && !prune)
             })

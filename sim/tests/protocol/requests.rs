@@ -12,13 +12,13 @@ use tidings_sim::{Cluster, HostId, Rider, RiderInput, RiderOutput};
 
 use crate::{ms, secs};
 
-/// Answers others by what they ask, and notes what becomes of its own requests.
+/// Answers requests by their body, and notes what becomes of its own requests.
 #[derive(Clone, Debug, Default)]
 struct Talker {
     /// Requests of others that wait for an answer, and the moment at which they get it.
     waiting: BTreeMap<RequestId, Option<Time>>,
     withdrawn: usize,
-    asked_by: Vec<String>,
+    callers: Vec<String>,
     /// What came for own requests.
     got: BTreeMap<RequestId, Vec<u8>>,
     ended: BTreeMap<RequestId, Result<(), RequestError>>,
@@ -35,7 +35,7 @@ fn long(len: usize) -> Bytes {
 impl Rider for Talker {
     fn handle_input(&mut self, now: Time, _: &Node, input: RiderInput<'_>) {
         match input {
-            RiderInput::Request { id, news } => self.on_news(now, id, news),
+            RiderInput::Request { id, news } => self.on_request_event(now, id, news),
             RiderInput::Timeout => {
                 for (id, until) in &mut self.waiting {
                     if until.take_if(|until| *until <= now).is_some() {
@@ -58,10 +58,10 @@ impl Rider for Talker {
 }
 
 impl Talker {
-    fn on_news(&mut self, now: Time, id: RequestId, news: &RequestEvent) {
+    fn on_request_event(&mut self, now: Time, id: RequestId, news: &RequestEvent) {
         match news {
             RequestEvent::Asked { from, body } => {
-                self.asked_by.push(from.to_string());
+                self.callers.push(from.to_string());
                 let words = String::from_utf8_lossy(&body[..body.len().min(20)]).into_owned();
                 match words.split_once(' ') {
                     Some(("give", len)) => {
@@ -103,7 +103,7 @@ fn cluster(n: usize, slow: Option<HostId>) -> Cluster<Talker> {
     cluster.riding(move |host| Talker { is_slow: slow == Some(host), ..Talker::default() }).start()
 }
 
-fn try_ask(
+fn try_request(
     cluster: &mut Cluster<Talker>,
     by: HostId,
     of: &str,
@@ -120,8 +120,8 @@ fn try_ask(
 }
 
 #[track_caller]
-fn ask(cluster: &mut Cluster<Talker>, by: HostId, of: &str, body: impl Into<Bytes>) -> RequestId {
-    try_ask(cluster, by, of, body).unwrap()
+fn send_request(cluster: &mut Cluster<Talker>, by: HostId, of: &str, body: impl Into<Bytes>) -> RequestId {
+    try_request(cluster, by, of, body).unwrap()
 }
 
 fn end(cluster: &Cluster<Talker>, by: HostId, id: RequestId) -> Option<Result<(), RequestError>> {
@@ -157,17 +157,17 @@ fn a_request_and_its_answer_arrive_whole_though_packets_are_lost() {
     let mut cluster = cluster(3, None);
     cluster.loss(0.2);
     for len in [0, 1, 60 << 10, (60 << 10) + 1, 3_000_000] {
-        let id = ask(&mut cluster, 0, "n2", format!("give {len}"));
+        let id = send_request(&mut cluster, 0, "n2", format!("give {len}"));
         assert_eq!(ended(&mut cluster, secs(600), 0, id), Ok(()), "{len} bytes");
         let got = cluster.host(0).rider().got.get(&id).cloned().unwrap_or_default();
         assert!(got == long(len), "{} of {len} bytes", got.len());
     }
     // Back comes what was sent.
     let large = long(REQUEST_MAX);
-    let id = ask(&mut cluster, 1, "n2", large.clone());
+    let id = send_request(&mut cluster, 1, "n2", large.clone());
     assert_eq!(ended(&mut cluster, secs(600), 1, id), Ok(()));
     assert!(cluster.host(1).rider().got[&id] == large);
-    assert_eq!(cluster.host(2).rider().asked_by, ["n0", "n0", "n0", "n0", "n0", "n1"]);
+    assert_eq!(cluster.host(2).rider().callers, ["n0", "n0", "n0", "n0", "n0", "n1"]);
     cluster.heal().run(secs(20));
     assert_eq!(refused(&cluster), 0);
     assert_at_rest(&cluster);
@@ -176,13 +176,13 @@ fn a_request_and_its_answer_arrive_whole_though_packets_are_lost() {
 #[test]
 fn an_answer_may_come_after_ten_minutes() {
     let mut cluster = cluster(3, None);
-    let id = ask(&mut cluster, 0, "n1", "wait 640");
+    let id = send_request(&mut cluster, 0, "n1", "wait 640");
     cluster.run(secs(639));
     assert_eq!(end(&cluster, 0, id), None);
     assert_eq!(ended(&mut cluster, secs(2), 0, id), Ok(()));
     assert_eq!(cluster.host(0).rider().got[&id], b"at last");
     // One that never comes is given up by both sides.
-    let id = ask(&mut cluster, 0, "n1", "wait 100000");
+    let id = send_request(&mut cluster, 0, "n1", "wait 100000");
     let error = ended(&mut cluster, secs(15 * 60 + 10), 0, id).unwrap_err();
     assert!(error.to_string().ends_with("it took longer than 15 minutes"), "{error}");
     cluster.run(secs(10));
@@ -191,34 +191,34 @@ fn an_answer_may_come_after_ten_minutes() {
 }
 
 #[test]
-fn who_asked_learns_soon_that_the_other_is_gone_and_what_that_means() {
+fn the_caller_learns_soon_that_its_peer_failed_and_what_that_means() {
     let lost = |result: Result<(), RequestError>| matches!(result, Err(RequestError::AnswerLost { .. }));
     let not_reached =
         |result: Result<(), RequestError>| matches!(result, Err(RequestError::NotReached { .. }));
     let soon = SILENCE_MAX + ms(500);
     let mut cluster = cluster(4, None);
-    let id = ask(&mut cluster, 0, "n1", "wait 600");
+    let id = send_request(&mut cluster, 0, "n1", "wait 600");
     cluster.run(secs(30));
     cluster.crash(1);
     assert!(lost(ended(&mut cluster, secs(1), 0, id)), "its host says that nobody is there any more");
-    let id = ask(&mut cluster, 0, "n1", "give 1");
+    let id = send_request(&mut cluster, 0, "n1", "give 1");
     assert!(not_reached(ended(&mut cluster, secs(1), 0, id)), "nobody listens");
     cluster.restart(1).run(secs(1));
-    let id = ask(&mut cluster, 0, "n1", "give 1");
+    let id = send_request(&mut cluster, 0, "n1", "give 1");
     assert_eq!(ended(&mut cluster, secs(1), 0, id), Ok(()), "it is back, whatever gossip says");
 
-    let waits = ask(&mut cluster, 0, "n2", "wait 600");
+    let waits = send_request(&mut cluster, 0, "n2", "wait 600");
     cluster.run(secs(30));
     cluster.partition(&[2]);
     assert!(lost(ended(&mut cluster, soon, 0, waits)));
     cluster.eventually(secs(1), |c| c.host(2).rider().withdrawn == 1);
-    let id = ask(&mut cluster, 0, "n2", "give 1");
+    let id = send_request(&mut cluster, 0, "n2", "give 1");
     assert!(not_reached(ended(&mut cluster, soon, 0, id)));
     cluster.heal().run(secs(60));
     assert_at_rest(&cluster);
 
-    // Frozen, it neither closes anything nor says anything.
-    let id = ask(&mut cluster, 0, "n3", "wait 600");
+    // Frozen, it neither closes anything nor sends anything.
+    let id = send_request(&mut cluster, 0, "n3", "wait 600");
     cluster.run(secs(5));
     cluster.freeze(3);
     assert!(lost(ended(&mut cluster, soon, 0, id)));
@@ -231,7 +231,7 @@ fn who_asked_learns_soon_that_the_other_is_gone_and_what_that_means() {
 fn in_the_middle_of_an_answer_a_failure_is_no_end() {
     for kill in [true, false] {
         let mut cluster = cluster(3, Some(0));
-        let id = ask(&mut cluster, 0, "n1", "give 1000000");
+        let id = send_request(&mut cluster, 0, "n1", "give 1000000");
         cluster.run(secs(5));
         let part = cluster.host(0).rider().got[&id].len();
         assert_eq!(part, 4 * (60 << 10), "no more is sent than is read");
@@ -247,10 +247,10 @@ fn in_the_middle_of_an_answer_a_failure_is_no_end() {
 }
 
 #[test]
-fn who_was_asked_learns_that_nobody_wants_the_answer() {
+fn the_peer_learns_that_a_request_was_cancelled() {
     let mut cluster = cluster(3, None);
-    ask(&mut cluster, 0, "n2", "wait 600");
-    let id = ask(&mut cluster, 1, "n2", "wait 600");
+    send_request(&mut cluster, 0, "n2", "wait 600");
+    let id = send_request(&mut cluster, 1, "n2", "wait 600");
     cluster.run(secs(3));
     cluster.command(1, Command::Request(RequestCommand::Drop(id)));
     cluster.eventually(ms(100), |c| c.host(2).rider().withdrawn == 1);
@@ -274,22 +274,22 @@ fn more_requests_than_may_be_under_way_are_refused_and_gossip_goes_on() {
         .start();
     let words = |error: RequestError| error.to_string();
     for _ in 0..3 {
-        ask(&mut cluster, 0, "n3", "wait 60");
+        send_request(&mut cluster, 0, "n3", "wait 60");
         // Until it is known what they are for, they count like others.
         cluster.run(ms(50));
     }
-    let error = words(try_ask(&mut cluster, 0, "n3", "wait 60").unwrap_err());
+    let error = words(try_request(&mut cluster, 0, "n3", "wait 60").unwrap_err());
     assert_eq!(
         error,
         "node \"n3\" did not take the request: too many requests are under way between the two members"
     );
     cluster.run(secs(1));
     for _ in 0..5 {
-        ask(&mut cluster, 1, "n3", "wait 60");
+        send_request(&mut cluster, 1, "n3", "wait 60");
         cluster.run(ms(50));
     }
     cluster.run(secs(1));
-    let id = ask(&mut cluster, 2, "n3", "wait 60");
+    let id = send_request(&mut cluster, 2, "n3", "wait 60");
     let error = words(ended(&mut cluster, secs(1), 2, id).unwrap_err());
     assert_eq!(error, "node \"n3\" did not take the request: too many requests are under way");
     assert_eq!(refused(&cluster), 1, "the node that was asked counts it");
@@ -299,7 +299,7 @@ fn more_requests_than_may_be_under_way_are_refused_and_gossip_goes_on() {
 }
 
 #[test]
-fn who_does_not_know_requests_is_not_asked() {
+fn a_member_without_support_gets_no_requests() {
     let mut cluster = Cluster::lan(5)
         .configure(|host, config| {
             config.registry.enabled = host != 2;
@@ -315,20 +315,20 @@ fn who_does_not_know_requests_is_not_asked() {
         ("n0", "it is this node"),
         ("n9", "no such member is known"),
     ] {
-        let error = try_ask(&mut cluster, 0, name, "x y").unwrap_err();
+        let error = try_request(&mut cluster, 0, name, "x y").unwrap_err();
         assert_eq!(error, RequestError::NotReached { member: name.into(), reason: words.into() });
     }
-    assert_eq!(try_ask(&mut cluster, 1, "n0", "x").unwrap_err(), RequestError::Off);
+    assert_eq!(try_request(&mut cluster, 1, "n0", "x").unwrap_err(), RequestError::Off);
     let size = REQUEST_MAX + 1;
-    let error = try_ask(&mut cluster, 0, "n3", vec![0; size]).unwrap_err();
+    let error = try_request(&mut cluster, 0, "n3", vec![0; size]).unwrap_err();
     assert_eq!(error, RequestError::TooLarge { size, max: REQUEST_MAX });
     assert_eq!(cluster.host(0).node().unwrap().metrics().streams_dialled, dialled);
-    let id = ask(&mut cluster, 0, "n3", "refuse it");
+    let id = send_request(&mut cluster, 0, "n3", "refuse it");
     let error = ended(&mut cluster, secs(1), 0, id).unwrap_err();
     assert_eq!(error, RequestError::Refused { member: "n3".into(), reason: "not today".into() });
     cluster.leave(4);
     cluster.run(secs(10));
-    let error = try_ask(&mut cluster, 0, "n4", "x").unwrap_err();
+    let error = try_request(&mut cluster, 0, "n4", "x").unwrap_err();
     assert_eq!(error, RequestError::NotReached { member: "n4".into(), reason: "it has left".into() });
     assert_eq!(refused(&cluster), 0);
 }

@@ -1,4 +1,4 @@
-//! Gossip on rings: three copies to everybody, whatever is lost is found, and members that do not know of rings miss
+//! Gossip on rings: three copies to each member, whatever is lost is found, and members that do not know of rings miss
 //! nothing.
 
 use std::time::Duration;
@@ -41,8 +41,8 @@ fn members_get_three_copies_and_nothing_goes_back() {
         cluster.run(secs(5));
         let received = copies(&mut cluster, 1, "three-copies");
         let all: usize = received.iter().sum();
-        // Four more are told by whoever says it first; nobody tells it back. In a small cluster some are next to a few
-        // more than others.
+        // The originator sends to four more, and gets no copy back. In a small cluster some are next to a few more than
+        // others.
         assert!(all <= 3 * members + 4, "{members}: {received:?}");
         assert!((0..members).all(|host| cluster.user_events(host, "three-copies").len() == 1));
     }
@@ -83,14 +83,14 @@ fn members_without_rings_get_as_much_as_before() {
 }
 
 #[test]
-fn an_upgrade_member_by_member_loses_no_event_and_accuses_nobody() {
+fn an_upgrade_member_by_member_loses_no_event_and_accuses_no_member() {
     const MEMBERS: usize = 12;
     let mut cluster = mixed(MEMBERS, MEMBERS).seed(4).start();
     let mut sent = 0;
-    let mut run = |cluster: &mut Cluster, time: Duration, away: Option<HostId>| {
+    let mut run = |cluster: &mut Cluster, time: Duration, absent: Option<HostId>| {
         let until = cluster.now() + time;
         while cluster.now() < until {
-            let by = (0..MEMBERS).cycle().skip(sent * 5).find(|host| Some(*host) != away).unwrap_or(0);
+            let by = (0..MEMBERS).cycle().skip(sent * 5).find(|host| Some(*host) != absent).unwrap_or(0);
             let name = format!("during{sent}");
             cluster.event(by, &name, b"");
             cluster.run(ms(250));
@@ -99,9 +99,9 @@ fn an_upgrade_member_by_member_loses_no_event_and_accuses_nobody() {
         cluster.run(secs(2));
         for nth in sent.saturating_sub(time.as_millis() as usize / 250)..sent {
             let name = format!("during{nth}");
-            let there = (0..MEMBERS).filter(|host| Some(*host) != away);
+            let there = (0..MEMBERS).filter(|host| Some(*host) != absent);
             let missed: Vec<_> = there.filter(|host| cluster.user_events(*host, &name).is_empty()).collect();
-            assert!(missed.is_empty(), "{name} missed {missed:?} while {away:?} was away");
+            assert!(missed.is_empty(), "{name} missed {missed:?} while {absent:?} was away");
         }
     };
     for host in 0..MEMBERS {
@@ -126,8 +126,8 @@ fn an_upgrade_member_by_member_loses_no_event_and_accuses_nobody() {
 fn all_know_of_a_crash_at_the_same_time() {
     let mut cluster = mixed(100, 0).seed(5).start();
     let known = cluster.collect(|at, _, output| match output {
-        Output::Event(Event::Members(news)) if news.kind == MemberEventKind::Failed => {
-            Some((news.members[0].name().to_owned(), at))
+        Output::Event(Event::Members(changes)) if changes.kind == MemberEventKind::Failed => {
+            Some((changes.members[0].name().to_owned(), at))
         }
         _ => None,
     });
@@ -146,34 +146,34 @@ fn all_know_of_a_crash_at_the_same_time() {
 }
 
 #[test]
-fn strangers_get_no_updates_and_make_nobody_a_target() {
+fn non_members_get_no_updates_and_cannot_direct_traffic() {
     let mut cluster = mixed(5, 0).seed(6).start();
     cluster.event(0, "secret", b"");
     cluster.run(ms(200));
     let packets = cluster.capture();
     let ids = || (0..100).map(|id| id * 7919);
-    let stranger = address(99);
+    let non_member = address(99);
     for name in ["stranger", "n3", ""] {
         let (mut want, mut have) = (Vec::new(), Vec::new());
         digest::encode_want(name, ids(), &mut want);
         digest::encode_have(name, ids(), &mut have);
-        cluster.inject(stranger, 1, &want);
-        cluster.inject(stranger, 1, &have);
+        cluster.inject(non_member, 1, &want);
+        cluster.inject(non_member, 1, &have);
     }
     cluster.run(ms(5));
     let sent = packets.take();
-    assert!(sent.iter().all(|packet| packet.to != stranger), "{sent:?}");
-    // A member that somebody pretends to be is asked in small packets, and a bounded number of times.
+    assert!(sent.iter().all(|packet| packet.to != non_member), "{sent:?}");
+    // An impersonated member gets only small requests, and a bounded number of them.
     cluster.run(secs(2));
-    let asked =
+    let requested =
         packets.take().into_iter().filter(|packet| packet.from == 1 && packet.to == address(3)).count();
-    assert!(asked < 30, "{asked} packets");
+    assert!(requested < 30, "{requested} packets");
     assert!(node(&cluster, 1).metrics().updates_missed > 0);
 }
 
 /// What an old query was to change may have been changed since: a key that was removed must not come back.
 #[test]
-fn nobody_is_asked_what_was_asked_before_it_came() {
+fn no_member_gets_a_query_from_before_its_join() {
     for snapshot in [false, true] {
         let mut cluster =
             Cluster::lan(5).configure(move |_, config| config.snapshot = snapshot).seed(2).start();
@@ -185,10 +185,10 @@ fn nobody_is_asked_what_was_asked_before_it_came() {
         cluster.run(ms(700)).restart(4).run(secs(4));
         ask(&mut cluster, "new");
         cluster.run(secs(1));
-        let heard = cluster.host(4).events().iter().filter_map(|(_, event)| match event {
+        let received = cluster.host(4).events().iter().filter_map(|(_, event)| match event {
             Event::Query(query) => Some(query.name.to_string()),
             _ => None,
         });
-        assert_eq!(heard.collect::<Vec<_>>(), ["new"], "with a snapshot: {snapshot}");
+        assert_eq!(received.collect::<Vec<_>>(), ["new"], "with a snapshot: {snapshot}");
     }
 }

@@ -8,13 +8,13 @@ use tidings_sim::{Cluster, FaultKind, LinkPick, Observation, World};
 
 use crate::{ms, node, secs};
 
-/// Counts the members that applications are told something of, from now on.
+/// Counts the members in delivered events, from now on.
 fn announced(cluster: &mut Cluster) -> Rc<Cell<usize>> {
     let count = Rc::new(Cell::new(0));
     let counted = Rc::clone(&count);
     cluster.watch(move |_: &World, _, sight: &Observation<'_>| {
-        if let Observation::Output(Output::Event(Event::Members(news))) = sight {
-            counted.set(counted.get() + news.members.len());
+        if let Observation::Output(Output::Event(Event::Members(changes))) = sight {
+            counted.set(counted.get() + changes.members.len());
         }
         None
     });
@@ -44,7 +44,7 @@ fn a_large_cluster_finds_a_crash() {
     let announced = announced(&mut cluster);
     cluster.run(secs(10)).crash(n - 1);
     cluster.eventually(secs(60), |_| announced.get() >= n - 3);
-    // Push/pull tells whom gossip missed.
+    // Push/pull reaches the members that gossip missed.
     cluster.run(secs(600)).assert(|c| c.converged());
     assert_eq!(announced.get(), n - 1, "one failure each, and nobody else");
 }
@@ -61,7 +61,7 @@ fn churn_settles() {
         cluster.crash(host).run(ms(700)).restart(host).run(ms(900));
     }
     cluster.heal();
-    // A join may have met a dead seed or lost its stream; whoever is alone asks again.
+    // A join may have met a dead seed or lost its stream; a member that is alone retries.
     for host in 0..n {
         if node(&cluster, host).view().len() < 2 {
             cluster.join(host, &[0]);

@@ -9,7 +9,7 @@ use tidings_core::{
 };
 use tidings_sim::{Cluster, FaultKind, HostId, Pick, address};
 
-use crate::{assert_heard_once, assert_nobody_heard, held, ms, node, outsider, secs, wire};
+use crate::{assert_never_reported, assert_reported_once, held, ms, node, outsider, secs, wire};
 
 fn key(fill: u8, size: usize) -> Bytes {
     vec![fill; size].into()
@@ -33,7 +33,7 @@ fn encrypted(n: usize) -> Cluster {
     Cluster::lan(n).configure(|_, config| config.security.keys = vec![key(1, 16)]).start()
 }
 
-/// A host asks for something about keys; returns the report, whether all went well or not.
+/// A host runs a key operation; returns the report, whether it succeeded or not.
 fn keys(cluster: &mut Cluster, host: HostId, command: KeyCommand) -> Result<KeyReport, KeyReport> {
     match cluster.ask(host, Command::Keys(command)) {
         Ok(Reply::Keys(report)) => Ok(*report),
@@ -63,12 +63,12 @@ fn an_encrypted_cluster_works_like_a_plain_one() {
         assert_eq!(nonces.len(), packets.len(), "no nonce is used twice");
         cluster.crash(3);
         cluster.run(secs(45));
-        assert_heard_once(&cluster, &[0, 1, 2], MemberEventKind::Failed, 3);
+        assert_reported_once(&cluster, &[0, 1, 2], MemberEventKind::Failed, 3);
     }
 }
 
 #[test]
-fn keys_are_rotated_without_losing_anybody() {
+fn keys_are_rotated_without_losing_a_member() {
     let mut cluster = encrypted(4);
     let (old, new) = (key(1, 16), key(2, 32));
     let report = keys(&mut cluster, 0, KeyCommand::Install(new.clone())).unwrap();
@@ -91,12 +91,12 @@ fn keys_are_rotated_without_losing_anybody() {
     cluster.event(3, "after", b"");
     cluster.run(secs(60));
     assert!((0..4).all(|h| cluster.user_events(h, "after").len() == 1));
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     cluster.assert(|c| c.converged());
 }
 
 #[test]
-fn key_operations_that_cannot_work_say_why() {
+fn key_operations_that_cannot_work_return_the_reason() {
     let mut cluster = encrypted(3);
     for (what, command) in [
         ("a wrong size", KeyCommand::Install(key(2, 15))),
@@ -208,7 +208,7 @@ fn only_equals_meet() {
 }
 
 #[test]
-fn datagrams_of_strangers_are_refused_with_a_reason() {
+fn unauthenticated_datagrams_are_refused_with_a_reason() {
     let mut cluster = Cluster::lan(3)
         .configure(|i, config| match i {
             0 => config.security.keys = vec![key(1, 16)],
@@ -269,7 +269,7 @@ fn a_plain_cluster_moves_to_encryption_node_by_node() {
             restart(&mut cluster, host, step);
         }
     }
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     let packets = cluster.capture();
     cluster.run(secs(10));
     assert!(packets.borrow().iter().all(|p| p.payload[0] == 1), "all is encrypted now");
@@ -294,7 +294,7 @@ fn a_plain_cluster_moves_to_encryption_while_it_runs() {
         cluster.event(1, "step", b"");
         cluster.run(secs(10));
     }
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
     let packets = cluster.capture();
     cluster.run(secs(10));
     assert!(packets.borrow().iter().all(|p| p.payload[0] == 1), "all is encrypted now");
@@ -321,7 +321,7 @@ fn members_with_and_without_encryption_are_held_together_by_those_between() {
         cluster.eventually(secs(90), |c| c.converged());
         cluster.forget_events();
         cluster.run(secs(120));
-        assert_nobody_heard(&cluster, MemberEventKind::Failed);
+        assert_never_reported(&cluster, MemberEventKind::Failed);
         cluster.event(host, "told", b"");
         cluster.run(secs(10));
         for other in 0..7 {
@@ -337,7 +337,7 @@ fn members_with_and_without_encryption_are_held_together_by_those_between() {
     let packets = cluster.capture();
     cluster.run(secs(60));
     assert!(packets.borrow().iter().all(|p| p.payload[0] == 1), "all is encrypted now");
-    assert_nobody_heard(&cluster, MemberEventKind::Failed);
+    assert_never_reported(&cluster, MemberEventKind::Failed);
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn dialled(cluster: &Cluster) -> u64 {
     (0..cluster.hosts().len()).map(|host| node(cluster, host).metrics().streams_dialled).sum()
 }
 
-/// Nobody reaches anybody for a while.
+/// All links are down for a while.
 fn no_network(cluster: &mut Cluster, time: Duration) {
     for host in 0..cluster.hosts().len() {
         let shape = Shape::Apart(Pick::These(vec![host]));
@@ -88,9 +88,9 @@ fn parts_that_have_company_find_each_other() {
 }
 
 #[test]
-fn a_name_is_looked_up_anew_each_time() {
+fn a_name_is_looked_up_again_each_time() {
     let mut cluster = Cluster::lan(3).alone().start();
-    // At first it leads to a host that is gone, then to the host itself.
+    // At first it leads to a host that is down, then to the host itself.
     cluster.name_resolves_to("seeds.example", &[address(9).ip()]);
     seek(&mut cluster, 2, &["seeds.example".into()]);
     cluster.run(secs(30));
@@ -99,7 +99,7 @@ fn a_name_is_looked_up_anew_each_time() {
     assert!(rounds(&cluster, 2).last().is_some_and(|round| round.itself && round.alone));
     cluster.name_resolves_to("seeds.example", &[address(2).ip(), address(0).ip()]);
     cluster.eventually(secs(5), |c| c.status(2, 0) == Some(Status::Alive));
-    // All others are gone at once, and those that take their place have new addresses.
+    // All others stop at once, and their replacements have new addresses.
     cluster.crash(0);
     cluster.eventually(secs(60), |c| c.status(2, 0) == Some(Status::Failed));
     cluster.name_resolves_to("seeds.example", &[address(1).ip()]);
@@ -107,12 +107,12 @@ fn a_name_is_looked_up_anew_each_time() {
 }
 
 #[test]
-fn in_a_whole_cluster_nobody_is_dialled() {
+fn in_a_complete_cluster_no_seed_is_dialled() {
     let mut cluster = Cluster::lan(5).configure(|_, config| config.push_pull.interval = None).start();
     (0..5).for_each(|host| seek(&mut cluster, host, &addresses(&[0, 1, 2])));
     cluster.run(secs(600));
     assert_eq!(dialled(&cluster), 0);
-    // One that stays away is looked for at a calm pace.
+    // A seed that stays down is retried at long intervals.
     cluster.crash(2);
     cluster.run(secs(120));
     let before = rounds(&cluster, 0).len();

@@ -103,7 +103,7 @@ fn a_report_is_written_as_a_page_and_a_folder_of_tables() {
 }
 
 #[test]
-fn every_event_is_followed_to_everybody_and_its_name_survives_the_file() {
+fn every_event_is_followed_to_all_members_and_its_name_survives_the_file() {
     let (report, _) = report(CRASH, 3);
     let news = table(&report, "news.csv");
     let of_event = |row: &&Vec<String>| row[0] == News::Event.as_str() && row[1] == "a, \"b\"";
@@ -139,12 +139,12 @@ fn a_failure_event_is_false_only_if_the_member_was_well_since_it_was_probed() {
         (late("clog = { links = { from = [2], to = 'all', both = true } }"), Alarm::CutOff),
         // Lost by chance: nothing is wrong with the member itself.
         (mute.to_owned(), Alarm::FalseByHealthy),
-        // What was wrong long before excuses nobody.
+        // What was wrong long before is no excuse.
         (early("freeze = { members = [2] }"), Alarm::FalseByHealthy),
         (early("block-io = { members = 'all' }"), Alarm::FalseByHealthy),
         (early("partition = { shape = { apart = [2] } }"), Alarm::FalseByHealthy),
         (early("clock-jump = { members = [0], by = '10s' }"), Alarm::FalseByHealthy),
-        // Still wrong, but with those who are told.
+        // Still wrong, but with the receivers.
         (
             format!("[[fault]]\nat = '5s'\ndo.clock-drift = {{ members = 'all', ppm = 100 }}\n{mute}"),
             Alarm::False,
@@ -161,7 +161,7 @@ fn a_failure_event_is_false_only_if_the_member_was_well_since_it_was_probed() {
 }
 
 #[test]
-fn the_page_is_well_formed_whatever_names_say() {
+fn the_page_is_well_formed_whatever_names_contain() {
     let script =
         CRASH.replace("members = 8", "name = '<script>alert(\"x\")</script> & </title>'\nmembers = 8");
     let script = Script::parse(&script).unwrap();
@@ -174,7 +174,7 @@ fn the_page_is_well_formed_whatever_names_say() {
 }
 
 #[test]
-fn the_page_needs_nothing_else_and_tells_its_pictures_in_words() {
+fn the_page_needs_nothing_else_and_describes_its_pictures_in_words() {
     for members in [2, 5, 120] {
         let (report, _) = report(&CRASH.replace('8', &members.to_string()).replace("[3]", "[1]"), 1);
         let html = report.html();
@@ -205,7 +205,7 @@ fn a_violation_stands_at_the_top_with_the_command_that_shows_it_again() {
 }
 
 #[test]
-fn a_newcomer_is_news_to_the_others_and_they_are_none_to_it() {
+fn a_join_counts_as_an_update_for_the_others_but_not_for_the_newcomer() {
     let (report, _) = report(&CRASH.replace("members = [3]", "members = [3], return = 'afresh'"), 3);
     let news = table(&report, "news.csv");
     let joins: Vec<_> = news.iter().filter(|row| row[0] == News::Join.as_str()).collect();

@@ -12,7 +12,7 @@ use crate::linear::{Answer, KEYS, Request, Version};
 use crate::paper::Shared;
 
 /// After so long without an answer a client goes on.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// Calls of all clients together: what the check of their order is able to take.
 const CALLS_MAX: usize = 100;
 
@@ -33,13 +33,13 @@ impl Rider for Client {
     fn handle_input(&mut self, now: Time, _: &Node, input: RiderInput<'_>) {
         match input {
             RiderInput::Started { .. } => self.think(now),
-            RiderInput::Timeout => self.ask(now),
+            RiderInput::Timeout => self.send_request(now),
             RiderInput::Message { payload, .. } => {
                 let call = u32::from_be_bytes(payload.try_into().expect("the store sends numbers"));
-                // Answers that come too late are not heard.
+                // Answers that come too late are ignored.
                 if self.waiting == Some(call) {
                     self.waiting = None;
-                    let answer = self.paper.borrow_mut().hear(call);
+                    let answer = self.paper.borrow_mut().receive(call);
                     let request = self.paper.borrow().calls[call as usize].request.clone();
                     self.learn(request, answer);
                     self.think(now);
@@ -68,7 +68,7 @@ impl Client {
         self.next = now + self.draw.between(Duration::from_millis(1), Duration::from_secs(2));
     }
 
-    fn ask(&mut self, now: Time) {
+    fn send_request(&mut self, now: Time) {
         if self.paper.borrow().calls.len() >= CALLS_MAX {
             self.next = Time::MAX;
             return;
@@ -76,7 +76,7 @@ impl Client {
         let request = self.choose();
         let call = self.paper.borrow_mut().send(request);
         self.waiting = Some(call);
-        self.next = now + PATIENCE;
+        self.next = now + TIMEOUT;
         let payload = Bytes::copy_from_slice(&call.to_be_bytes());
         self.out = Some(RiderOutput::Send { to: self.store, payload });
     }

@@ -69,7 +69,7 @@ fn faults(seed: u64) -> Vec<Fault> {
     faults
 }
 
-/// Tells a story, and says what was wrong with it.
+/// Runs a scenario, and returns its violations.
 fn story(seed: u64, mistake: Option<Mistake>) -> Result<Paper, String> {
     let paper = Shared::default();
     let shared = Rc::clone(&paper);

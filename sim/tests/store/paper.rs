@@ -1,6 +1,6 @@
-//! What clients have asked of the store and what they were answered, in the order in which it happened.
+//! The clients' requests to the store and the responses, in the order in which they happened.
 //!
-//! The network carries the numbers of calls; what they say stands here, where clients, store and checks see it.
+//! The network carries the numbers of calls; their content is here, where clients, store and checks see it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,7 +18,7 @@ pub(crate) const LOCK_DELAY: Duration = Duration::from_secs(4);
 pub(crate) enum Turn {
     /// The holder's session has ended.
     Freed,
-    /// Somebody got it.
+    /// A client got it.
     Taken,
 }
 
@@ -27,7 +27,7 @@ pub(crate) struct Paper {
     pub(crate) calls: Vec<Call>,
     moments: u64,
     numbers: u32,
-    /// The greatest index that anybody was told of.
+    /// The greatest index that any client received.
     pub(crate) promised: u64,
     /// What became of the lock, in order.
     pub(crate) lock: Vec<(Time, Turn)>,
@@ -50,8 +50,8 @@ impl Paper {
         self.calls.len() as u32 - 1
     }
 
-    /// A client hears the answer to its call.
-    pub(crate) fn hear(&mut self, call: u32) -> Answer {
+    /// A client receives the answer to its call.
+    pub(crate) fn receive(&mut self, call: u32) -> Answer {
         self.moments += 1;
         let call = &mut self.calls[call as usize];
         call.answered = Some(self.moments);

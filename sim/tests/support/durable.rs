@@ -131,8 +131,8 @@ impl<A> DurableStore<A> {
         Some(RiderOutput::Persist { token: Token(self.writes), bytes: bytes.into(), replace })
     }
 
-    /// A write has ended. Returns the answers that waited for it; as an error if the disk has refused it, and nothing of what
-    /// they say was done. `on_commit` sees each commit, with the store as it was before.
+    /// A write has ended. Returns the answers that waited for it; as an error if the disk has refused it, and nothing of
+    /// what they report was done. `on_commit` sees each commit, with the store as it was before.
     pub(crate) fn on_persisted(
         &mut self,
         now: Time,

@@ -1,4 +1,4 @@
-//! Questions as `dig` asks them, and answers as it shows them.
+//! Queries as `dig` sends them, and answers as it prints them.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -10,10 +10,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::support::Spec;
-use crate::support::web::ask;
+use crate::support::web::send;
 
 /// The longest an answer is awaited.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A question.
 #[derive(Clone, Debug)]
@@ -95,8 +95,8 @@ impl Question {
         bytes
     }
 
-    /// Asks, and waits for the answer.
-    pub(crate) async fn ask(&self, server: SocketAddr) -> Answer {
+    /// Sends the query, and waits for the answer.
+    pub(crate) async fn send(&self, server: SocketAddr) -> Answer {
         let exchange = async {
             if self.tcp {
                 by_stream(server, &self.bytes()).await
@@ -104,7 +104,7 @@ impl Question {
                 by_datagram(server, &self.bytes()).await
             }
         };
-        let bytes = tokio::time::timeout(PATIENCE, exchange).await.expect("no answer");
+        let bytes = tokio::time::timeout(TIMEOUT, exchange).await.expect("no answer");
         Answer { size: bytes.len(), message: Message::from_vec(&bytes).unwrap() }
     }
 }
@@ -260,8 +260,8 @@ pub(crate) fn dns(agent: &Agent) -> SocketAddr {
     agent.dns().expect("it serves DNS").addr()
 }
 
-/// Asks an agent by HTTP for something that it does.
+/// Sends an agent an HTTP request that must succeed.
 pub(crate) async fn put(agent: &Agent, path: &str, body: &str) {
-    let answer = ask(agent.http().expect("it serves HTTP").addr(), "PUT", path, &[], body).await;
+    let answer = send(agent.http().expect("it serves HTTP").addr(), "PUT", path, &[], body).await;
     assert_eq!(answer.status, 200, "{path} {body}: {}", answer.text());
 }

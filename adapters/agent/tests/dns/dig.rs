@@ -10,7 +10,7 @@ fn dig_is_here() -> bool {
     is_here("dig", "-v", "dnsutils")
 }
 
-/// What `dig` says, its lines sorted.
+/// The output of `dig`, its lines sorted.
 async fn dig(server: SocketAddr, words: &[&str]) -> Vec<String> {
     let mut command = Command::new("dig");
     command.arg(format!("@{}", server.ip())).arg("-p").arg(server.port().to_string()).args(words);
@@ -47,7 +47,7 @@ async fn dig_looks_up_services_and_nodes() {
     ] {
         assert_eq!(dig(server, words).await, expected, "{words:?}");
     }
-    // Too much for a datagram: it asks again by TCP.
+    // Too much for a datagram: it retries over TCP.
     assert_eq!(dig(server, &["+short", "web.service.consul", "SRV"]).await.len(), 40);
     assert_eq!(dig(server, &["+short", "+notcp", "+ignore", "web.service.consul", "SRV"]).await.len(), 19);
     assert_eq!(dig(server, &["+short", "+noedns", "web.service.consul"]).await.len(), 3);

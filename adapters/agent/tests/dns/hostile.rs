@@ -12,10 +12,10 @@ use tidings_tokio::{Handle, Options, spawn};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 
-use super::client::{PATIENCE, Question, dns, put, spec};
+use super::client::{Question, TIMEOUT, dns, put, spec};
 use crate::support::agent;
 
-/// A server over a node, with limits of its own, and others to ask.
+/// A server over a node, with limits of its own, and recursors.
 pub(crate) fn limited(limits: Limits, recursors: &[SocketAddr]) -> (Handle, Server) {
     let config = Config::local("alpha", "127.0.0.1:0".parse().unwrap());
     let node = spawn(config, Options::default()).unwrap();
@@ -26,7 +26,7 @@ pub(crate) fn limited(limits: Limits, recursors: &[SocketAddr]) -> (Handle, Serv
     let directory = LiveCatalog::new(node.clone());
     let mut dns = config.dns.unwrap();
     // Who waits for others waits for as long as the test takes.
-    dns.recursor_timeout = 2 * PATIENCE;
+    dns.recursor_timeout = 2 * TIMEOUT;
     let sockets = Sockets::bind(dns.addr).unwrap();
     let counts = std::sync::Arc::default();
     let setup = Setup {
@@ -59,7 +59,7 @@ async fn settles(socket: &UdpSocket, server: SocketAddr) -> Vec<Vec<u8>> {
     let mut answers = Vec::new();
     loop {
         let mut answer = vec![0; 65_535];
-        let (len, _) = tokio::time::timeout(PATIENCE, socket.recv_from(&mut answer)).await.unwrap().unwrap();
+        let (len, _) = tokio::time::timeout(TIMEOUT, socket.recv_from(&mut answer)).await.unwrap().unwrap();
         answer.truncate(len);
         if answer.windows(5).any(|word| word == b"\x04last") {
             return answers;
@@ -138,8 +138,8 @@ pub(crate) async fn receive(stream: &mut TcpStream) -> Vec<u8> {
 /// Waits for the server to close a stream without a word.
 async fn closed(mut stream: TcpStream) {
     let mut rest = Vec::new();
-    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
-    // With unread bytes on its side the system tells it the hard way.
+    let read = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
+    // With unread bytes on its side, the kernel resets the connection.
     let _ = read.expect("it stays open");
     assert!(rest.is_empty(), "{rest:02x?}");
 }
@@ -191,7 +191,7 @@ async fn streams_are_few_and_do_not_stay_for_nothing() {
 }
 
 #[tokio::test]
-async fn a_later_version_of_edns_is_told_which_one_is_spoken() {
+async fn a_later_version_of_edns_gets_the_supported_one() {
     let (_node, server) = limited(Limits::default(), &[]);
     let mut query = Question::of(&["consul", "SOA"]).bytes();
     let version = query.len() - 5;

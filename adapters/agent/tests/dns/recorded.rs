@@ -7,7 +7,7 @@ use serde_json::Value;
 use tidings::start::Agent;
 
 use super::client::{Answer, Question, dns, put, spec};
-use crate::support::web::ask;
+use crate::support::web::send;
 use crate::support::{Spec, agent, cluster, differences};
 
 const SETUP: &str = include_str!("../vectors/consul/dns_setup.jsonl");
@@ -22,7 +22,7 @@ fn texts(value: &Value) -> Vec<&str> {
     value.as_array().into_iter().flatten().filter_map(Value::as_str).collect()
 }
 
-/// Records without what differs from run to run, each once: the original repeats some.
+/// Records without what differs from run to run, each once: Consul repeats some.
 fn settled<'a>(records: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {
     let settled = |record: &str| {
         let mut words: Vec<&str> = record.split(' ').collect();
@@ -69,7 +69,7 @@ fn difference(case: &Value, answer: &Answer) -> Option<String> {
 /// Repeats a look-up. Whether it differs must be known.
 async fn repeat(case: &Value, server: SocketAddr, wrong: &mut Vec<String>) {
     let id = case["id"].as_str().unwrap();
-    let answer = Question::of(&texts(&case["query"])).ask(server).await;
+    let answer = Question::of(&texts(&case["query"])).send(server).await;
     let recording = if case["config"].is_null() { "dns" } else { "dns_config" };
     let known = differences::reason(recording, id);
     match (difference(case, &answer), known) {
@@ -86,9 +86,9 @@ async fn agree(one: &Agent, other: &Agent) {
         for agent in [one, other] {
             let addr = agent.http().unwrap().addr();
             seen.push(
-                ask(addr, "GET", "/v1/health/state/any", &[], "").await.json().as_array().unwrap().len(),
+                send(addr, "GET", "/v1/health/state/any", &[], "").await.json().as_array().unwrap().len(),
             );
-            seen.push(ask(addr, "GET", "/v1/catalog/services", &[], "").await.body.len());
+            seen.push(send(addr, "GET", "/v1/catalog/services", &[], "").await.body.len());
         }
         if seen[..2] == seen[2..] {
             return;
@@ -179,10 +179,10 @@ async fn names_that_lead_back_to_themselves_come_to_an_end() {
         put(&agent, "/v1/agent/service/register", &body).await;
     }
     for name in ["self.service.consul", "ping.service.consul"] {
-        let answer = Question::of(&[name]).ask(dns(&agent)).await;
+        let answer = Question::of(&[name]).send(dns(&agent)).await;
         assert_eq!((answer.rcode(), answer.answers().len()), ("NOERROR", 0), "{name}");
     }
-    let answer = Question::of(&["+tcp", "ping.service.consul", "SRV"]).ask(dns(&agent)).await;
+    let answer = Question::of(&["+tcp", "ping.service.consul", "SRV"]).send(dns(&agent)).await;
     assert_eq!(answer.answers(), ["ping.service.consul. 0 IN SRV 1 1 1 Pong.service.consul."]);
-    assert_eq!(Question::of(&["self.service.consul", "SRV"]).ask(dns(&agent)).await.rcode(), "NOERROR");
+    assert_eq!(Question::of(&["self.service.consul", "SRV"]).send(dns(&agent)).await.rcode(), "NOERROR");
 }

@@ -1,4 +1,4 @@
-//! Names of others: who is asked for them, and what comes of it.
+//! Names outside our domain: which recursor is queried, and with what result.
 
 use std::net::SocketAddr;
 
@@ -18,7 +18,7 @@ fn answer_to(query: &[u8], rcode: u8, addr: [u8; 4]) -> Vec<u8> {
     answer[2] |= 0x80;
     answer[3] = 0x80 | rcode;
     answer[10..12].copy_from_slice(&[0, 0]);
-    // An address for those who ask for one.
+    // Answers address queries with an address.
     if rcode == 0 && query[end - 4..end - 2] == [0, 1] {
         answer[7] = 1;
         answer.extend_from_slice(&[0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4]);
@@ -43,7 +43,7 @@ async fn upstream(respond: impl Fn(&[u8]) -> Vec<Vec<u8>> + Send + 'static) -> S
     addr
 }
 
-/// Settings with little patience, and enough for a busy machine.
+/// Settings with short time-outs that still suffice on a busy machine.
 fn impatient(name: &'static str, ip: &str, recursors: &[SocketAddr]) -> Spec {
     let flags: Vec<String> = recursors.iter().map(|addr| format!("-recursor={addr}")).collect();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
@@ -51,7 +51,7 @@ fn impatient(name: &'static str, ip: &str, recursors: &[SocketAddr]) -> Spec {
 }
 
 #[tokio::test]
-async fn others_are_asked_one_after_another_until_one_answers() {
+async fn recursors_are_tried_one_after_another_until_one_answers() {
     let silent = upstream(|_| Vec::new()).await;
     let refusing = upstream(|query| vec![answer_to(query, 5, [0; 4])]).await;
     let honest = upstream(|query| {
@@ -65,24 +65,24 @@ async fn others_are_asked_one_after_another_until_one_answers() {
     })
     .await;
     let agent = agent(&impatient("alpha", "127.0.1.7", &[silent, refusing, honest])).await;
-    let answer = Question::of(&["www.example.com"]).ask(dns(&agent)).await;
+    let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
     assert_eq!(answer.flags(), ["qr", "rd", "ra"]);
-    // Ours is still ours, and what nobody here has is asked for.
-    let answer = Question::of(&["alpha.node.consul"]).ask(dns(&agent)).await;
+    // Our domain is still answered here; other names go to the recursor.
+    let answer = Question::of(&["alpha.node.consul"]).send(dns(&agent)).await;
     assert_eq!((answer.answers().len(), answer.flags()), (1, vec!["qr", "aa", "rd", "ra"]));
-    assert_eq!(Question::of(&["nobody.node.consul"]).ask(dns(&agent)).await.rcode(), "NXDOMAIN");
-    let answer = Question::of(&["-x", "203.0.113.5"]).ask(dns(&agent)).await;
+    assert_eq!(Question::of(&["nobody.node.consul"]).send(dns(&agent)).await.rcode(), "NXDOMAIN");
+    let answer = Question::of(&["-x", "203.0.113.5"]).send(dns(&agent)).await;
     assert_eq!((answer.rcode(), answer.flags()), ("NOERROR", vec!["qr", "rd", "ra"]));
 }
 
 #[tokio::test]
-async fn when_nobody_answers_the_question_fails() {
+async fn when_no_recursor_answers_the_question_fails() {
     let silent = upstream(|_| Vec::new()).await;
     let refusing = upstream(|query| vec![answer_to(query, 5, [0; 4])]).await;
     let agent = agent(&impatient("alpha", "127.0.1.8", &[own_addr(), refusing, silent])).await;
     for words in [&["www.example.com"][..], &["-x", "203.0.113.5"], &["+tcp", "www.example.com"]] {
-        let answer = Question::of(words).ask(dns(&agent)).await;
+        let answer = Question::of(words).send(dns(&agent)).await;
         assert_eq!((answer.rcode(), answer.flags()), ("SERVFAIL", vec!["qr", "rd", "ra"]), "{words:?}");
         assert_eq!(answer.payload(), Some(1232));
     }
@@ -106,7 +106,7 @@ async fn names_of_others_are_followed() {
         ),
         (&["db.service.consul", "AAAA"], &[], &[]),
     ] {
-        let answer = Question::of(words).ask(dns(&agent)).await;
+        let answer = Question::of(words).send(dns(&agent)).await;
         assert_eq!(answer.answers(), answers, "{words:?}");
         assert_eq!(answer.additionals(), additionals, "{words:?}");
         assert_eq!(answer.flags(), ["qr", "aa", "rd", "ra"]);
@@ -114,7 +114,7 @@ async fn names_of_others_are_followed() {
 }
 
 #[tokio::test]
-async fn who_asks_by_tcp_is_asked_for_by_tcp() {
+async fn a_tcp_query_is_forwarded_over_tcp() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -126,26 +126,26 @@ async fn who_asks_by_tcp_is_asked_for_by_tcp() {
         stream.write_all(&answer).await.unwrap();
     });
     let agent = agent(&impatient("alpha", "127.0.1.11", &[addr])).await;
-    let answer = Question::of(&["+tcp", "www.example.com"]).ask(dns(&agent)).await;
+    let answer = Question::of(&["+tcp", "www.example.com"]).send(dns(&agent)).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.7"]);
 }
 
 #[tokio::test]
-async fn questions_for_others_are_few_and_keep_nobody_waiting() {
+async fn forwarded_queries_are_bounded_and_block_no_others() {
     let silent = upstream(|_| Vec::new()).await;
     let limits = Limits { recursions: 1, ..Limits::default() };
     let (_node, server) = limited(limits, &[silent]);
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let waits = Question::of(&["www.example.com"]).bytes();
     socket.send_to(&waits, server.addr()).await.unwrap();
-    let second = Question::of(&["www.example.com"]).ask(server.addr()).await;
+    let second = Question::of(&["www.example.com"]).send(server.addr()).await;
     assert_eq!(second.rcode(), "SERVFAIL", "it does not wait");
-    let own = Question::of(&["consul", "SOA"]).ask(server.addr()).await;
+    let own = Question::of(&["consul", "SOA"]).send(server.addr()).await;
     assert_eq!(own.rcode(), "NOERROR");
 }
 
 #[tokio::test]
-async fn an_answer_that_does_not_fit_is_asked_for_by_tcp() {
+async fn an_answer_that_does_not_fit_is_fetched_over_tcp() {
     // Forty addresses by TCP, and by UDP none of them.
     let addr = own_addr();
     let (listener, socket) = (TcpListener::bind(addr).await.unwrap(), UdpSocket::bind(addr).await.unwrap());
@@ -175,12 +175,12 @@ async fn an_answer_that_does_not_fit_is_asked_for_by_tcp() {
     });
     let agent = agent(&impatient("alpha", "127.0.1.13", &[addr])).await;
     put(&agent, "/v1/agent/service/register", r#"{"Name":"db","Port":1,"Address":"db.example.com"}"#).await;
-    assert_eq!(Question::of(&["db.service.consul"]).ask(dns(&agent)).await.answers().len(), 40);
-    assert_eq!(Question::of(&["+noedns", "db.service.consul"]).ask(dns(&agent)).await.answers().len(), 3);
+    assert_eq!(Question::of(&["db.service.consul"]).send(dns(&agent)).await.answers().len(), 40);
+    assert_eq!(Question::of(&["+noedns", "db.service.consul"]).send(dns(&agent)).await.answers().len(), 3);
 }
 
 #[tokio::test]
-async fn a_server_that_does_not_know_edns_is_asked_without() {
+async fn a_server_that_does_not_know_edns_is_queried_without() {
     // It answers such a query with nothing but a head.
     let old = upstream(|query| {
         let mut answer = answer_to(query, 1, [0; 4]);
@@ -193,7 +193,7 @@ async fn a_server_that_does_not_know_edns_is_asked_without() {
     })
     .await;
     let agent = agent(&impatient("alpha", "127.0.1.14", &[old])).await;
-    let answer = Question::of(&["www.example.com"]).ask(dns(&agent)).await;
+    let answer = Question::of(&["www.example.com"]).send(dns(&agent)).await;
     assert_eq!(answer.answers(), ["www.example.com. 60 IN A 192.0.2.1"]);
 }
 
@@ -208,16 +208,16 @@ async fn a_question_that_waits_holds_up_no_other() {
     }
     // No more questions follow, and all answers come.
     stream.shutdown().await.unwrap();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for _ in 0..3 {
         let message = Message::from_vec(&receive(&mut stream).await).unwrap();
         let first = message.answers.first().map(|record| (record.ttl, record.record_type().to_string()));
-        told.push((message.queries[0].name.to_ascii(), first));
+        reported.push((message.queries[0].name.to_ascii(), first));
     }
     let expected =
         |name: &str, first: Option<&str>| (name.to_owned(), first.map(|kind| (0, kind.to_owned())));
-    assert_eq!(told[0], expected("alpha.node.consul.", Some("A")));
+    assert_eq!(reported[0], expected("alpha.node.consul.", Some("A")));
     // The client may know what its address is.
-    assert!(told.contains(&expected("db.service.consul.", Some("CNAME"))), "{told:?}");
-    assert!(told.contains(&expected("www.example.com.", None)), "{told:?}");
+    assert!(reported.contains(&expected("db.service.consul.", Some("CNAME"))), "{reported:?}");
+    assert!(reported.contains(&expected("www.example.com.", None)), "{reported:?}");
 }

@@ -1,4 +1,4 @@
-//! The name servers that people put before an agent, and programs that ask through glibc and musl.
+//! The name servers that people put before an agent, and programs that resolve through glibc and musl.
 //!
 //! Each has rules of its own for what an answer must look like. All of them have to find the same.
 
@@ -21,8 +21,8 @@ const LOOKED_UP: &[(&str, &str)] = &[
     ("nobody.service.lab.test", "nothing"),
 ];
 
-/// What `dig` sees: status and records of the type that was asked for.
-const ASKED: &[(&str, &str)] = &[
+/// What `dig` sees: status and records of the queried type.
+const QUERIES: &[(&str, &str)] = &[
     ("SRV web.service.consul", "NOERROR 2"),
     ("SRV db.service.consul", "NOERROR 1"),
     ("SRV _web._tcp.service.lab.test", "NOERROR 2"),
@@ -60,29 +60,31 @@ fn names_are_found_behind_every_usual_name_server_and_c_library() {
         &format!("{sources}/resolvers.sh"),
     ]);
     let output = command.args([env!("CARGO_BIN_EXE_tidings"), sources]).current_dir(&dir).output().unwrap();
-    let (said, failed) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let (printed, failed) =
+        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if failed.contains("unshare failed") {
         return skipped("`unshare` is not allowed here");
     }
-    assert!(output.status.success(), "{said}\n{failed}");
+    assert!(output.status.success(), "{printed}\n{failed}");
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for line in said.lines() {
+    for line in printed.lines() {
         let words: Vec<&str> = line.splitn(4, ' ').collect();
-        let [server, how, name, told] = words[..] else { panic!("{line}") };
-        found.entry(format!("{server} {how} {name}")).or_default().push(told);
+        let [server, how, name, outcome] = words[..] else { panic!("{line}") };
+        found.entry(format!("{server} {how} {name}")).or_default().push(outcome);
     }
     let mut wrong = Vec::new();
     for server in ["agent", "named", "unbound", "dnsmasq"] {
         let libraries = ["glibc", "musl"].into_iter();
-        let looked_up = libraries
-            .flat_map(|libc| LOOKED_UP.iter().map(move |(name, told)| (format!("{libc} {name}"), told)));
-        let asked = ASKED.iter().map(|(question, told)| ((*question).to_owned(), told));
-        for (question, expected) in looked_up.chain(asked) {
+        let looked_up = libraries.flat_map(|libc| {
+            LOOKED_UP.iter().map(move |(name, outcome)| (format!("{libc} {name}"), outcome))
+        });
+        let queried = QUERIES.iter().map(|(question, outcome)| ((*question).to_owned(), outcome));
+        for (question, expected) in looked_up.chain(queried) {
             let question = format!("{server} {question}");
-            let mut told = found.remove(&question).unwrap_or_default();
-            told.sort_unstable();
-            if told.join(" ") != **expected {
-                wrong.push(format!("{question}: {told:?}, not {expected}"));
+            let mut outcome = found.remove(&question).unwrap_or_default();
+            outcome.sort_unstable();
+            if outcome.join(" ") != **expected {
+                wrong.push(format!("{question}: {outcome:?}, not {expected}"));
             }
         }
     }

@@ -12,16 +12,16 @@ async fn servers(agent: &Agent) -> (BTreeSet<String>, BTreeSet<String>) {
     let last = |record: String| record.rsplit(' ').next().map(str::to_owned).unwrap_or_default();
     let mut addr = dns(agent);
     if addr.ip().is_unspecified() {
-        // The answer must come from the address that was asked.
+        // The answer must come from the address that was queried.
         addr.set_ip([127, 0, 1, 22].into());
     }
-    let answer = Question::of(&["consul", "NS"]).ask(addr).await;
+    let answer = Question::of(&["consul", "NS"]).send(addr).await;
     let sorted = |records: Vec<String>| records.into_iter().map(last).collect();
     (sorted(answer.answers()), sorted(answer.additionals()))
 }
 
 #[tokio::test]
-async fn agents_that_others_can_ask_are_named_as_servers() {
+async fn agents_that_others_can_query_are_named_as_servers() {
     // Each but the last answers where it gossips; that one answers elsewhere.
     let spec = |name, ip: &str, dns: &str| {
         Spec::new(name, &[&format!("-bind={ip}:0"), &format!("-dns-addr={dns}:0")])
@@ -42,7 +42,7 @@ async fn agents_that_others_can_ask_are_named_as_servers() {
         _ => "127.0.1.25".to_owned(),
     };
     for (agent, spec) in cluster.agents.iter().zip(["one", "two", "three", "four", "local"]) {
-        // What agents say of themselves takes a moment to arrive.
+        // The agents' own records take a moment to arrive.
         let (named, addresses) = loop {
             let (named, addresses) = servers(agent).await;
             if named.len() == 3 {

@@ -1,4 +1,4 @@
-//! An agent that answers as it is told.
+//! A mock agent with scripted answers.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -12,12 +12,12 @@ use tidings_client::protocol::{
     StatsResponse, StreamRecord, error_text,
 };
 
-/// What an agent knows and says.
+/// The state and the answers of a mock agent.
 #[derive(Debug, Default)]
 pub(crate) struct Script {
     /// Its key, if it has one.
     pub(crate) auth_key: Option<&'static str>,
-    /// What it says to every command but the handshake.
+    /// Its answer to every command but the handshake.
     pub(crate) error: String,
     /// It closes instead of listing members.
     pub(crate) closes: bool,
@@ -69,16 +69,16 @@ impl Connection {
     fn serve(mut self) {
         let mut buffer = ObjectBuffer::new(1 << 20);
         let mut chunk = [0; 4096];
-        let mut asked: Option<(Command, u64)> = None;
+        let mut pending: Option<(Command, u64)> = None;
         loop {
             while let Some(object) = buffer.next_object().unwrap() {
-                let (command, seq, body) = match asked.take() {
+                let (command, seq, body) = match pending.take() {
                     Some((command, seq)) => (command, seq, object),
                     None => {
                         let header = RequestHeader::decode(&object).unwrap();
                         let command = Command::from_word(&header.command).unwrap();
                         if command.has_body() {
-                            asked = Some((command, header.seq));
+                            pending = Some((command, header.seq));
                             continue;
                         }
                         (command, header.seq, Bytes::new())

@@ -1,4 +1,4 @@
-//! Making equal what varies from run to run (the recordings' README says what does).
+//! Normalizes what varies from run to run (listed in the recordings' README).
 
 use super::{Golden, Outcome};
 
@@ -23,7 +23,7 @@ pub(crate) fn normal(golden: &Golden, outcome: Outcome) -> Outcome {
     Outcome { exit, stdout, stderr }
 }
 
-/// What only we say on stderr: warnings, hints, which command was not found, and what a value should be.
+/// What only Tidings prints on stderr: warnings, hints, which command was not found, and what a value should be.
 fn without_advice(text: &str) -> String {
     let text = text
         .strip_prefix("Unknown command ")

@@ -81,7 +81,7 @@ pub(crate) struct Outcome {
 fn run(golden: &Golden) -> Outcome {
     let agent = Agent::start(script::of(golden));
     let here = |text: &str| match text.find("127.0.0.") {
-        // Nobody is at .99, in the recordings and here.
+        // Nothing listens at .99, in the recordings and here.
         Some(at) if text.ends_with(":7373") && !text.contains("127.0.0.99") => {
             format!("{}{}", &text[..at], agent.addr())
         }
@@ -100,14 +100,14 @@ fn try_all(version: &str) {
     let mut different = Vec::new();
     for golden in golden(version).iter().filter(|golden| !golden.is_elsewhere()) {
         let got = run(golden);
-        let want = Outcome {
+        let expected = Outcome {
             exit: golden.exit.as_i64().unwrap(),
             stdout: golden.stdout.clone(),
             stderr: golden.stderr.clone(),
         };
-        let (got, want) = (compare::normal(golden, got), compare::normal(golden, want));
-        if got != want {
-            different.push(format!("{}: {got:#?}, want {want:#?}", golden.case));
+        let (got, expected) = (compare::normal(golden, got), compare::normal(golden, expected));
+        if got != expected {
+            different.push(format!("{}: {got:#?}, want {expected:#?}", golden.case));
         }
         tried += 1;
     }
@@ -116,12 +116,12 @@ fn try_all(version: &str) {
 }
 
 #[test]
-fn commands_say_what_those_of_serf_0_9_4_say() {
+fn commands_print_the_same_as_serf_0_9_4() {
     try_all("serf-0.9.4");
 }
 
 #[test]
-fn commands_say_what_those_of_serf_0_10_1_say() {
+fn commands_print_the_same_as_serf_0_10_1() {
     try_all("serf-0.10.1");
 }
 

@@ -11,7 +11,7 @@ use tidings_client::protocol::{
 use super::Golden;
 use super::agent::Script;
 
-/// What each command says before the agent's own words.
+/// The prefix that each command prints before the agent's message.
 const PREFIXES: [&str; 12] = [
     "Error sending event: ",
     "Error sending query: ",
@@ -192,9 +192,9 @@ fn reachability(text: &str, script: &mut Script) {
     script.answers = names.iter().map(|name| ack(name)).collect();
     let alive = names.iter().chain(&missing).cloned();
     script.members = alive.map(|name| member(&name, "127.0.0.1:7946", "alive", BTreeMap::new())).collect();
-    let gone =
+    let removed =
         (live..total).map(|n| member(&format!("gone{n}"), "127.0.0.1:7946", "failed", BTreeMap::new()));
-    script.members.extend(gone);
+    script.members.extend(removed);
 }
 
 /// Two nodes that are apart what was shown. A member is not at its own place: heights count.

@@ -25,8 +25,8 @@ async fn handlers_are_added_shown_and_removed() {
     let log = dir.path().join("log");
     let (first, second) = (format!("cat >> {}", log.display()), "echo no; exit 3");
     let alpha = agent(&Spec::new("alpha", &["-enable-script-checks", &handler("user:a", &first)])).await;
-    let (status, said) = tidings(&alpha, &["handlers", "add", &format!("user:b={first}")]).await;
-    assert_eq!((status, said), (0, format!("Handler added: user:b={first}\n")));
+    let (status, printed) = tidings(&alpha, &["handlers", "add", &format!("user:b={first}")]).await;
+    assert_eq!((status, printed), (0, format!("Handler added: user:b={first}\n")));
     let added = tidings(&alpha, &["handlers", "add", "-timeout=20s", &format!("user:b={second}")]).await;
     assert_eq!(added, (0, format!("Handler added: user:b={second}\n")));
     for name in ["a", "b"] {
@@ -34,10 +34,10 @@ async fn handlers_are_added_shown_and_removed() {
     }
     file_that(&log, |text| text == "a\nb\n").await;
     let shown = loop {
-        let (status, said) = tidings(&alpha, &["handlers"]).await;
-        assert_eq!(status, 0, "{said}");
-        if said.contains("runs=2") && said.contains("runs=1") {
-            break said;
+        let (status, printed) = tidings(&alpha, &["handlers"]).await;
+        assert_eq!(status, 0, "{printed}");
+        if printed.contains("runs=2") && printed.contains("runs=1") {
+            break printed;
         }
     };
     let lines: Vec<&str> = shown.lines().collect();
@@ -65,15 +65,15 @@ async fn handlers_are_added_shown_and_removed() {
 async fn clients_have_no_programs_run_where_that_is_not_allowed() {
     let alpha = agent(&Spec::new("alpha", &[])).await;
     for what in ["user=true", "unix:/run/x"] {
-        let (status, said) = tidings(&alpha, &["handlers", "add", what]).await;
-        assert!(status == 1 && said.contains("-enable-script-checks"), "{said}");
+        let (status, printed) = tidings(&alpha, &["handlers", "add", what]).await;
+        assert!(status == 1 && printed.contains("-enable-script-checks"), "{printed}");
     }
     assert_eq!(tidings(&alpha, &["handlers", "add", "user=http://127.0.0.1:1/"]).await.0, 0);
     for (what, expected) in [
         ("users=true", "Event 'users' invoking 'true'"),
         (r#"{"script": "x", "retry": -1}"#, "'retry' is -1, but must be a number from 0 to 100"),
     ] {
-        let (status, said) = tidings(&alpha, &["handlers", "add", what]).await;
-        assert!(status == 1 && said.contains(expected), "{said}");
+        let (status, printed) = tidings(&alpha, &["handlers", "add", what]).await;
+        assert!(status == 1 && printed.contains(expected), "{printed}");
     }
 }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, UnixListener};
 use tokio::time::timeout;
 
-use super::{Agent, PATIENCE, handler};
+use super::{Agent, TIMEOUT, handler};
 use crate::support::{Spec, agent};
 
 /// What the event `deploy` with this payload is sent as.
@@ -29,11 +29,11 @@ async fn first_answer(agent: &Agent, name: &str, payload: &'static str) -> Strin
     let params = QueryParams {
         name: name.into(),
         payload: payload.into(),
-        timeout: 4 * PATIENCE,
+        timeout: 4 * TIMEOUT,
         ..QueryParams::default()
     };
     let mut query = agent.control().query(params).await.unwrap();
-    let answer = timeout(PATIENCE, query.next()).await.unwrap();
+    let answer = timeout(TIMEOUT, query.next()).await.unwrap();
     let Some(QueryItem::Response { payload, .. }) = answer else { panic!("{answer:?}") };
     String::from_utf8(payload.into()).unwrap()
 }
@@ -70,7 +70,7 @@ async fn a_web_server_takes_events_and_answers_queries() {
     let alpha = agent(&Spec::new("alpha", &["-tag=role=web", "-tag=my-tag=a\tb", &hook])).await;
     let payload = b"\xff\0";
     alpha.control().user_event("deploy".into(), payload[..].into(), false).await.unwrap();
-    let mut stream = BufReader::new(timeout(PATIENCE, listener.accept()).await.unwrap().unwrap().0);
+    let mut stream = BufReader::new(timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap().0);
     let (head, body) = serve(&mut stream, |_| String::new()).await;
     assert!(head.starts_with("post /hook?a=b http/1.1\r\n"), "{head}");
     assert!(head.contains("\r\ncontent-type: application/json\r\n"), "{head}");
@@ -90,7 +90,7 @@ async fn who_listens_at_a_socket_takes_events_and_answers_queries() {
     let hook = handler("user,query", &format!("unix:{}", path.display()));
     let alpha = agent(&Spec::new("alpha", &["-tag=role=web", "-tag=my-tag=a\tb", &hook])).await;
     alpha.control().user_event("deploy".into(), "v1\n".into(), false).await.unwrap();
-    let mut stream = BufReader::new(timeout(PATIENCE, listener.accept()).await.unwrap().unwrap().0);
+    let mut stream = BufReader::new(timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap().0);
     let mut line = String::new();
     stream.read_line(&mut line).await.unwrap();
     assert_eq!(serde_json::from_str::<Value>(&line).unwrap(), deploy(b"v1\n"));

@@ -91,7 +91,7 @@ async fn what_fails_is_tried_again_before_the_next_event() {
 #[tokio::test]
 async fn what_stays_in_a_changed_configuration_keeps_its_events() {
     let dir = tempfile::tempdir().unwrap();
-    let [go, log, fresh] = ["go", "log", "fresh"].map(|name| dir.path().join(name));
+    let [go, log, added] = ["go", "log", "fresh"].map(|name| dir.path().join(name));
     let wait = |word: &str| {
         let (go, log) = (go.display(), log.display());
         format!("user=while [ ! -e {go} ]; do sleep 0.02; done; echo {word} $(cat) >> {log}")
@@ -99,10 +99,10 @@ async fn what_stays_in_a_changed_configuration_keeps_its_events() {
     let (stays, goes) = (wait("stays"), wait("goes"));
     let mut queues = Queues::new(&[&goes, &stays]);
     (0..3).for_each(|_| queues.send());
-    let fresh_one = format!("user=cat >> {}", fresh.display());
-    queues.handlers.replace(scripts(&[&stays, &fresh_one]));
+    let added_one = format!("user=cat >> {}", added.display());
+    queues.handlers.replace(scripts(&[&stays, &added_one]));
     queues.send();
-    file_that(&fresh, |text| text == "4\n").await;
+    file_that(&added, |text| text == "4\n").await;
     std::fs::write(&go, "").unwrap();
     let text = file_that(&log, |text| text.contains("stays 4") && text.contains("goes")).await;
     let of = |word: &str| text.lines().filter(|line| line.starts_with(word)).collect::<Vec<_>>();

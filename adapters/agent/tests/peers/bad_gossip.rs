@@ -1,4 +1,4 @@
-//! Hostile bytes on the gossip port: refused, told, and without effect on the cluster.
+//! Hostile bytes on the gossip port: refused, logged, and without effect on the cluster.
 
 use std::io::Write;
 use std::time::Duration;
@@ -244,7 +244,7 @@ fn sealed(packet: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn strangers_to_the_key_are_refused() {
+fn members_without_the_key_are_refused() {
     let target = Target::start(&["-encrypt=T0xET0xET0xET0xET0xEIQ=="]);
     for packet in recorded("udp") {
         target.datagram(&packet);
@@ -264,7 +264,7 @@ fn strangers_to_the_key_are_refused() {
 }
 
 #[test]
-fn slow_silent_and_countless_streams_hold_nobody_up() {
+fn slow_silent_and_countless_streams_block_no_others() {
     let target = Target::start(&[]);
     let silent: Vec<_> = (0..200).map(|_| target.stream(&[])).collect();
     let half_open: Vec<_> = (0..200).map(|_| target.stream(&push_pull(1000, 1000))).collect();
@@ -279,7 +279,7 @@ fn slow_silent_and_countless_streams_hold_nobody_up() {
     }
     let crowd = many_connections(target.victim.gossip, 2_000);
     target.has_survived(false);
-    // Nobody is kept for ever.
+    // No connection stays open for ever.
     for stream in silent.into_iter().chain(half_open) {
         read_to_end(stream);
     }

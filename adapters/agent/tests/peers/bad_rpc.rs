@@ -87,7 +87,7 @@ fn claims_of_gigabytes_are_not_believed() {
             let _ = stream.write_all(&zeros);
         }
     }
-    // Values within values: no stack is deep enough to follow, so nobody may.
+    // Nested values: no stack is deep enough, so the decoder must not follow them.
     for deep in [0x91, 0x81] {
         let mut stream = send(addr, &[handshake(), request("join", 1)].concat());
         let _ = stream.write_all(&vec![deep; 4 << 20]);
@@ -110,18 +110,18 @@ fn a_list_of_too_many_addresses_is_refused() {
 }
 
 #[test]
-fn slow_deaf_and_countless_clients_hold_nobody_up() {
+fn slow_deaf_and_countless_clients_block_no_others() {
     let target = Target::start(&[]);
     let addr = target.victim.rpc;
     let half: Vec<TcpStream> = (0..200).map(|_| send(addr, &handshake()[..9])).collect();
-    // They ask and ask, and never read.
+    // They keep sending requests, and never read.
     let deaf: Vec<_> = (0..8)
         .map(|_| {
             std::thread::spawn(move || {
                 let mut stream = send(addr, &handshake());
                 stream.set_write_timeout(Some(Duration::from_secs(2))).unwrap();
-                let asks = request("stats", 7).repeat(20_000);
-                let _ = stream.write_all(&asks);
+                let requests = request("stats", 7).repeat(20_000);
+                let _ = stream.write_all(&requests);
                 stream
             })
         })
@@ -136,7 +136,7 @@ fn slow_deaf_and_countless_clients_hold_nobody_up() {
 }
 
 #[test]
-fn members_are_told_while_the_port_is_crowded() {
+fn members_are_listed_while_the_port_is_crowded() {
     let target = Target::start(&[]);
     let crowd = many_connections(target.victim.rpc, 2_000);
     target.has_survived(false);

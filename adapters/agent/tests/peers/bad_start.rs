@@ -1,4 +1,4 @@
-//! Wrong input of the user: a message where it is looked for, and an exit status that says so.
+//! Invalid user input: a message in the expected place, and a failing exit status.
 //!
 //! What is recorded of Serf's agent is tried by the tests of the start; here is what no recording
 //! shows.
@@ -15,7 +15,7 @@ fn agent(flags: &[&str]) -> Outcome {
     Tidings.run(&[&["agent", "-node=x", &bind, &rpc][..], flags].concat())
 }
 
-/// Ended with a failure whose reason is on stdout, as Serf's agent says it, naming these.
+/// Ended with a failure whose reason is on stdout, as Serf's agent prints it, naming these.
 #[track_caller]
 fn fails(outcome: &Outcome, naming: &[&str]) {
     assert_eq!(outcome.status, Some(1), "{outcome:?}");
@@ -26,7 +26,7 @@ fn fails(outcome: &Outcome, naming: &[&str]) {
 }
 
 #[test]
-fn ports_in_use_are_named_whoever_has_them() {
+fn ports_in_use_are_named_whichever_process_has_them() {
     let ip = own_ip();
     let addr = |port| SocketAddr::from((ip, port));
     let [bind, rpc] = [format!("-bind={ip}:7946"), format!("-rpc-addr={ip}:7373")];
@@ -70,7 +70,7 @@ fn files_that_cannot_be_read_are_named() {
 }
 
 #[test]
-fn files_that_can_no_longer_be_written_are_told_to_whoever_asked() {
+fn files_that_can_no_longer_be_written_are_reported_to_the_client() {
     let dir = tempfile::tempdir().unwrap();
     let (home, moved) = (dir.path().join("home"), dir.path().join("moved"));
     fs::create_dir(&home).unwrap();
@@ -79,20 +79,21 @@ fn files_that_can_no_longer_be_written_are_told_to_whoever_asked() {
     let flags =
         [format!("-keyring-file={}", ring.display()), format!("-tags-file={}", home.join("tags").display())];
     let agent = Agent::start(Tidings, "x", &[&flags[0], &flags[1]]);
-    agent.tell(Tidings, &["tags", "-set", "a=1"]);
+    agent.stdout_of(Tidings, &["tags", "-set", "a=1"]);
     assert_eq!(fs::read_to_string(home.join("tags")).unwrap().matches("\"a\"").count(), 1);
-    // Permissions do not stop a superuser, a folder that is gone stops everybody.
+    // Permissions do not stop a superuser; a removed folder does.
     fs::rename(&home, &moved).unwrap();
-    let outcome = agent.ask(Tidings, &["tags", "-set", "a=2"]);
+    let outcome = agent.run_command(Tidings, &["tags", "-set", "a=2"]);
     assert_eq!(outcome.status, Some(1), "{outcome:?}");
     assert!(outcome.stdout.starts_with("Error setting tags: "), "{outcome:?}");
-    let outcome = agent.ask(Tidings, &["keys", "-install=TkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkU="]);
+    let outcome =
+        agent.run_command(Tidings, &["keys", "-install=TkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkVXTkU="]);
     assert_eq!(outcome.status, Some(1), "{outcome:?}");
     assert!(outcome.stdout.contains("failed:  x  "), "{outcome:?}");
     // And it lives, and can write again when the folder is back.
     fs::rename(&moved, &home).unwrap();
-    agent.tell(Tidings, &["tags", "-set", "a=3"]);
-    agent.tell(Tidings, &["keys", "-install=QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI="]);
+    agent.stdout_of(Tidings, &["tags", "-set", "a=3"]);
+    agent.stdout_of(Tidings, &["keys", "-install=QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI="]);
     let ring = fs::read_to_string(&ring).unwrap();
     assert!(ring.contains("QkJCQkJC"), "{ring}");
 }

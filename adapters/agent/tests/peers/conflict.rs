@@ -1,4 +1,4 @@
-//! Two agents of one name: the majority keeps whom it knows.
+//! Two agents of one name: the majority keeps the one it knows.
 
 use crate::harness::{Agent, BOTH, Program, Serf, Tidings, all_see, serf_is_here};
 
@@ -9,17 +9,20 @@ fn newcomer_loses(incumbent: Program, newcomer: Program) {
     for other in &others {
         other.join(&dup);
     }
-    let everybody = [("dup", "alive"), ("other-Tidings", "alive"), ("other-Serf", "alive")];
+    let all_members = [("dup", "alive"), ("other-Tidings", "alive"), ("other-Serf", "alive")];
     let agents = [&dup, &others[0], &others[1]];
-    all_see(&agents, &everybody);
+    all_see(&agents, &all_members);
 
     let mut second = Agent::start(newcomer, "dup", &[]);
     second.join(&others[1]);
-    let (status, said) = second.end();
+    let (status, printed) = second.end();
     // Serf's agent leaves it to its supervisor to find out.
-    assert_eq!(status, Some(if matches!(newcomer, Tidings) { 1 } else { 0 }), "{said}");
-    assert!(said.contains("[WARN] serf: minority in name conflict resolution, quitting [0 / "), "{said}");
-    all_see(&agents, &everybody);
+    assert_eq!(status, Some(if matches!(newcomer, Tidings) { 1 } else { 0 }), "{printed}");
+    assert!(
+        printed.contains("[WARN] serf: minority in name conflict resolution, quitting [0 / "),
+        "{printed}"
+    );
+    all_see(&agents, &all_members);
     let addr = dup.gossip.to_string();
     for agent in agents {
         let members = agent.members(Tidings).unwrap();
@@ -49,11 +52,11 @@ fn a_newcomer_of_ours_gives_up_our_name_without_serf() {
     for other in &others {
         other.join(&dup);
     }
-    let everybody = [("dup", "alive"), ("other1", "alive"), ("other2", "alive")];
+    let all_members = [("dup", "alive"), ("other1", "alive"), ("other2", "alive")];
     let agents = [&dup, &others[0], &others[1]];
-    all_see(&agents, &everybody);
+    all_see(&agents, &all_members);
     let mut second = Agent::start(Tidings, "dup", &[]);
     second.join(&others[0]);
     assert_eq!(second.end().0, Some(1));
-    all_see(&agents, &everybody);
+    all_see(&agents, &all_members);
 }

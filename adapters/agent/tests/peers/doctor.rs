@@ -16,23 +16,23 @@ fn serf_s_agents_are_tried_without_a_word_and_named_when_they_hang() {
     }
     all_alive(&agents.each_ref());
     let examine = || {
-        let outcome = agents[0].ask(Tidings, &["doctor", "-format=json"]);
+        let outcome = agents[0].run_command(Tidings, &["doctor", "-format=json"]);
         serde_json::from_str::<Value>(&outcome.stdout).map_err(|error| format!("{error}: {outcome:?}"))
     };
     wait_until("all to be tried", || match examine()? {
-        said if said["mute"] == serde_json::json!(["s1", "s2"]) && said["witnesses"] == 2 => Ok(()),
-        said => Err(said.to_string()),
+        printed if printed["mute"] == serde_json::json!(["s1", "s2"]) && printed["witnesses"] == 2 => Ok(()),
+        printed => Err(printed.to_string()),
     });
     for serf in [&agents[1], &agents[3]] {
-        let said = serf.said();
-        assert!(!said.contains("[WARN]") && !said.contains("[ERR]"), "{said}");
+        let printed = serf.printed();
+        assert!(!printed.contains("[WARN]") && !printed.contains("[ERR]"), "{printed}");
     }
     agents[3].signal("STOP");
     wait_until("the one that hangs to be named", || {
-        let said = examine()?;
-        let first = &said["findings"][0];
+        let printed = examine()?;
+        let first = &printed["findings"][0];
         let found = first["trouble"] == "hangs" && first["members"] == serde_json::json!(["s2"]);
-        if found { Ok(()) } else { Err(said.to_string()) }
+        if found { Ok(()) } else { Err(printed.to_string()) }
     });
     agents[3].signal("CONT");
 }

@@ -1,4 +1,4 @@
-//! Encryption for a running cluster of both programs, as `docs/control.md` says, and a new key after it.
+//! Encryption for a running cluster of both programs, as `docs/control.md` describes, and a new key after it.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ const KEY: &str = "T0xET0xET0xET0xET0xEIQ==";
 fn step(agents: &[&Agent], file: &Path, config: &Value) {
     fs::write(file, config.to_string()).unwrap();
     for agent in agents.iter().filter(|agent| agent.program == Tidings) {
-        assert_eq!(agent.tell(Tidings, &["reload"]), "Configuration reloaded\n");
+        assert_eq!(agent.stdout_of(Tidings, &["reload"]), "Configuration reloaded\n");
         agent.wait_for("Encryption of gossip: ", 1);
     }
 }
@@ -23,7 +23,7 @@ fn step(agents: &[&Agent], file: &Path, config: &Value) {
 fn rotated(agent: &Agent) -> Value {
     let mut last = String::new();
     for _ in 0..10 {
-        let outcome = agent.ask(Tidings, &["keys", "-rotate", "-format=json"]);
+        let outcome = agent.run_command(Tidings, &["keys", "-rotate", "-format=json"]);
         if outcome.status == Some(0) {
             return serde_json::from_str(&outcome.stdout).unwrap();
         }
@@ -64,9 +64,9 @@ fn a_plain_cluster_is_encrypted_while_it_runs_and_gets_a_new_key() {
         again.join(&ours[place]);
         theirs.insert(place, again);
         all(&theirs);
-        // What one tells reaches all, whoever understands whom.
+        // Each member's events reach all, whatever the mix of encryption settings.
         let event = format!("after-{place}");
-        theirs[place].tell(Serf, &["event", &event]);
+        theirs[place].stdout_of(Serf, &["event", &event]);
         for agent in &ours {
             agent.wait_for(&format!("agent: Received event: user-event: {event}"), 1);
         }
@@ -77,12 +77,12 @@ fn a_plain_cluster_is_encrypted_while_it_runs_and_gets_a_new_key() {
         all(&theirs);
     }
 
-    // Whoever is asked: one of Serf's does not tell who encrypts with what.
+    // Through any agent: a Serf member does not report its primary key.
     for agent in [&ours[0], &theirs[0]] {
         let report = rotated(agent);
         assert_eq!((&report["error"], &report["members"]), (&json!(""), &json!(6)), "{report}");
         let keys = wait_until("all to tell their keys", || {
-            let list = agent.ask(Tidings, &["keys", "-list", "-format=json"]);
+            let list = agent.run_command(Tidings, &["keys", "-list", "-format=json"]);
             let is_whole = list.status == Some(0);
             if is_whole {
                 Ok(serde_json::from_str::<Value>(&list.stdout).unwrap())
@@ -108,7 +108,7 @@ fn a_rotation_stops_for_who_does_not_answer_and_goes_on_afterwards() {
         Some(status) if status == "failed" => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    let stopped = agents[0].ask(Tidings, &["keys", "-rotate"]);
+    let stopped = agents[0].run_command(Tidings, &["keys", "-rotate"]);
     assert_eq!(stopped.status, Some(1));
     assert!(stopped.stdout.contains("    New key installed: 2/2\n"), "{stopped:?}");
     assert!(stopped.stdout.contains("Error rotating key: c failed, and could not come back"), "{stopped:?}");
@@ -117,14 +117,14 @@ fn a_rotation_stops_for_who_does_not_answer_and_goes_on_afterwards() {
     agents[2].restart();
     agents[2].join(&agents[1]);
     all_alive(&agents.iter().collect::<Vec<_>>());
-    let done = agents[1].tell(Tidings, &["keys", "-rotate"]);
+    let done = agents[1].stdout_of(Tidings, &["keys", "-rotate"]);
     assert!(done.starts_with("==> Going on with the rotation of the key of 3 members...\n"), "{done}");
     assert!(done.ends_with("    Old key removed: 3/3\n==> Successfully rotated key!\n"), "{done}");
-    let again = agents[2].tell(Tidings, &["keys", "-rotate", "-format=json"]);
+    let again = agents[2].stdout_of(Tidings, &["keys", "-rotate", "-format=json"]);
     let again: Value = serde_json::from_str(&again).unwrap();
     assert_eq!((&again["resumed"], &again["unverified"]), (&json!(false), &json!(0)), "{again}");
     let key = again["key"].as_str().unwrap();
-    let same = agents[0].tell(Tidings, &["keys", "-rotate", &format!("-key={key}")]);
+    let same = agents[0].stdout_of(Tidings, &["keys", "-rotate", &format!("-key={key}")]);
     assert_eq!(same, "==> Rotating the key of 3 members...\n==> Successfully rotated key!\n");
     all_alive(&agents.iter().collect::<Vec<_>>());
 }

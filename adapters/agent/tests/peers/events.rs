@@ -1,5 +1,5 @@
 //! User events between agents of both kinds: handlers get each once, though their agent is killed again and again, and
-//! whoever sends one learns who has it.
+//! the sender gets receipts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, wait_until};
 
-/// How often the agent is killed, unless the environment says another number.
+/// How often the agent is killed, unless the environment sets another number.
 const KILLS: usize = 20;
 
 /// Events and their Lamport times, with how often a handler got them.
@@ -35,7 +35,7 @@ fn handled(log: &Path) -> Handled {
     handled
 }
 
-/// The Lamport times of events that an agent has noted as told.
+/// The Lamport times of events that an agent has recorded as delivered.
 fn noted(snapshot: &Path) -> BTreeSet<u64> {
     let snapshot = fs::read_to_string(snapshot).unwrap_or_default();
     let notes = snapshot.lines().filter_map(|line| line.strip_prefix("# told: ")?.split_once(' '));
@@ -43,7 +43,7 @@ fn noted(snapshot: &Path) -> BTreeSet<u64> {
 }
 
 #[test]
-fn an_agent_that_is_killed_again_and_again_tells_each_event_once() {
+fn an_agent_that_is_killed_again_and_again_delivers_each_event_once() {
     if !serf_is_here() {
         return;
     }
@@ -59,12 +59,12 @@ fn an_agent_that_is_killed_again_and_again_tells_each_event_once() {
     let mut sent = 0;
     let mut send = |by: &Agent| {
         sent += 1;
-        by.tell(by.program, &["event", "-coalesce=false", &format!("e{sent}")]);
+        by.stdout_of(by.program, &["event", "-coalesce=false", &format!("e{sent}")]);
     };
     let mut perhaps_lost = BTreeSet::new();
     for kill in 0..kills {
         [&a, &serf, &a].into_iter().for_each(&mut send);
-        // At another moment each time, from before the first of them is told until after the last.
+        // At another moment each time, from before the first of them is delivered until after the last.
         sleep(Duration::from_millis(kill as u64 * 67 % 400));
         victim.kill();
         perhaps_lost.append(&mut noted(&snapshot));
@@ -77,38 +77,42 @@ fn an_agent_that_is_killed_again_and_again_tells_each_event_once() {
         if all.len() == sent { Ok(all) } else { Err(format!("{} of {sent}", all.len())) }
     });
     // The handler may not have got what was noted just before a kill.
-    let told = wait_until("all events at the one that was killed", || {
-        let told = handled(&log);
-        let missed = sent.keys().find(|event| !told.contains_key(event) && !perhaps_lost.contains(&event.0));
-        missed.map_or(Ok(told.clone()), |missed| Err(format!("without {missed:?}")))
+    let reported = wait_until("all events at the one that was killed", || {
+        let reported = handled(&log);
+        let missed =
+            sent.keys().find(|event| !reported.contains_key(event) && !perhaps_lost.contains(&event.0));
+        missed.map_or(Ok(reported.clone()), |missed| Err(format!("without {missed:?}")))
     });
-    println!("{} of {} events were lost by {kills} kills", sent.len() - told.len(), sent.len());
-    for (event, times) in sent.iter().chain(&told) {
+    println!("{} of {} events were lost by {kills} kills", sent.len() - reported.len(), sent.len());
+    for (event, times) in sent.iter().chain(&reported) {
         assert_eq!(*times, 1, "{event:?}");
     }
     all_alive(&[&a, &serf, &victim]);
 }
 
 #[test]
-fn whoever_sends_an_event_learns_who_has_it() {
+fn the_sender_of_an_event_gets_receipts() {
     let a = Agent::start(Tidings, "a", &[]);
     let b = Agent::start(Tidings, "b", &[]);
     b.join(&a);
     all_alive(&[&a, &b]);
-    let told = a.ask(Tidings, &["event", "-wait=60s", "deploy", "v1"]);
-    assert_eq!((told.status, &*told.stderr), (Some(0), "2 of 2 members have it\n"));
-    assert_eq!(told.stdout, "Event 'deploy' dispatched! Coalescing enabled: true\n");
+    let reported = a.run_command(Tidings, &["event", "-wait=60s", "deploy", "v1"]);
+    assert_eq!((reported.status, &*reported.stderr), (Some(0), "2 of 2 members have it\n"));
+    assert_eq!(reported.stdout, "Event 'deploy' dispatched! Coalescing enabled: true\n");
     if !serf_is_here() {
         return;
     }
     let serf = Agent::start(Serf, "s", &[]);
     serf.join(&a);
     all_alive(&[&a, &b, &serf]);
-    let told = a.tell(Tidings, &["event", "-wait=60s", "-format=json", "deploy", "v2"]);
-    let told: Value = serde_json::from_str(&told).unwrap();
+    let reported = a.stdout_of(Tidings, &["event", "-wait=60s", "-format=json", "deploy", "v2"]);
+    let reported: Value = serde_json::from_str(&reported).unwrap();
     let expected =
         json!({"ltime": 2, "members": 2, "have": 2, "lack": [], "silent": [], "cannot_say": ["s"]});
-    assert_eq!(told, expected);
-    let said = serf.said();
-    assert!(!said.contains("[WARN]") && !said.contains("[ERR]"), "it does not mind the question: {said}");
+    assert_eq!(reported, expected);
+    let printed = serf.printed();
+    assert!(
+        !printed.contains("[WARN]") && !printed.contains("[ERR]"),
+        "it does not mind the question: {printed}"
+    );
 }

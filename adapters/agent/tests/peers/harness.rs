@@ -1,5 +1,4 @@
-//! Agents of both kinds as processes, each at an address of its own, and what they say of the
-//! cluster.
+//! Agents of both kinds as processes, each at an address of its own, and their views of the cluster.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -9,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-pub(crate) use crate::loopback::own_ip as fresh_ip;
+pub(crate) use crate::loopback::own_ip as unused_ip;
 use crate::loopback::{own_ip, own_port};
 use crate::process::{Process, is_here};
 
 /// The longest anything is awaited, on however busy a machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// Between two looks at what is awaited.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -63,7 +62,7 @@ impl Program {
     }
 }
 
-/// Whether there is a Serf to run. Says so if not.
+/// Whether Serf is installed. Reports the skip if not.
 pub(crate) fn serf_is_here() -> bool {
     is_here("serf", "version", "serf")
 }
@@ -75,7 +74,7 @@ pub(crate) fn wait_until<T>(what: &str, mut look: impl FnMut() -> Result<T, Stri
     loop {
         match look() {
             Ok(seen) => return seen,
-            Err(seen) => assert!(start.elapsed() < PATIENCE, "{what}: still {seen}"),
+            Err(seen) => assert!(start.elapsed() < TIMEOUT, "{what}: still {seen}"),
         }
         sleep(PAUSE);
     }
@@ -140,17 +139,17 @@ impl Agent {
         self.process.as_ref().expect("it runs")
     }
 
-    /// What it has said so far.
-    pub(crate) fn said(&self) -> String {
-        self.process().said()
+    /// Its output so far.
+    pub(crate) fn printed(&self) -> String {
+        self.process().printed()
     }
 
-    /// Waits until it has said this so many times.
+    /// Waits until it has printed this so many times.
     #[track_caller]
     pub(crate) fn wait_for(&self, text: &str, times: usize) {
         wait_until(&format!("{} to say {text:?}", self.name), || {
-            let said = self.said();
-            if said.matches(text).count() >= times { Ok(()) } else { Err(said) }
+            let printed = self.printed();
+            if printed.matches(text).count() >= times { Ok(()) } else { Err(printed) }
         });
     }
 
@@ -164,7 +163,7 @@ impl Agent {
         drop(self.process.take());
     }
 
-    /// Waits for its end; gives its exit status and what it said.
+    /// Waits for its exit; returns its status and output.
     #[track_caller]
     pub(crate) fn end(&mut self) -> (Option<i32>, String) {
         self.check();
@@ -172,7 +171,7 @@ impl Agent {
     }
 
     /// Runs a command against it.
-    pub(crate) fn ask(&self, program: Program, words: &[&str]) -> Outcome {
+    pub(crate) fn run_command(&self, program: Program, words: &[&str]) -> Outcome {
         let rpc = format!("-rpc-addr={}", self.rpc);
         let mut all = vec![words[0], rpc.as_str()];
         all.extend(&words[1..]);
@@ -181,20 +180,20 @@ impl Agent {
 
     /// Runs a command against it that must succeed; gives its output.
     #[track_caller]
-    pub(crate) fn tell(&self, program: Program, words: &[&str]) -> String {
-        self.ask(program, words).expect_success()
+    pub(crate) fn stdout_of(&self, program: Program, words: &[&str]) -> String {
+        self.run_command(program, words).expect_success()
     }
 
     /// Joins another agent, by its own command line.
     #[track_caller]
     pub(crate) fn join(&self, other: &Agent) {
-        let said = self.tell(self.program, &["join", &other.gossip.to_string()]);
-        assert_eq!(said, "Successfully joined cluster by contacting 1 nodes.\n");
+        let printed = self.stdout_of(self.program, &["join", &other.gossip.to_string()]);
+        assert_eq!(printed, "Successfully joined cluster by contacting 1 nodes.\n");
     }
 
     /// The members it knows, as a command line lists them, in the order of their names.
     pub(crate) fn members(&self, program: Program) -> Result<Vec<Value>, String> {
-        let outcome = self.ask(program, &["members", "-format=json"]);
+        let outcome = self.run_command(program, &["members", "-format=json"]);
         if outcome.status != Some(0) {
             return Err(format!("{outcome:?}"));
         }
@@ -223,8 +222,8 @@ impl Agent {
         if self.program == Tidings
             && let Some(process) = &self.process
         {
-            let said = process.said();
-            assert!(!said.contains("panicked"), "{}: {said}", self.name);
+            let printed = process.printed();
+            assert!(!printed.contains("panicked"), "{}: {printed}", self.name);
         }
     }
 }
@@ -234,15 +233,15 @@ impl Drop for Agent {
         if !std::thread::panicking() {
             self.check();
         } else if self.process.is_some() {
-            let said = self.said();
-            let said: Vec<&str> = said.lines().filter(|line| !line.contains("Accepted client")).collect();
-            println!("---- {} said:\n{}", self.name, said.join("\n"));
+            let printed = self.printed();
+            let printed: Vec<&str> =
+                printed.lines().filter(|line| !line.contains("Accepted client")).collect();
+            println!("---- {} said:\n{}", self.name, printed.join("\n"));
         }
     }
 }
 
-/// Waits until all agents, asked by both programs, list the same members, and these with these
-/// statuses.
+/// Waits until all agents, queried by both programs, list the same members, and these with these statuses.
 #[track_caller]
 pub(crate) fn all_see(agents: &[&Agent], expected: &[(&str, &str)]) {
     let expected: BTreeMap<&str, &str> = expected.iter().copied().collect();

@@ -98,8 +98,8 @@ impl Target {
         send(self.victim.gossip, bytes)
     }
 
-    /// Still a cluster, its size as bounded as ever, nobody thought failed; and what was refused
-    /// was counted and told.
+    /// Still a cluster, its size as bounded as ever, no member declared failed; and what was refused was counted and
+    /// logged.
     #[track_caller]
     pub(crate) fn has_survived(&self, refused: bool) {
         let both = [&self.victim, &self.witness];
@@ -109,14 +109,17 @@ impl Target {
                 let alive = |name: &str| seen.get(name).is_some_and(|status| status == "alive");
                 if alive("victim") && alive("witness") { Ok(()) } else { Err(format!("{seen:?}")) }
             });
-            let said = agent.said();
+            let printed = agent.printed();
             for name in ["victim", "witness"] {
-                assert!(!said.contains(&format!("EventMemberFailed: {name} ")), "{name} failed:\n{said}");
+                assert!(
+                    !printed.contains(&format!("EventMemberFailed: {name} ")),
+                    "{name} failed:\n{printed}"
+                );
             }
             let peak = agent.memory_peak();
             assert!(peak < MEMORY_MAX, "{} needed {peak} KiB", agent.name);
         }
-        self.victim.tell(Tidings, &["event", "-coalesce=false", "still-here"]);
+        self.victim.stdout_of(Tidings, &["event", "-coalesce=false", "still-here"]);
         self.witness.wait_for("user-event: still-here", 1);
         if refused {
             self.victim.wait_for("Refused input", 1);

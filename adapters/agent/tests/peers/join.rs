@@ -1,4 +1,4 @@
-//! Clusters of both programs: everybody joins everybody, and all see the same.
+//! Clusters of both programs: each joins each, and all see the same.
 
 use crate::harness::{Agent, Program, Serf, Tidings, all_alive, all_see, serf_is_here, wait_until};
 
@@ -26,9 +26,9 @@ fn mixed_clusters_look_the_same_from_everywhere() {
     }
     let all = four(Agent::start, &[]);
     let [s1, t1, ..] = &all;
-    // Tags changed at run time reach everybody, those of either program set by either.
-    t1.tell(Serf, &["tags", "-set", "role=cache", "-delete", "dc"]);
-    s1.tell(Tidings, &["tags", "-set", "role=proxy"]);
+    // Tags changed at run time reach all members, those of either program set by either.
+    t1.stdout_of(Serf, &["tags", "-set", "role=cache", "-delete", "dc"]);
+    s1.stdout_of(Tidings, &["tags", "-set", "role=proxy"]);
     let expected = [("s1", r#"{"dc":"east","role":"proxy"}"#), ("t1", r#"{"role":"cache"}"#)];
     for agent in &all {
         wait_until("the new tags", || {
@@ -42,9 +42,9 @@ fn mixed_clusters_look_the_same_from_everywhere() {
     }
     all_alive(&all.each_ref());
     for agent in &all {
-        // A query may miss somebody now and then.
+        // A query may miss a member now and then.
         wait_until("everybody to be reached", || {
-            let outcome = agent.ask(Tidings, &["reachability"]);
+            let outcome = agent.run_command(Tidings, &["reachability"]);
             assert!(outcome.stdout.starts_with("Total members: 4, live members: 4\n"), "{outcome:?}");
             if outcome.status == Some(0) { Ok(()) } else { Err(outcome.stdout) }
         });
@@ -62,8 +62,8 @@ fn mixed_clusters_with_a_key_keep_out_who_has_none() {
         let plain = Agent::start(program, name, &[]);
         let other = Agent::start(program, "other", &["-encrypt=ICEiIyQlJicoKSorLC0uLw=="]);
         for incumbent in [s1, t1] {
-            for stranger in [&plain, &other] {
-                let outcome = stranger.ask(Tidings, &["join", &incumbent.gossip.to_string()]);
+            for outsider in [&plain, &other] {
+                let outcome = outsider.run_command(Tidings, &["join", &incumbent.gossip.to_string()]);
                 assert_eq!(outcome.status, Some(1), "{outcome:?}");
                 assert!(outcome.stdout.starts_with("Error joining the cluster: "), "{outcome:?}");
             }
@@ -83,9 +83,9 @@ fn mixed_clusters_form_over_ipv6() {
     assert!(addr.starts_with("[::1]:"));
     for agent in &all {
         for program in [Tidings, Serf] {
-            let said = agent.tell(program, &["members", "-name=t1"]);
-            let words: Vec<&str> = said.split_whitespace().collect();
-            assert_eq!(words[..3], ["t1", addr.as_str(), "alive"], "{said}");
+            let printed = agent.stdout_of(program, &["members", "-name=t1"]);
+            let words: Vec<&str> = printed.split_whitespace().collect();
+            assert_eq!(words[..3], ["t1", addr.as_str(), "alive"], "{printed}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A new key for a running cluster of both programs, and the old one gone.
+//! Key rotation in a running cluster of both programs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -25,22 +25,22 @@ fn cluster(dir: &tempfile::TempDir) -> (Vec<Agent>, Vec<PathBuf>) {
     (agents, rings)
 }
 
-/// Asks again until everybody has answered: key queries are gossip, which may miss somebody.
+/// Retries until all members have responded: key queries are gossip, which may miss a member.
 fn act(agent: &Agent, by: Program, flag: &str, done: &str) {
     crate::harness::wait_until(flag, || {
-        let outcome = agent.ask(by, &["keys", flag]);
+        let outcome = agent.run_command(by, &["keys", flag]);
         let is_done = outcome.status == Some(0) && outcome.stdout.ends_with(done);
         assert!(!outcome.stdout.contains("reported failure"), "{outcome:?}");
         if is_done { Ok(()) } else { Err(format!("{outcome:?}")) }
     });
 }
 
-/// Waits until everybody has answered a list, which must be this one.
+/// Waits until all members respond to a key listing, which must equal this one.
 fn lists(agent: &Agent, by: Program, keys: &[&str]) {
     let mut expected: Vec<String> = keys.iter().map(|key| format!("{key} [4/4]")).collect();
     expected.sort();
     crate::harness::wait_until("the keys", || {
-        let outcome = agent.ask(by, &["keys", "-list"]);
+        let outcome = agent.run_command(by, &["keys", "-list"]);
         let rows = outcome.stdout.lines().filter(|line| line.ends_with(']'));
         let mut rows: Vec<String> =
             rows.map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
@@ -50,7 +50,7 @@ fn lists(agent: &Agent, by: Program, keys: &[&str]) {
 }
 
 #[test]
-fn a_cluster_takes_a_new_key_whoever_brings_it() {
+fn a_cluster_takes_a_new_key_from_any_member() {
     if !serf_is_here() {
         return;
     }
@@ -64,7 +64,7 @@ fn a_cluster_takes_a_new_key_whoever_brings_it() {
         lists(user, Tidings, &[OLD, NEW]);
         act(user, by, &format!("-use={NEW}"), "==> Successfully changed primary key!\n");
         crate::harness::wait_until("everybody to refuse", || {
-            let refused = installer.ask(by, &["keys", &format!("-remove={NEW}")]);
+            let refused = installer.run_command(by, &["keys", &format!("-remove={NEW}")]);
             assert_eq!(refused.status, Some(1), "{refused:?}");
             let refusals = refused.stdout.matches("Removing the primary key is not allowed").count();
             if refusals == 4 { Ok(()) } else { Err(format!("{refused:?}")) }

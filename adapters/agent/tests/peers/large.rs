@@ -9,7 +9,7 @@ use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, wai
 
 const SIZE: usize = 60_000;
 
-/// Says how much it was asked, as all agents do, and then as many bytes as a large answer has.
+/// Prints the size of the query, as all agents do, and then as many bytes as a large answer has.
 const MEASURE: &str = "-event-handler=query:measure=wc -c";
 const FILL: &str = "-event-handler=query:fill=head -c 60000 /dev/zero | tr '\\0' x";
 
@@ -23,10 +23,10 @@ fn three(flags: &[&str]) -> [Agent; 3] {
     all
 }
 
-/// What came back for a query, by name, and what was said about it on standard error.
+/// The responses to a query, by name, and the command's stderr.
 fn answers(agent: &Agent, program: Program, words: &[&str]) -> (BTreeMap<String, String>, String) {
     let words = [&["query", "-format=json", "-timeout=10s"], words].concat();
-    let outcome = agent.ask(program, &words);
+    let outcome = agent.run_command(program, &words);
     assert_eq!(outcome.status, Some(0), "{outcome:?}");
     let json: Value = serde_json::from_str(&outcome.stdout).unwrap();
     let responses = json["Responses"].as_object().unwrap().iter();
@@ -40,14 +40,14 @@ fn large_events_and_queries_reach_agents_of_both_kinds() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let heard = dir.path().join("heard");
+    let received = dir.path().join("heard");
     let handler =
-        format!("-event-handler=user:deploy=echo \"$SERF_SELF_NAME $(wc -c)\" >> {}", heard.display());
+        format!("-event-handler=user:deploy=echo \"$SERF_SELF_NAME $(wc -c)\" >> {}", received.display());
     let all = three(&[&handler, MEASURE]);
     let large = "x".repeat(SIZE);
-    all[1].tell(Tidings, &["event", "-coalesce=false", "deploy", &large]);
+    all[1].stdout_of(Tidings, &["event", "-coalesce=false", "deploy", &large]);
     wait_until("all to hear the event once", || {
-        let text = fs::read_to_string(&heard).unwrap_or_default();
+        let text = fs::read_to_string(&received).unwrap_or_default();
         let mut lines: Vec<&str> = text.lines().collect();
         lines.sort_unstable();
         // A newline stands behind the payload.
@@ -61,20 +61,20 @@ fn large_events_and_queries_reach_agents_of_both_kinds() {
 }
 
 #[test]
-fn large_answers_of_ours_reach_whoever_asks() {
+fn large_answers_of_ours_reach_any_originator() {
     if !serf_is_here() {
         return;
     }
     let all = three(&[FILL]);
     for (agent, program) in [(&all[1], Tidings), (&all[0], Serf)] {
         wait_until("both answers", || {
-            let (answers, said) = answers(agent, program, &["fill"]);
+            let (answers, printed) = answers(agent, program, &["fill"]);
             let sizes: Vec<(&str, usize)> =
                 answers.iter().map(|(from, answer)| (from.as_str(), answer.len())).collect();
             let expected = sizes == [("t1", SIZE), ("t2", SIZE)];
             // Serf drops an answer of this size, and acknowledges the query all the same.
-            let told = program == Serf || said.contains("acknowledged, but not answered, by s1:");
-            if expected && told { Ok(()) } else { Err(format!("{sizes:?} {said}")) }
+            let reported = program == Serf || printed.contains("acknowledged, but not answered, by s1:");
+            if expected && reported { Ok(()) } else { Err(format!("{sizes:?} {printed}")) }
         });
     }
 }

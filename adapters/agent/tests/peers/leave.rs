@@ -22,14 +22,14 @@ fn they_see(stay_s: &Agent, stay_t: &Agent, status: &str) {
     all_see(&[stay_s, stay_t], &expected);
 }
 
-/// Waits until nobody has news about members any more.
+/// Waits until no member update is gossiped any more.
 ///
-/// A real agent that comes back hears that it had left, and denies it in the background. If it leaves at that moment, its leave
-/// may be the older word, and it is taken for failed.
+/// A real agent that comes back learns that it had left, and refutes it in the background. If it leaves at that moment,
+/// its leave may be the older intent, and it is taken for failed.
 fn clocks_agree(agents: &[&Agent]) {
     wait_until("all clocks to agree", || {
         let clock = |agent: &&Agent| {
-            let info = agent.tell(Tidings, &["info"]);
+            let info = agent.stdout_of(Tidings, &["info"]);
             info.lines().find_map(|line| Some(line.split_once("member_time = ")?.1.to_owned()))
         };
         let clocks: Vec<_> = agents.iter().map(clock).collect();
@@ -55,16 +55,16 @@ fn graceful_leaves_are_seen_as_such_and_who_left_can_return() {
                 "INT" => goes.signal("INT"),
                 way => {
                     let by = if way == "leave" { Tidings } else { Serf };
-                    assert_eq!(goes.tell(by, &["leave"]), "Graceful leave complete\n");
+                    assert_eq!(goes.stdout_of(by, &["leave"]), "Graceful leave complete\n");
                 }
             }
-            let (status, said) = goes.end();
-            assert_eq!(status, Some(0), "{said}");
+            let (status, printed) = goes.end();
+            assert_eq!(status, Some(0), "{printed}");
             they_see(&stay_s, &stay_t, "left");
         }
         // On a busy machine a real agent's end may overtake the word that it leaves.
         for stays in [&stay_s, &stay_t].into_iter().filter(|_| program == Tidings) {
-            assert!(!stays.said().contains("EventMemberFailed"), "{}", stays.said());
+            assert!(!stays.printed().contains("EventMemberFailed"), "{}", stays.printed());
         }
     }
 }
@@ -81,7 +81,7 @@ fn who_is_killed_fails_and_returns_at_the_same_address() {
         goes.restart();
         goes.join(&stay_t);
         all_alive(&[&stay_s, &stay_t, &goes]);
-        // Killed and back before anybody has seen it: nothing but a new incarnation.
+        // Killed and back before a member has noticed: nothing but a new incarnation.
         goes.kill();
         goes.restart();
         goes.join(&stay_s);
@@ -97,18 +97,18 @@ fn the_failed_are_forced_out_from_either_side() {
     let [stay_s, stay_t, mut goes] = two_and(Tidings);
     goes.kill();
     they_see(&stay_s, &stay_t, "failed");
-    assert_eq!(stay_t.tell(Serf, &["force-leave", "goes"]), "");
+    assert_eq!(stay_t.stdout_of(Serf, &["force-leave", "goes"]), "");
     they_see(&stay_s, &stay_t, "left");
-    assert_eq!(stay_s.tell(Tidings, &["force-leave", "-prune", "goes"]), "");
+    assert_eq!(stay_s.stdout_of(Tidings, &["force-leave", "-prune", "goes"]), "");
     they_see(&stay_s, &stay_t, "");
     goes.restart();
     goes.join(&stay_s);
     they_see(&stay_s, &stay_t, "alive");
     goes.kill();
     they_see(&stay_s, &stay_t, "failed");
-    assert_eq!(stay_s.tell(Tidings, &["force-leave", "goes"]), "");
+    assert_eq!(stay_s.stdout_of(Tidings, &["force-leave", "goes"]), "");
     they_see(&stay_s, &stay_t, "left");
-    assert_eq!(stay_t.tell(Tidings, &["force-leave", "-prune", "goes"]), "");
+    assert_eq!(stay_t.stdout_of(Tidings, &["force-leave", "-prune", "goes"]), "");
     they_see(&stay_s, &stay_t, "");
 }
 
@@ -117,12 +117,12 @@ fn the_living_refuse_to_be_forced_out() {
     if !serf_is_here() {
         return;
     }
-    // Three are needed: Serf does not tell anybody of a forced leave when it knows no other member.
+    // Three are needed: Serf does not broadcast a forced leave when it knows no other member.
     let all = two_and(Tidings);
     let [stay_s, stay_t, _] = &all;
-    // Serf's agent does not say that nothing has come of it.
+    // Serf's agent does not report that it had no effect.
     for (agent, other, status) in [(stay_t, "stay-s", 1), (stay_s, "stay-t", 0)] {
-        let outcome = agent.ask(Tidings, &["force-leave", other]);
+        let outcome = agent.run_command(Tidings, &["force-leave", other]);
         assert_eq!((outcome.status, outcome.stdout.as_str()), (Some(status), ""), "{outcome:?}");
         all_alive(&all.each_ref());
     }

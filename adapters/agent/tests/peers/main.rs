@@ -1,7 +1,7 @@
 //! The agent as a process among processes: clusters shared with Serf's agent, and abuse.
 //!
-//! Tests that need Serf say so and end when there is no `serf` to run, unless the variable `CI` is
-//! set: then they fail.
+//! Tests that need Serf are skipped with a message when there is no `serf` to run, unless the variable `CI` is set: then
+//! they fail.
 
 #[path = "../../../../core/tests/loopback.rs"]
 mod loopback;

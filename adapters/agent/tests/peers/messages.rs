@@ -12,32 +12,32 @@ const GREET: &str =
     "-event-handler=query:greet=echo \"$SERF_SELF_NAME ($SERF_TAG_ROLE): $SERF_QUERY_NAME $(cat)\"";
 
 #[test]
-fn events_of_anybody_reach_everybody_once() {
+fn events_of_any_member_reach_all_once() {
     if !serf_is_here() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let heard = dir.path().join("heard");
+    let received = dir.path().join("heard");
     let handler = format!(
         "-event-handler=user:deploy=echo \"$SERF_SELF_NAME: $SERF_EVENT $SERF_USER_EVENT $(cat)\" >> {}",
-        heard.display()
+        received.display()
     );
     let all = four(Agent::start, &[&handler]);
     let mut expected = Vec::new();
     for (index, agent) in all.iter().enumerate() {
         let program = BOTH[index / 2];
-        agent.tell(program, &["event", "-coalesce=false", "deploy", &format!("by {}", agent.name)]);
+        agent.stdout_of(program, &["event", "-coalesce=false", "deploy", &format!("by {}", agent.name)]);
         expected.extend(all.each_ref().map(|other| format!("{}: user deploy by {}", other.name, agent.name)));
     }
     expected.sort();
     wait_until("all to hear all events once", || {
-        let text = fs::read_to_string(&heard).unwrap_or_default();
+        let text = fs::read_to_string(&received).unwrap_or_default();
         let mut lines: Vec<&str> = text.lines().collect();
         lines.sort_unstable();
         if lines == expected { Ok(()) } else { Err(text) }
     });
-    let said = all[1].tell(Serf, &["event", "-coalesce=false", "nobody-listens"]);
-    assert_eq!(said, "Event 'nobody-listens' dispatched! Coalescing enabled: false\n");
+    let printed = all[1].stdout_of(Serf, &["event", "-coalesce=false", "nobody-listens"]);
+    assert_eq!(printed, "Event 'nobody-listens' dispatched! Coalescing enabled: false\n");
     for agent in &all {
         agent.wait_for("user-event: nobody-listens", 1);
     }
@@ -52,23 +52,23 @@ fn answers(
 ) -> (BTreeSet<String>, Vec<String>) {
     let timeout = format!("-timeout={seconds}s");
     let words = [&["query", "-format=json", &timeout], flags, &["greet", "you"]].concat();
-    let said = agent.tell(program, &words);
-    let json: Value = serde_json::from_str(&said).unwrap();
+    let printed = agent.stdout_of(program, &words);
+    let json: Value = serde_json::from_str(&printed).unwrap();
     let acks: Vec<String> =
         json["Acks"].as_array().into_iter().flatten().map(|ack| ack.as_str().unwrap().to_owned()).collect();
     let names: BTreeSet<String> = acks.iter().cloned().collect();
-    assert_eq!(names.len(), acks.len(), "somebody acknowledged twice: {said}");
+    assert_eq!(names.len(), acks.len(), "somebody acknowledged twice: {printed}");
     let responses = json["Responses"].as_object().unwrap();
     let responses = responses.iter().map(|(from, text)| {
         let text = text.as_str().unwrap();
-        assert!(text.starts_with(&format!("{from} (")) && text.ends_with("): greet you\n"), "{said}");
+        assert!(text.starts_with(&format!("{from} (")) && text.ends_with("): greet you\n"), "{printed}");
         from.clone()
     });
     (names, responses.collect())
 }
 
 #[test]
-fn queries_of_anybody_are_answered_by_those_asked() {
+fn queries_of_any_member_are_answered_by_their_targets() {
     if !serf_is_here() {
         return;
     }
@@ -83,9 +83,9 @@ fn queries_of_anybody_are_answered_by_those_asked() {
         (&["-tag=role=^db$", "-node=t2", "-relay-factor=1"], &["t2"]),
     ];
     for (index, (flags, expected)) in cases.into_iter().enumerate() {
-        // Each case is asked at an agent of each program, by a command line of each.
+        // Each case runs against an agent of each program, by a command line of each.
         for (agent, program) in [(&all[index % 2], Tidings), (&all[(index + 1) % 2], Serf)] {
-            // Gossip may miss somebody now and then, never reach anybody else.
+            // Gossip may miss a target now and then, but never reaches a member outside the filter.
             let mut seconds = 1;
             wait_until("all answers", || {
                 let (acks, responses) = answers(agent, program, flags, seconds);

@@ -9,8 +9,8 @@ use crate::harness::wait_until;
 use crate::process::{Process, is_here};
 
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
-/// The host that is asked. Rules stand at others.
-const ASKED: &str = "c";
+/// The host that is queried. Firewall rules are set on the others.
+const QUERIED: &str = "c";
 
 /// Namespaces that end with this, and all that runs in them.
 pub(crate) struct Network {
@@ -24,7 +24,7 @@ fn ip_of(host: &str) -> String {
     format!("10.77.0.{}", place + 1)
 }
 
-/// Whether a command succeeds; what it says is dropped.
+/// Whether a command succeeds; its output is dropped.
 fn succeeds(command: &mut Command) -> bool {
     let quiet = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     quiet.status().is_ok_and(|status| status.success())
@@ -82,11 +82,11 @@ impl Network {
             self.agents.push(agent);
         }
         let others: Vec<String> = HOSTS.iter().map(|host| ip_of(host)).collect();
-        let mut join = self.on(ASKED, env!("CARGO_BIN_EXE_tidings"));
+        let mut join = self.on(QUERIED, env!("CARGO_BIN_EXE_tidings"));
         assert!(succeeds(join.arg("join").args(others)));
     }
 
-    /// Takes all rules of a host away.
+    /// Removes all rules of a host.
     fn forget_rules(&self, host: &str) -> bool {
         succeeds(self.on(host, "nft").args(["flush", "ruleset"]))
     }
@@ -99,25 +99,25 @@ impl Network {
         assert!(succeeds(self.on(host, "nft").arg(ruleset)), "nft refuses {rule:?}");
     }
 
-    /// What is wrong with whom, without what a busy machine brings about.
-    fn findings(&self, asked: &str) -> Result<Vec<String>, String> {
-        let mut command = self.on(asked, env!("CARGO_BIN_EXE_tidings"));
+    /// The findings by member, without those that a busy machine causes.
+    fn findings(&self, queried: &str) -> Result<Vec<String>, String> {
+        let mut command = self.on(queried, env!("CARGO_BIN_EXE_tidings"));
         let output = command.args(["doctor", "-format=json"]).output().unwrap();
-        let said: Value =
+        let printed: Value =
             serde_json::from_slice(&output.stdout).map_err(|error| format!("{error}: {output:?}"))?;
-        let findings = said["findings"].as_array().ok_or("no findings")?;
+        let findings = printed["findings"].as_array().ok_or("no findings")?;
         let present = findings.iter().filter(|it| it["past"] == false && it["trouble"] != "slow");
-        let told = present.map(|it| {
+        let reported = present.map(|it| {
             let members: Vec<&str> =
                 it["members"].as_array().unwrap().iter().flat_map(Value::as_str).collect();
             format!("{} {}", it["trouble"].as_str().unwrap(), members.join(" "))
         });
-        Ok(told.collect())
+        Ok(reported.collect())
     }
 
     #[track_caller]
-    pub(crate) fn wait_for_findings(&self, asked: &str, why: &str, expected: &[&str]) {
-        wait_until(&format!("{why}: {expected:?}"), || match self.findings(asked) {
+    pub(crate) fn wait_for_findings(&self, queried: &str, why: &str, expected: &[&str]) {
+        wait_until(&format!("{why}: {expected:?}"), || match self.findings(queried) {
             Ok(found) if found == expected => Ok(()),
             seen => Err(format!("{seen:?}")),
         });
@@ -140,7 +140,7 @@ type Rules<'a> = &'a [(&'a str, &'a str, &'a str)];
 fn the_doctor_names_the_host_at_which_packets_are_dropped() {
     let Some(mut network) = Network::build("doctor") else { return };
     network.start_agents();
-    network.wait_for_findings(ASKED, "in peace", &[]);
+    network.wait_for_findings(QUERIED, "in peace", &[]);
     let (a, c, d) = (ip_of("a"), ip_of("c"), ip_of("d"));
     let other_side = format!("ip saddr {{ {c}, {d} }} drop");
     let rules: [(Rules<'_>, &str); 8] = [
@@ -157,19 +157,19 @@ fn the_doctor_names_the_host_at_which_packets_are_dropped() {
         for (host, hook, rule) in rules {
             network.rule(host, hook, rule);
         }
-        network.wait_for_findings(ASKED, &format!("{rules:?}"), &[found]);
+        network.wait_for_findings(QUERIED, &format!("{rules:?}"), &[found]);
         if found == "tcp b" {
             // A query goes by UDP, and reaches all.
             let reached =
-                network.on(ASKED, env!("CARGO_BIN_EXE_tidings")).arg("reachability").output().unwrap();
-            let (said, why) =
+                network.on(QUERIED, env!("CARGO_BIN_EXE_tidings")).arg("reachability").output().unwrap();
+            let (printed, why) =
                 (String::from_utf8_lossy(&reached.stdout), String::from_utf8_lossy(&reached.stderr));
-            assert!(said.ends_with("Successfully contacted all live nodes\n"), "{said}");
+            assert!(printed.ends_with("Successfully contacted all live nodes\n"), "{printed}");
             assert!(reached.status.code() == Some(1) && why.starts_with("Warning: b: "), "{reached:?}");
         }
         for (host, ..) in rules {
             assert!(network.forget_rules(host));
         }
-        network.wait_for_findings(ASKED, "in peace again", &[]);
+        network.wait_for_findings(QUERIED, "in peace again", &[]);
     }
 }

@@ -1,4 +1,4 @@
-//! Our agents among Serf's for a while, at Serf's usual pace: nobody has a reason to doubt them.
+//! Our agents among Serf's for a while, at Serf's usual pace: no member has a reason to suspect them.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here};
 const WHILE: Duration = Duration::from_secs(28);
 /// A busy machine has late answers now and then. What is wrong with ours is wrong each time.
 const TRIES: usize = 4;
-/// What Serf's agents say of members that they doubt.
+/// What Serf's agents log about suspected members.
 const COMPLAINTS: [&str; 7] =
     ["Suspect t", "Marking", "Failed fallback", "Refuting", "EventMemberFailed", "[WARN]", "[ERR]"];
 
@@ -24,19 +24,19 @@ fn our_agents_live_among_serf_s_without_being_suspected() {
     for agent in &agents[1..] {
         agent.join(&agents[0]);
     }
-    let mut heard = agents.each_ref().map(|_| 0);
+    let mut received = agents.each_ref().map(|_| 0);
     for left in (0..TRIES).rev() {
         all_alive(&agents.each_ref());
         sleep(WHILE);
         all_alive(&agents.each_ref());
-        let said = agents.each_ref().map(Agent::said);
-        let complaint = agents.iter().zip(&said).zip(heard).find_map(|((agent, said), heard)| {
-            let news = Some(&said[heard..]).filter(|_| agent.program == Serf)?;
-            let wrong = COMPLAINTS.iter().find(|wrong| news.contains(**wrong))?;
-            Some(format!("{wrong:?} in what {} said:\n{news}", agent.name))
+        let printed = agents.each_ref().map(Agent::printed);
+        let complaint = agents.iter().zip(&printed).zip(received).find_map(|((agent, printed), received)| {
+            let new_lines = Some(&printed[received..]).filter(|_| agent.program == Serf)?;
+            let wrong = COMPLAINTS.iter().find(|wrong| new_lines.contains(**wrong))?;
+            Some(format!("{wrong:?} in what {} said:\n{new_lines}", agent.name))
         });
         let Some(complaint) = complaint else { return };
         assert!(left > 0, "{complaint}");
-        heard = said.each_ref().map(String::len);
+        received = printed.each_ref().map(String::len);
     }
 }

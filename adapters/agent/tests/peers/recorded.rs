@@ -1,8 +1,8 @@
 //! Recorded cases of Serf's that need a live agent, or several, replayed with ours.
 //!
 //! `start.rs` has those that end at their start, `golden` those of the client commands, `recorded_snapshots.rs` and
-//! `telemetry.rs` what their names say. What is
-//! tried nowhere, or otherwise, is in `NOT_REPLAYED`, with the reason.
+//! `telemetry.rs` those of snapshots and telemetry. What is tried nowhere, or otherwise, is in `NOT_REPLAYED`, with the
+//! reason.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -63,13 +63,13 @@ pub(crate) fn normal(text: &str, addresses: &[(&Agent, &str)]) -> Vec<String> {
         .map(timeless)
         .collect();
     lines.sort();
-    // Each further packet that carries the same claim tells the conflict once more.
+    // Each further packet that carries the same claim reports the conflict once more.
     lines.dedup_by(|one, other| one == other && one.contains("onflict"));
     lines
 }
 
 #[test]
-fn a_name_conflict_is_told_as_recorded() {
+fn a_name_conflict_is_reported_as_recorded() {
     let dup = Agent::start(Tidings, "dup", &[]);
     let others = ["one", "two"].map(|name| Agent::start(Tidings, name, &[]));
     for other in &others {
@@ -78,9 +78,9 @@ fn a_name_conflict_is_told_as_recorded() {
     all_alive(&[&dup, &others[0], &others[1]]);
     let join = format!("-join={}", others[0].gossip);
     let mut second = Agent::start(Tidings, "dup", &[&join]);
-    let (status, said) = second.end();
-    // The original's status is 0, which supervisors take for the wanted end.
-    assert_eq!(status, Some(1), "{said}");
+    let (status, printed) = second.end();
+    // Serf exits with 0, which supervisors take for a clean exit.
+    assert_eq!(status, Some(1), "{printed}");
     let at = [
         (&dup, "127.0.0.26"),
         (&others[0], "127.0.0.27"),
@@ -88,11 +88,11 @@ fn a_name_conflict_is_told_as_recorded() {
         (&second, "127.0.0.29"),
     ];
     // The query of the vote may miss one of the two.
-    let said = said.replace("[0 / 1]", "[0 / 2]");
-    assert_eq!(normal(&said, &at), normal(&recorded("agent-name-conflict"), &[]));
-    // The original's winner hears nothing of it; ours is asked whether it is there, and who claims its name.
+    let printed = printed.replace("[0 / 1]", "[0 / 2]");
+    assert_eq!(normal(&printed, &at), normal(&recorded("agent-name-conflict"), &[]));
+    // In Serf the winner is not notified; ours is pinged, and learns which address claims its name.
     let winner: Vec<_> =
-        normal(&dup.said(), &at).into_iter().filter(|line| !line.contains("onflict")).collect();
+        normal(&dup.printed(), &at).into_iter().filter(|line| !line.contains("onflict")).collect();
     assert_eq!(winner, normal(&recorded("agent-name-conflict-winner"), &[]));
 }
 
@@ -110,13 +110,13 @@ fn a_join_without_the_key_fails_as_recorded() {
     ];
     let outcome = Tidings.run(&words);
     assert_eq!(outcome.status, Some(1), "{outcome:?}");
-    let said = outcome.stdout.replace(&locked.gossip.to_string(), "127.0.0.18:7946");
-    let said = said.replace(&ip.to_string(), "127.0.0.20");
-    assert_eq!(normal(&said, &[]), normal(&recorded("agent-join-encrypted-without-key"), &[]));
+    let printed = outcome.stdout.replace(&locked.gossip.to_string(), "127.0.0.18:7946");
+    let printed = printed.replace(&ip.to_string(), "127.0.0.20");
+    assert_eq!(normal(&printed, &[]), normal(&recorded("agent-join-encrypted-without-key"), &[]));
 }
 
 #[test]
-fn changes_of_keys_are_told_as_recorded() {
+fn changes_of_keys_are_reported_as_recorded() {
     const KEYS: [&str; 3] = [
         "QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=",
         "QkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkJCQkI=",
@@ -131,7 +131,7 @@ fn changes_of_keys_are_told_as_recorded() {
     let second = Agent::start(Tidings, "enc2", &[&rings[1]]);
     second.join(&first);
     all_alive(&[&first, &second]);
-    // In the order in which the recorded agent tells of them.
+    // In the order in which the recorded agent reports them.
     let [one, two, three] = KEYS;
     for (action, key) in [
         ("list", ""),
@@ -149,14 +149,14 @@ fn changes_of_keys_are_told_as_recorded() {
         ("install", "c2hvcnQ="),
     ] {
         let flag = if key.is_empty() { format!("-{action}") } else { format!("-{action}={key}") };
-        first.ask(Tidings, &["keys", &flag]);
+        first.run_command(Tidings, &["keys", &flag]);
     }
     let plain = Agent::start(Tidings, "plain", &[]);
-    plain.ask(Tidings, &["join", &first.gossip.to_string()]);
+    plain.run_command(Tidings, &["join", &first.gossip.to_string()]);
     first.wait_for("it is not encrypted, but encryption is configured", 1);
-    let said = first.said().replace(&format!("{}/", dir.path().display()), "");
+    let printed = first.printed().replace(&format!("{}/", dir.path().display()), "");
     let at = [(&first, "127.0.0.18"), (&second, "127.0.0.19")];
-    let (said, expected) = (normal(&said, &at), normal(&recorded("agent-encrypted-stdout"), &[]));
+    let (printed, expected) = (normal(&printed, &at), normal(&recorded("agent-encrypted-stdout"), &[]));
     // Of what fails the reason is the same, behind words of our own; what a plain member sends is refused as all input.
     let failures = |lines: &[String]| -> Vec<String> {
         let failed = lines.iter().filter(|line| line.contains("[ERR] serf: "));
@@ -165,23 +165,23 @@ fn changes_of_keys_are_told_as_recorded() {
         reasons.sort();
         reasons
     };
-    assert_eq!(failures(&said), failures(&expected));
+    assert_eq!(failures(&printed), failures(&expected));
     let others = |lines: Vec<String>| -> Vec<String> {
         lines.into_iter().filter(|line| !line.contains("[ERR]") && !line.contains("[WARN]")).collect()
     };
-    assert_eq!(others(said), others(expected));
+    assert_eq!(others(printed), others(expected));
 }
 
 #[test]
-fn old_events_are_replayed_if_asked_for_as_recorded() {
+fn old_events_are_replayed_on_request_as_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let first = Agent::start(Tidings, "first", &[]);
     for payload in ["0", "1", "2"] {
-        first.tell(Tidings, &["event", "-coalesce=false", "old", payload]);
+        first.stdout_of(Tidings, &["event", "-coalesce=false", "old", payload]);
     }
-    let heard = |name: &str| dir.path().join(name);
+    let received = |name: &str| dir.path().join(name);
     let late = |name: &str, flags: &[&str]| {
-        let handler = format!("-event-handler=user=cat >> {}", heard(name).display());
+        let handler = format!("-event-handler=user=cat >> {}", received(name).display());
         let join = format!("-join={}", first.gossip);
         Agent::start(Tidings, name, &[&[handler.as_str(), &join], flags].concat())
     };
@@ -189,26 +189,29 @@ fn old_events_are_replayed_if_asked_for_as_recorded() {
     let with = late("on", &["-replay"]);
     all_alive(&[&first, &without, &with]);
     wait_until("the old events", || {
-        let text = fs::read_to_string(heard("on")).unwrap_or_default();
+        let text = fs::read_to_string(received("on")).unwrap_or_default();
         if text == recorded("replay-on") { Ok(()) } else { Err(text) }
     });
     assert_eq!(recorded("replay-off"), "(no file: handler never ran)");
-    let off = fs::read_to_string(heard("off"));
+    let off = fs::read_to_string(received("off"));
     assert!(off.is_err(), "{off:?}");
 }
 
 #[test]
-fn a_slow_script_is_told_as_recorded() {
+fn a_slow_script_is_reported_as_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("slow.txt").display().to_string();
     let slow = Agent::start(Tidings, "slow", &[&format!("-event-handler=user=sleep 2; date +%s >> {log}")]);
     slow.wait_for("Received event: member-join", 1);
     for name in ["s0", "s1", "s2"] {
-        slow.tell(Tidings, &["event", "-coalesce=false", name]);
+        slow.stdout_of(Tidings, &["event", "-coalesce=false", name]);
     }
     slow.wait_for("execution exceeding 1s", 3);
-    let said = slow.said().replace(&log, "slow.txt");
-    assert_eq!(normal(&said, &[(&slow, "127.0.0.57")]), normal(&recorded("agent-slow-handler-stdout"), &[]));
+    let printed = slow.printed().replace(&log, "slow.txt");
+    assert_eq!(
+        normal(&printed, &[(&slow, "127.0.0.57")]),
+        normal(&recorded("agent-slow-handler-stdout"), &[])
+    );
 }
 
 #[test]
@@ -226,7 +229,7 @@ fn members_come_and_go_and_are_forgotten_as_recorded() {
     victim.join(&reaper);
     leaver.join(&reaper);
     all_alive(&[&reaper, &victim, &leaver]);
-    // Whoever comes and goes within the time that events are folded over is not told of.
+    // A member that joins and leaves within one coalescing period is not reported.
     wait_until("the joins to be told", || {
         let text = fs::read_to_string(&log).unwrap_or_default();
         if text.contains("leaver") && text.contains("victim") { Ok(()) } else { Err(text) }
@@ -267,7 +270,7 @@ fn files_are_written_as_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let tags = dir.path().join("tg.json");
     let tagged = Agent::start(Tidings, "x", &[&format!("-tags-file={}", tags.display())]);
-    tagged.tell(Tidings, &["tags", "-set", "a=1", "-set", "b=2"]);
+    tagged.stdout_of(Tidings, &["tags", "-set", "a=1", "-set", "b=2"]);
     assert_eq!(fs::read_to_string(&tags).unwrap(), recorded("file-tagsfile"));
     assert_eq!(fs::metadata(&tags).unwrap().permissions().mode() & 0o777, 0o600);
 
@@ -282,7 +285,7 @@ fn files_are_written_as_recorded() {
     for flag in
         [format!("-install={b}"), format!("-use={b}"), format!("-remove={a}"), format!("-install={c}")]
     {
-        keyed.tell(Tidings, &["keys", &flag]);
+        keyed.stdout_of(Tidings, &["keys", &flag]);
     }
     assert_eq!(fs::read_to_string(&ring).unwrap(), recorded("file-keyring-after"));
     assert_eq!(fs::metadata(&ring).unwrap().permissions().mode() & 0o777, 0o600);
@@ -300,10 +303,10 @@ fn signals_that_end_nothing_end_nothing_as_recorded() {
         }
         assert_eq!(agent.statuses().len(), 1);
         let own = normal(&recorded(case), &[]);
-        let said = agent.said();
+        let printed = agent.printed();
         let ip = if case == "agent-sigpipe" { "127.0.0.15" } else { "127.0.0.14" };
         for line in own {
-            assert!(normal(&said, &[(&agent, ip)]).contains(&line), "no {line:?} in {said}");
+            assert!(normal(&printed, &[(&agent, ip)]).contains(&line), "no {line:?} in {printed}");
         }
     }
 }
@@ -315,15 +318,15 @@ fn a_termination_without_leave_ends_as_recorded() {
     goes.join(&stays);
     all_alive(&[&stays, &goes]);
     goes.signal("TERM");
-    let (status, said) = goes.end();
+    let (status, printed) = goes.end();
     assert_eq!(status, Some(1));
-    // A further line there tells who noticed first: a race in the original.
+    // A further line there names the member that noticed first: a race in Serf.
     let recorded = recorded("agent-sigterm");
     let last = |text: &str| {
         let lines = normal(&text[text.find("==> Caught signal").unwrap()..], &[]);
         lines.into_iter().filter(|line| !line.contains("shutdown detected")).collect::<Vec<_>>()
     };
-    assert_eq!(last(&said), last(&recorded));
+    assert_eq!(last(&printed), last(&recorded));
     all_see(&[&stays], &[("stays", "alive"), ("goes", "failed")]);
 }
 

@@ -1,4 +1,4 @@
-//! Recorded cases of snapshots: what Serf's agents left in theirs, and what an agent says that begins with one.
+//! Recorded cases of snapshots: what Serf's agents left in theirs, and what an agent prints that starts with one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,12 +7,12 @@ use std::net::{IpAddr, SocketAddr};
 use serde_json::Value;
 use tidings_core::Restored;
 
-use crate::harness::{Agent, Program, Serf, Tidings, all_alive, fresh_ip, serf_is_here};
+use crate::harness::{Agent, Program, Serf, Tidings, all_alive, serf_is_here, unused_ip};
 use crate::recorded::{normal, recorded};
 
 /// Starts an agent with this snapshot at an address of its own, which stands in the snapshot for the recorded one.
 fn start(program: Program, name: &str, there: &str, dir: &tempfile::TempDir, flags: &[&str]) -> Agent {
-    let ip = fresh_ip();
+    let ip = unused_ip();
     let path = dir.path().join("x.snap");
     if let Ok(text) = fs::read_to_string(&path) {
         fs::write(&path, text.replace(&format!("{there}:"), &format!("{ip}:"))).unwrap();
@@ -28,7 +28,7 @@ fn a_snapshot_of_serf_is_read_as_serf_reads_it() {
     let clocks = |program| {
         fs::write(dir.path().join("x.snap"), recorded("file-alpha.snap")).unwrap();
         let agent = start(program, "alpha", "127.0.0.1", &dir, &[]);
-        let info: Value = serde_json::from_str(&agent.tell(Tidings, &["info", "-format=json"])).unwrap();
+        let info: Value = serde_json::from_str(&agent.stdout_of(Tidings, &["info", "-format=json"])).unwrap();
         let times = ["member_time", "event_time", "query_time"];
         times.map(|time| info["serf"][time].as_str().unwrap().to_owned())
     };
@@ -45,16 +45,16 @@ fn who_was_alone_starts_and_leaves_alone_as_recorded() {
     fs::write(dir.path().join("x.snap"), recorded("file-snapshot-killed")).unwrap();
     let mut agent = start(Tidings, "snapB", "127.0.0.24", &dir, &[]);
     agent.signal("INT");
-    let (status, said) = agent.end();
+    let (status, printed) = agent.end();
     assert_eq!(status, Some(0));
-    // Ours misses nobody: the only member in its snapshot is itself.
+    // Ours reports no missing member: the only member in its snapshot is itself.
     let expected =
         recorded("agent-snapshot-restart-stdout").replace("127.0.0.24", &agent.gossip.ip().to_string());
-    // And who notices the end first is a race in the original.
+    // Which member notices the exit first is a race in Serf.
     let is_ours = |line: &String| !line.contains("Failed to re-join") && !line.contains("shutdown detected");
     let expected: Vec<_> = normal(&expected, &[]).into_iter().filter(is_ours).collect();
-    assert_eq!(normal(&said, &[]), expected);
-    // Whoever reads the file learns the same from it.
+    assert_eq!(normal(&printed, &[]), expected);
+    // Our file restores the same state as the recorded one.
     let read = |text: &str| {
         let restored = Restored::read(text.as_bytes(), false, 10);
         (restored.alive.len(), restored.left, restored.ignored)
@@ -64,7 +64,7 @@ fn who_was_alone_starts_and_leaves_alone_as_recorded() {
 }
 
 #[test]
-fn who_left_comes_back_when_told_so_as_recorded() {
+fn a_member_that_left_rejoins_if_configured_as_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let first = Agent::start(Tidings, "snapA", &[]);
     let mut second = start(Tidings, "snapC", "127.0.0.25", &dir, &["-rejoin"]);
@@ -80,5 +80,5 @@ fn who_left_comes_back_when_told_so_as_recorded() {
     let once = |lines: Vec<String>| lines.into_iter().map(|line| (line, ())).collect::<BTreeMap<_, _>>();
     let at = [(&first, "127.0.0.23"), (&second, "127.0.0.25")];
     let expected = normal(&recorded("agent-snapshot-rejoin-stdout"), &[]);
-    assert_eq!(once(normal(&second.said(), &at)), once(expected));
+    assert_eq!(once(normal(&second.printed(), &at)), once(expected));
 }

@@ -27,33 +27,34 @@ fn four_see(agents: &[Agent; 5], status: Option<&str>) {
 }
 
 #[test]
-fn who_is_removed_is_so_for_both_programs_and_the_command_says_so() {
+fn a_removal_holds_for_both_programs_and_the_command_reports_it() {
     if !serf_is_here() {
         return;
     }
     for program in BOTH {
         let mut all = four_and(program);
         // The living object, and neither program hides them.
-        let outcome = all[2].ask(Tidings, &["force-leave", "-prune", "goes"]);
+        let outcome = all[2].run_command(Tidings, &["force-leave", "-prune", "goes"]);
         assert_eq!((outcome.status, outcome.stdout.as_str()), (Some(1), ""), "{outcome:?}");
         let objected = "goes is alive and has objected: it stays a member; 4 of 4 members agree\n";
         assert_eq!(outcome.stderr, objected);
         all_alive(&all.each_ref());
         // Not found dead yet when it is to go.
         all[4].kill();
-        let outcome = all[2].ask(Tidings, &["force-leave", "goes"]);
+        let outcome = all[2].run_command(Tidings, &["force-leave", "goes"]);
         assert_eq!((outcome.status, outcome.stdout.as_str()), (Some(0), ""), "{outcome:?}");
         assert_eq!(outcome.stderr, "goes has left; 4 of 4 members agree\n");
         four_see(&all, Some("left"));
-        let report: Value =
-            serde_json::from_str(&all[3].tell(Tidings, &["force-leave", "-format=json", "-prune", "goes"]))
-                .unwrap();
+        let report: Value = serde_json::from_str(
+            &all[3].stdout_of(Tidings, &["force-leave", "-format=json", "-prune", "goes"]),
+        )
+        .unwrap();
         assert_eq!((&report["status"], &report["agree"]), (&"none".into(), &4.into()), "{report}");
         four_see(&all, None);
-        // An agent of Serf's is asked as Serf's command asks it.
-        let outcome = all[0].ask(Tidings, &["force-leave", "goes"]);
+        // A Serf agent gets the request that Serf's command sends.
+        let outcome = all[0].run_command(Tidings, &["force-leave", "goes"]);
         assert_eq!(outcome.status, Some(1), "nobody knows it: {outcome:?}");
-        let outcome = all[3].ask(Tidings, &["force-leave", "goes"]);
+        let outcome = all[3].run_command(Tidings, &["force-leave", "goes"]);
         assert_eq!(outcome.stdout, "Error force leaving: No node found with name 'goes'\n");
     }
 }
@@ -66,8 +67,8 @@ fn a_living_member_that_serf_has_pruned_comes_back() {
         return;
     }
     let all = four_and(Tidings);
-    // The other one may hear the objection first.
-    all[0].tell(Serf, &["force-leave", "-prune", "goes"]);
+    // The other one may receive the refutation first.
+    all[0].stdout_of(Serf, &["force-leave", "-prune", "goes"]);
     all[0].wait_for("EventMemberReap (forced): goes", 1);
     all_alive(&all.each_ref());
 }

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 
-use crate::harness::{Program, Serf, Tidings, fresh_ip, serf_is_here, wait_until};
+use crate::harness::{Program, Serf, Tidings, serf_is_here, unused_ip, wait_until};
 use crate::process::Process;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -23,14 +23,14 @@ struct Host {
 impl Host {
     /// Writes the configuration that either program reads.
     fn new(name: &'static str, dir: &Path, others: &[Host]) -> Host {
-        let (ip, dir) = (fresh_ip().to_string(), dir.join(name));
+        let (ip, dir) = (unused_ip().to_string(), dir.join(name));
         fs::create_dir(&dir).unwrap();
         fs::write(dir.join("keyring"), json!([KEY]).to_string()).unwrap();
         let config = json!({
             "node_name": name,
             "bind": format!("{ip}:7946"),
             "rpc_addr": format!("{ip}:7373"),
-            // Slow to suspect anybody: the machine may be busy while an agent starts.
+            // Slow to suspect: the machine may be busy while an agent starts.
             "profile": "wan",
             "snapshot_path": "snapshot",
             "keyring_file": "keyring",
@@ -58,7 +58,7 @@ impl Host {
     }
 
     #[track_caller]
-    fn tell(&self, words: &[&str]) -> String {
+    fn stdout_of(&self, words: &[&str]) -> String {
         let rpc = format!("-rpc-addr={}:7373", self.ip);
         let all: Vec<&str> = [words[0], &rpc].into_iter().chain(words[1..].iter().copied()).collect();
         Tidings.run(&all).expect_success()
@@ -74,7 +74,7 @@ impl Host {
 /// Sends the next event by a host's agent.
 fn step(from: &Host, count: &mut usize) {
     *count += 1;
-    from.tell(&["event", "-coalesce=false", "step", &count.to_string()]);
+    from.stdout_of(&["event", "-coalesce=false", "step", &count.to_string()]);
 }
 
 fn all_have(hosts: &[Host], count: usize) {
@@ -100,13 +100,13 @@ fn a_cluster_of_serf_is_replaced_agent_by_agent() {
         host.start(Serf);
         hosts.push(host);
     }
-    let members = |host: &Host| host.tell(&["members", "-status=alive"]).lines().count();
+    let members = |host: &Host| host.stdout_of(&["members", "-status=alive"]).lines().count();
     wait_until("five members", || match members(&hosts[4]) {
         5 => Ok(()),
         other => Err(format!("{other}")),
     });
     for host in &hosts {
-        host.tell(&["tags", "-set", &format!("rack={}", host.name)]);
+        host.stdout_of(&["tags", "-set", &format!("rack={}", host.name)]);
     }
     let mut count = 0;
     for place in 0..NAMES.len() {
@@ -121,16 +121,16 @@ fn a_cluster_of_serf_is_replaced_agent_by_agent() {
         step(&hosts[place], &mut count);
         all_have(&hosts, count);
         wait_until("all to answer a query", || {
-            let said = hosts[other].tell(&["query", "-timeout=5s", "who"]);
-            let all = NAMES.iter().all(|name| said.contains(&format!("Response from '{name}': {name}")));
-            if all { Ok(()) } else { Err(said) }
+            let printed = hosts[other].stdout_of(&["query", "-timeout=5s", "who"]);
+            let all = NAMES.iter().all(|name| printed.contains(&format!("Response from '{name}': {name}")));
+            if all { Ok(()) } else { Err(printed) }
         });
     }
     for host in &hosts {
-        let said = host.agent.as_ref().unwrap().said();
-        assert!(!said.contains("EventMemberFailed") && !said.contains("EventMemberLeave"), "{said}");
-        let own = host.tell(&["members", &format!("-name={}", host.name)]);
+        let printed = host.agent.as_ref().unwrap().printed();
+        assert!(!printed.contains("EventMemberFailed") && !printed.contains("EventMemberLeave"), "{printed}");
+        let own = host.stdout_of(&["members", &format!("-name={}", host.name)]);
         assert!(own.contains(&format!("rack={}", host.name)), "{own}");
-        assert!(host.tell(&["info"]).contains("encrypted = true"));
+        assert!(host.stdout_of(&["info"]).contains("encrypted = true"));
     }
 }

@@ -1,4 +1,4 @@
-//! Services come and go in a cluster that real Serf agents share: these hear nothing of it.
+//! Services come and go in a cluster that real Serf agents share: these receive nothing of it.
 
 use crate::harness::{Agent, Serf, Tidings, all_alive, serf_is_here, wait_until};
 use crate::loopback::own_ip;
@@ -12,7 +12,7 @@ impl Site {
     }
 
     #[track_caller]
-    fn tell(&self, words: &[&str]) -> String {
+    fn stdout_of(&self, words: &[&str]) -> String {
         let mut all = vec![words[0], self.0.as_str()];
         all.extend(&words[1..]);
         Tidings.run(&all).expect_success()
@@ -22,16 +22,17 @@ impl Site {
     #[track_caller]
     fn shows(&self, service: &str, instances: usize) {
         wait_until(&format!("{instances} of {service}"), || {
-            let said = self.tell(&["service", "-format=json", service]);
-            let list: serde_json::Value = serde_json::from_str(&said).map_err(|error| error.to_string())?;
+            let printed = self.stdout_of(&["service", "-format=json", service]);
+            let list: serde_json::Value =
+                serde_json::from_str(&printed).map_err(|error| error.to_string())?;
             let found = list.as_array().map_or(0, Vec::len);
-            if found == instances { Ok(()) } else { Err(said) }
+            if found == instances { Ok(()) } else { Err(printed) }
         });
     }
 }
 
 #[test]
-fn services_come_and_go_and_serf_s_agents_hear_nothing_of_it() {
+fn services_come_and_go_and_serf_s_agents_receive_nothing_of_it() {
     if !serf_is_here() {
         return;
     }
@@ -53,27 +54,27 @@ fn services_come_and_go_and_serf_s_agents_hear_nothing_of_it() {
     for round in 0..10 {
         let (here, there) = (&sites[round % 2], &sites[(round + 1) % 2]);
         let id = format!("-id=web-{round}");
-        here.tell(&["register", "-name=web", &id, "-port=80", "-ttl=10m"]);
-        here.tell(&["register", "-name=large", "-port=81", &tag, &tag, &tag]);
+        here.stdout_of(&["register", "-name=web", &id, "-port=80", "-ttl=10m"]);
+        here.stdout_of(&["register", "-name=large", "-port=81", &tag, &tag, &tag]);
         there.shows("web", 1);
         there.shows("large", 1);
-        here.tell(&["deregister", &format!("web-{round}"), "large"]);
+        here.stdout_of(&["deregister", &format!("web-{round}"), "large"]);
         there.shows("web", 0);
         there.shows("large", 0);
     }
 
-    // Members look the same as before, marker and all, and nobody complains but of late answers to probes: `quiet.rs`
-    // looks at those, on a machine that has the time.
+    // Members look the same as before, marker and all, and the only warnings are about late answers to probes:
+    // `quiet.rs` looks at those, on a machine that has the time.
     assert_eq!(agents[0].members(Serf).unwrap(), before);
     all_alive(&agents.each_ref());
     for agent in &agents {
-        let said = agent.said();
+        let printed = agent.printed();
         let is_about_probes =
             |line: &&str| ["uspect", "fallback ping", "Was able to"].iter().any(|part| line.contains(part));
-        let said: Vec<&str> = said.lines().filter(|line| !is_about_probes(line)).collect();
-        let said = said.join("\n");
+        let printed: Vec<&str> = printed.lines().filter(|line| !is_about_probes(line)).collect();
+        let printed = printed.join("\n");
         for wrong in ["[WARN]", "[ERR]", "nknown", "Failed", "nvalid", "unsupported"] {
-            assert!(!said.contains(wrong), "{wrong:?} in what {} said:\n{said}", agent.name);
+            assert!(!printed.contains(wrong), "{wrong:?} in what {} said:\n{printed}", agent.name);
         }
     }
 }

@@ -22,15 +22,15 @@ fn walk(ip: &str, client: Program) {
     let dir = tempfile::tempdir().unwrap();
     let [node1, node2, node3] = [1, 2, 3].map(|number| node(number, ip, dir.path()));
     let join = |from: &Agent, to: &Agent| {
-        let said = from.tell(client, &["join", &to.gossip.to_string()]);
-        assert_eq!(said, "Successfully joined cluster by contacting 1 nodes.\n");
+        let printed = from.stdout_of(client, &["join", &to.gossip.to_string()]);
+        assert_eq!(printed, "Successfully joined cluster by contacting 1 nodes.\n");
     };
     join(&node2, &node1);
     join(&node1, &node3);
     all_alive(&[&node1, &node2, &node3]);
 
-    let said = node1.tell(client, &["event", "log", "payload"]);
-    assert_eq!(said, "Event 'log' dispatched! Coalescing enabled: true\n");
+    let printed = node1.stdout_of(client, &["event", "log", "payload"]);
+    assert_eq!(printed, "Event 'log' dispatched! Coalescing enabled: true\n");
     for number in 1..=3 {
         let expected = format!("node{number} got payload\n");
         wait_until("the event's script to run", || {
@@ -40,13 +40,13 @@ fn walk(ip: &str, client: Program) {
     }
 
     wait_until("the answer of node2", || {
-        let said = node3.tell(client, &["query", "-tag", "role=ui", "greet", "payload"]);
-        assert!(!said.contains("'node1'") && !said.contains("'node3'"), "{said}");
+        let printed = node3.stdout_of(client, &["query", "-tag", "role=ui", "greet", "payload"]);
+        assert!(!printed.contains("'node1'") && !printed.contains("'node3'"), "{printed}");
         let answer = "Response from 'node2': node2 greets payload\n";
-        if said.contains(answer) && said.ends_with("Total Acks: 1\nTotal Responses: 1\n") {
+        if printed.contains(answer) && printed.ends_with("Total Acks: 1\nTotal Responses: 1\n") {
             Ok(())
         } else {
-            Err(said)
+            Err(printed)
         }
     });
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use crate::support::Process;
 use crate::support::recordings::{self, done, start};
 use crate::support::store::Indexes;
-use crate::support::web::{ask, get, put};
+use crate::support::web::{get, put, send};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -54,8 +54,8 @@ struct Written {
     sent: u64,
 }
 
-/// Asks over a connection that may end at any moment.
-async fn asked(stream: &mut TcpStream, path: &str, body: &str) -> std::io::Result<bool> {
+/// Sends a request over a connection that may end at any moment.
+async fn try_put(stream: &mut TcpStream, path: &str, body: &str) -> std::io::Result<bool> {
     let head = format!("PUT {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", body.len());
     stream.write_all(format!("{head}{body}").as_bytes()).await?;
     let mut answer = Vec::new();
@@ -75,12 +75,12 @@ async fn asked(stream: &mut TcpStream, path: &str, body: &str) -> std::io::Resul
     }
 }
 
-/// What makes the log grow, so that it is written afresh meanwhile.
+/// Grows the log, so that it is compacted meanwhile.
 fn ballast(number: u64) -> String {
     format!("{:0>40000}", 10_000 + number % 10_000)
 }
 
-/// Counts up in two keys at once, by a transaction, until the agent is gone.
+/// Counts up in two keys at once, by a transaction, until the agent is killed.
 async fn count_up(http: SocketAddr, writer: usize, known: Arc<Mutex<BTreeMap<usize, Written>>>) {
     use base64::Engine as _;
 
@@ -97,7 +97,7 @@ async fn count_up(http: SocketAddr, writer: usize, known: Arc<Mutex<BTreeMap<usi
             |key: &str| json!({"KV": {"Verb": "set", "Key": format!("{key}/{writer}"), "Value": value}});
         let ballast = json!({"KV": {"Verb": "set", "Key": format!("c/{writer}"), "Value": ballast(number)}});
         let body = json!([set("a"), ballast, set("b")]).to_string();
-        match asked(&mut stream, "/v1/txn", &body).await {
+        match try_put(&mut stream, "/v1/txn", &body).await {
             Ok(true) => known.lock().unwrap().get_mut(&writer).unwrap().answered = number,
             Ok(false) => panic!("it was refused"),
             Err(_) => return,
@@ -172,7 +172,7 @@ async fn a_full_disk_stores_nothing_by_half_and_is_over_when_there_is_room() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    // A file that must not grow is as good as a full disk, if the signal that tells of it is ignored.
+    // A file that must not grow is as good as a full disk, if the signal that reports it is ignored.
     let script = format!(
         "trap '' XFSZ; exec {} agent -node=alpha -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -http-addr=127.0.0.1:0 \
          -profile=local -data-dir=alpha -store",
@@ -200,7 +200,7 @@ async fn a_full_disk_stores_nothing_by_half_and_is_over_when_there_is_room() {
             .to_string(),
         ),
     ] {
-        let answer = ask(http, method, &path, &[], body).await;
+        let answer = send(http, method, &path, &[], body).await;
         assert_eq!(answer.status, 500, "{path}");
         assert!(
             answer.text().contains("nothing has changed: write alpha/store.log: file too large"),
@@ -211,10 +211,10 @@ async fn a_full_disk_stores_nothing_by_half_and_is_over_when_there_is_room() {
     assert_eq!(get(http, "/v1/kv/a?raw").await.text(), "old", "what is there can be read");
     assert_eq!(get(http, "/v1/kv/?keys").await.json(), json!(["a"]));
     assert_eq!(
-        agent.said().matches("The store is read-only").count(),
+        agent.printed().matches("The store is read-only").count(),
         1,
         "it is said once:\n{}",
-        agent.said()
+        agent.printed()
     );
     limit(&agent, "unlimited");
     assert_eq!(put(http, &format!("/v1/kv/b?acquire={session}"), &large).await.json(), json!(true));
@@ -247,8 +247,8 @@ async fn a_store_needs_a_place_and_dev_has_one_in_memory() {
     let words = ["agent", "-node=a", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-store"];
     let output =
         Command::new(env!("CARGO_BIN_EXE_tidings")).args(words).current_dir(dir.path()).output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("set -data-dir"), "{said}");
+    let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && printed.contains("set -data-dir"), "{printed}");
     let words = ["agent", "-dev", "-bind=127.0.0.1:0", "-rpc-addr=127.0.0.1:0", "-http-addr=127.0.0.1:0"];
     let words = words.into_iter().chain(["-dns-addr=127.0.0.1:0"]).map(str::to_owned).collect::<Vec<_>>();
     let agent = Process::start(dir.path(), &words);

@@ -6,14 +6,14 @@
 //! * `TIDINGS_PATRONI`: one that has Patroni, for `clients/failover.py`, which needs PostgreSQL as well;
 //! * `TIDINGS_RUST_CLIENTS`: the program built from `clients/rust`.
 //!
-//! Without one its test says so and ends; where `CI` is set it fails.
+//! Without one its test is skipped with a message; where `CI` is set it fails.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::{Process, own_ip, skipped};
 
-/// The value of a variable, if there is one. Says so if not.
+/// The value of a variable, if there is one. Reports the skip if not.
 fn given(variable: &str) -> Option<PathBuf> {
     let value = std::env::var_os(variable).map(PathBuf::from);
     if value.is_none() {
@@ -44,9 +44,9 @@ fn runs(client: &mut Command) {
     bravo.wait_for("EventMemberJoin: alpha", 1);
     let output = client.args([alpha, other]).output().unwrap();
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-    let (said, errors) = (text(&output.stdout), text(&output.stderr));
-    assert!(output.status.success(), "{said}{errors}");
-    assert_eq!(said.lines().last(), Some("done"), "{said}{errors}");
+    let (printed, errors) = (text(&output.stdout), text(&output.stderr));
+    assert!(output.status.success(), "{printed}{errors}");
+    assert_eq!(printed.lines().last(), Some("done"), "{printed}{errors}");
 }
 
 fn python(variable: &str, script: &str) {

@@ -43,7 +43,7 @@ impl Store {
     }
 
     /// What a command prints that succeeds.
-    pub(crate) fn told(&self, words: &[&str]) -> String {
+    pub(crate) fn stdout_of(&self, words: &[&str]) -> String {
         let (exit, stdout, stderr) = self.run(words);
         assert_eq!((exit, stderr.as_str()), (0, ""), "{words:?}");
         stdout
@@ -57,14 +57,14 @@ impl Store {
         command
     }
 
-    pub(crate) fn ask(&self, method: &str, path: &str, body: &str) -> Value {
+    pub(crate) fn send(&self, method: &str, path: &str, body: &str) -> Value {
         let answer = request(self.addr, method, path, body);
         if answer.body.is_empty() { Value::Null } else { answer.json() }
     }
 
     /// All entries by key.
     pub(crate) fn entries(&self) -> BTreeMap<String, Value> {
-        let all = self.ask("GET", "/v1/kv/?recurse", "");
+        let all = self.send("GET", "/v1/kv/?recurse", "");
         let all = all.as_array().cloned().unwrap_or_default();
         all.into_iter().map(|entry| (entry["Key"].as_str().unwrap().to_owned(), entry)).collect()
     }
@@ -98,15 +98,15 @@ fn any_key_is_written_read_and_deleted_as_it_is() {
         ("%2F", "%2F"),
         ("line\nend", "line\nend"),
     ] {
-        store.told(&["kv", "put", word, "x"]);
+        store.stdout_of(&["kv", "put", word, "x"]);
         assert_eq!(store.entries().keys().collect::<Vec<_>>(), [key], "{word:?}");
-        assert_eq!(store.told(&["kv", "get", word]), "x\n", "{word:?}");
+        assert_eq!(store.stdout_of(&["kv", "get", word]), "x\n", "{word:?}");
         assert_eq!(
-            store.told(&["kv", "get", "-recurse", "-raw", word]).matches(":x\n").count(),
+            store.stdout_of(&["kv", "get", "-recurse", "-raw", word]).matches(":x\n").count(),
             1,
             "{word:?}"
         );
-        store.told(&["kv", "delete", word]);
+        store.stdout_of(&["kv", "delete", word]);
         assert!(store.entries().is_empty(), "{word:?}");
     }
 }
@@ -135,8 +135,8 @@ fn values_are_bytes_and_come_from_words_files_and_the_input() {
     // Agents refuse it before it is sent.
     fs::write(store.dir.path().join("value"), vec![b'x'; 5 << 20]).unwrap();
     let refused = store.command(&["kv", "put", "large", "@value"]).output().unwrap();
-    let told = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(1) && told.contains("5242880 bytes"), "{told}");
+    let stdout_of = String::from_utf8_lossy(&refused.stderr);
+    assert!(refused.status.code() == Some(1) && stdout_of.contains("5242880 bytes"), "{stdout_of}");
     assert!(!store.entries().contains_key("large"));
     let (exit, _, stderr) = store.run(&["kv", "put", "a", "b", "-flags=3"]);
     assert!(exit == 1 && stderr.contains("flags before the key"), "{stderr}");
@@ -145,8 +145,8 @@ fn values_are_bytes_and_come_from_words_files_and_the_input() {
 #[test]
 fn a_condition_that_does_not_hold_has_a_status_of_its_own() {
     let store = Store::start();
-    store.told(&["kv", "put", "-flags=7", "a", "1"]);
-    let entry: Value = serde_json::from_str(&store.told(&["kv", "get", "-format=json", "a"])).unwrap();
+    store.stdout_of(&["kv", "put", "-flags=7", "a", "1"]);
+    let entry: Value = serde_json::from_str(&store.stdout_of(&["kv", "get", "-format=json", "a"])).unwrap();
     let index = format!("-modify-index={}", entry["ModifyIndex"]);
     assert_eq!((entry["Flags"].as_u64(), entry["Value"].as_str()), (Some(7), Some("MQ==")));
     assert_eq!(store.run(&["kv", "put", "-cas", "a", "2"]).0, 2, "it is there");
@@ -155,21 +155,21 @@ fn a_condition_that_does_not_hold_has_a_status_of_its_own() {
     assert_eq!(store.run(&["kv", "delete", "-cas", &index, "a"]).0, 2);
     assert_eq!(store.run(&["kv", "put", &index, "a", "3"]).0, 1, "an index without -cas");
     assert_eq!(store.run(&["kv", "delete", "-recurse", ""]).0, 1, "a variable that is not set");
-    assert_eq!(store.told(&["kv", "get", "a"]), "2\n");
+    assert_eq!(store.stdout_of(&["kv", "get", "a"]), "2\n");
     let (exit, stdout, stderr) = store.run(&["kv", "get", "b"]);
     assert_eq!((exit, stdout.as_str(), stderr.as_str()), (2, "", "Error: no key 'b'\n"));
 
-    let session = store.told(&["session", "create", "-name=mine", "-lock-delay=0s"]);
+    let session = store.stdout_of(&["session", "create", "-name=mine", "-lock-delay=0s"]);
     let held = format!("-session={}", session.trim());
     assert_eq!(store.run(&["kv", "put", "-acquire", &held, "a", "4"]).0, 0);
-    assert!(store.told(&["kv", "get", "-detailed", "a"]).contains(session.trim()));
-    let other = format!("-session={}", store.told(&["session", "create"]).trim());
+    assert!(store.stdout_of(&["kv", "get", "-detailed", "a"]).contains(session.trim()));
+    let other = format!("-session={}", store.stdout_of(&["session", "create"]).trim());
     assert_eq!(store.run(&["kv", "put", "-acquire", &other, "a", "5"]).0, 2);
     assert_eq!(store.run(&["kv", "put", "-release", &other, "a", "5"]).0, 2);
-    assert!(store.told(&["session", "list"]).contains("mine"));
-    store.told(&["session", "renew", session.trim()]);
-    assert!(store.told(&["session", "info", session.trim()]).contains("LockDelay      0s"));
-    store.told(&["session", "destroy", session.trim()]);
+    assert!(store.stdout_of(&["session", "list"]).contains("mine"));
+    store.stdout_of(&["session", "renew", session.trim()]);
+    assert!(store.stdout_of(&["session", "info", session.trim()]).contains("LockDelay      0s"));
+    store.stdout_of(&["session", "destroy", session.trim()]);
     assert_eq!(store.run(&["session", "destroy", session.trim()]).0, 2);
     assert_eq!(store.run(&["kv", "put", "-acquire", &other, "a", "5"]).0, 0);
 }
@@ -178,7 +178,7 @@ fn a_condition_that_does_not_hold_has_a_status_of_its_own() {
 fn folders_are_listed_like_folders() {
     let store = Store::start();
     for key in ["app/db/host", "app/db/port", "app/name", "apple", "//odd/one"] {
-        store.told(&["kv", "put", key, "x"]);
+        store.stdout_of(&["kv", "put", key, "x"]);
     }
     for (words, expected) in [
         (&["kv", "list"][..], "/\napp/\napple\n"),
@@ -190,9 +190,10 @@ fn folders_are_listed_like_folders() {
         (&["kv", "get", "-recurse", "-base64", "app/n"], "app/name:eA==\n"),
         (&["kv", "list", "nothing"], ""),
     ] {
-        assert_eq!(store.told(words), expected, "{words:?}");
+        assert_eq!(store.stdout_of(words), expected, "{words:?}");
     }
-    let keys: Value = serde_json::from_str(&store.told(&["kv", "list", "-format=json", "app/"])).unwrap();
+    let keys: Value =
+        serde_json::from_str(&store.stdout_of(&["kv", "list", "-format=json", "app/"])).unwrap();
     assert_eq!(keys, json!(["app/db/", "app/name"]));
 }
 
@@ -209,12 +210,12 @@ fn an_export_brings_everything_back_elsewhere() {
     let text = serde_json::to_string_pretty(&list).unwrap().replace('\n', "\r\n");
     fs::write(store.dir.path().join("keys.json"), format!("\u{feff}{text}\r\n")).unwrap();
     let file = store.dir.path().join("keys.json");
-    assert_eq!(store.told(&["kv", "import", file.to_str().unwrap()]), "Imported 3004 keys\n");
-    let exported = store.told(&["kv", "export"]);
+    assert_eq!(store.stdout_of(&["kv", "import", file.to_str().unwrap()]), "Imported 3004 keys\n");
+    let exported = store.stdout_of(&["kv", "export"]);
     assert!(exported.starts_with("[\n\t{\n\t\t\"flags\": "), "{}", &exported[..40]);
 
     fs::write(&file, &exported).unwrap();
-    other.told(&["kv", "import", "-prefix=copy/", &format!("@{}", file.display())]);
+    other.stdout_of(&["kv", "import", "-prefix=copy/", &format!("@{}", file.display())]);
     let content = |store: &Store, prefix: &str| -> Vec<(String, Value, Value)> {
         let all = store.entries().into_iter();
         all.map(|(key, it)| (format!("{prefix}{key}"), it["Flags"].clone(), it["Value"].clone())).collect()
@@ -239,10 +240,10 @@ fn consul_session(store: &Store, deletes: bool) -> String {
     let mut body = json!({ "Name": "Consul lock for 'sleep 1' at 'job'", "TTL": "15s" });
     if deletes {
         body["Behavior"] = json!("delete");
-        // Its place is free at once when the session ends, so that nobody has to wait here.
+        // Its slot is free as soon as the session ends, so the test need not wait.
         body["LockDelay"] = json!("0s");
     }
-    store.ask("PUT", "/v1/session/create", &body.to_string())["ID"].as_str().unwrap().to_owned()
+    store.send("PUT", "/v1/session/create", &body.to_string())["ID"].as_str().unwrap().to_owned()
 }
 
 #[test]
@@ -252,7 +253,7 @@ fn consuls_command_and_ours_take_turns_with_one_lock() {
     let [acquire, release] =
         ["acquire", "release"].map(|verb| format!("/v1/kv/job/.lock?{verb}={consul}&flags={}", FLAGS[0]));
     // `cli-lock-4`: Consul's command has it.
-    assert_eq!(store.ask("PUT", &acquire, ""), json!(true));
+    assert_eq!(store.send("PUT", &acquire, ""), json!(true));
     let ours = store.command(&[
         "lock",
         "-verbose",
@@ -261,42 +262,42 @@ fn consuls_command_and_ours_take_turns_with_one_lock() {
     ]);
     assert!(Command::new("mkfifo").arg(store.dir.path().join("go")).status().unwrap().success());
     let ours = Process::spawn(ours_with_stderr(ours).stdout(Stdio::piped()));
-    until("it waits", || store.ask("GET", "/v1/session/list", "").as_array().unwrap().len() == 2);
+    until("it waits", || store.send("GET", "/v1/session/list", "").as_array().unwrap().len() == 2);
     std::thread::sleep(Duration::from_millis(300));
-    assert!(!ours.said().contains("true"), "it has not waited");
+    assert!(!ours.printed().contains("true"), "it has not waited");
     // `cli-lock-11`: Consul's command frees it.
-    assert_eq!(store.ask("PUT", &release, ""), json!(true));
+    assert_eq!(store.send("PUT", &release, ""), json!(true));
     ours.wait_for("true job/.lock", 1);
     // `cli-lock-5` and `cli-lock-4`: now Consul's command sees whose it is, and has to wait.
-    let entry = &store.ask("GET", "/v1/kv/job/.lock?consistent=", "")[0];
+    let entry = &store.send("GET", "/v1/kv/job/.lock?consistent=", "")[0];
     assert_eq!((entry["Flags"].as_u64(), entry["LockIndex"].as_u64()), (Some(FLAGS[0]), Some(2)));
     assert!(entry["Session"].is_string() && entry["Session"] != consul.as_str());
-    assert_eq!(store.ask("PUT", &acquire, ""), json!(false));
+    assert_eq!(store.send("PUT", &acquire, ""), json!(false));
     fs::write(store.dir.path().join("go"), "\n").unwrap();
     assert_eq!(ours.end().0, Some(0));
     // Free at once, without a lock-delay, and nothing is left behind.
-    assert_eq!(store.ask("PUT", &acquire, ""), json!(true));
-    store.ask("PUT", &format!("/v1/session/destroy/{consul}"), "");
-    assert_eq!(store.ask("GET", "/v1/session/list", ""), json!([]));
+    assert_eq!(store.send("PUT", &acquire, ""), json!(true));
+    store.send("PUT", &format!("/v1/session/destroy/{consul}"), "");
+    assert_eq!(store.send("GET", "/v1/session/list", ""), json!([]));
 }
 
-/// What a command says on stderr goes where its stdout goes.
+/// Redirects the command's stderr to its stdout.
 fn ours_with_stderr(mut command: Command) -> Command {
     command.stderr(Stdio::piped());
     command
 }
 
 #[test]
-fn a_semaphore_has_as_many_holders_as_it_says_consuls_among_them() {
+fn a_semaphore_has_as_many_holders_as_its_limit_consuls_among_them() {
     let store = Store::start();
     // `cli-sema-2` to `cli-sema-5`: Consul's command has the first of two places.
     let consul = consul_session(&store, true);
     let own = format!("/v1/kv/job/{consul}?acquire={consul}&flags={}", FLAGS[1]);
-    assert_eq!(store.ask("PUT", &own, ""), json!(true));
-    // Beside a holder that has gone, as in `cli-prune-3`.
+    assert_eq!(store.send("PUT", &own, ""), json!(true));
+    // Beside a holder that no longer exists, as in `cli-prune-3`.
     let list = json!({ "Limit": 2, "Holders": { (consul.as_str()): true, "85361630-1627-1c98-9f3f-7f0374f365ed": true } });
     let path = format!("/v1/kv/job/.lock?cas=0&flags={}", FLAGS[1]);
-    assert_eq!(store.ask("PUT", &path, &list.to_string()), json!(true));
+    assert_eq!(store.send("PUT", &path, &list.to_string()), json!(true));
 
     let ours = Process::spawn(
         store.command(&["lock", "-n=2", "job", "echo second; sleep 100"]).stdout(Stdio::piped()),
@@ -311,7 +312,7 @@ fn a_semaphore_has_as_many_holders_as_it_says_consuls_among_them() {
 
     let left = store.entries();
     assert_eq!(left.len(), 2, "{left:?}");
-    store.ask("PUT", &format!("/v1/session/destroy/{consul}"), "");
+    store.send("PUT", &format!("/v1/session/destroy/{consul}"), "");
     // The last one clears up.
     assert_eq!(run(store.command(&["lock", "-n=2", "job", "echo third"])).stdout, b"third\n");
     assert!(store.entries().is_empty());
@@ -322,7 +323,7 @@ fn run(mut command: Command) -> Output {
 }
 
 #[test]
-fn scripts_can_tell_how_a_lock_went() {
+fn scripts_can_distinguish_the_outcomes_of_a_lock() {
     let store = Store::start();
     let status = |words: &[&str]| run(store.command(&[&["lock"], words].concat())).status.code();
     assert_eq!(status(&["job", "exit 5"]), Some(0));
@@ -332,11 +333,11 @@ fn scripts_can_tell_how_a_lock_went() {
     assert_eq!(status(&["job"]), Some(1));
     // What stands behind the prefix is the other command's, whatever it looks like.
     assert_eq!(run(store.command(&["lock", "job", "echo", "-v", "--", "-h"])).stdout, b"-v -- -h\n");
-    // A key of somebody else's is no lock.
-    store.told(&["kv", "put", "data/.lock", "mine"]);
+    // Another application's key is no lock.
+    store.stdout_of(&["kv", "put", "data/.lock", "mine"]);
     let output = run(store.command(&["lock", "data", "true"]));
     assert!(output.status.code() == Some(1) && !output.stderr.is_empty(), "{output:?}");
-    assert_eq!(store.told(&["kv", "get", "data/.lock"]), "mine\n");
+    assert_eq!(store.stdout_of(&["kv", "get", "data/.lock"]), "mine\n");
 }
 
 #[test]
@@ -349,16 +350,16 @@ fn who_loses_the_lock_is_stopped_with_all_that_it_started() {
         Process::spawn(ours_with_stderr(store.command(&["lock", "job", script])).stdout(Stdio::piped()));
     until("both run", || store.file("up").lines().count() == 2);
     let session = store.entries()["job/.lock"]["Session"].as_str().unwrap().to_owned();
-    store.told(&["session", "destroy", &session]);
-    let (status, said) = ours.end();
-    assert_eq!(status, Some(4), "{said}");
-    assert!(said.contains("the lock 'job/.lock' is lost"), "{said}");
+    store.stdout_of(&["session", "destroy", &session]);
+    let (status, printed) = ours.end();
+    assert_eq!(status, Some(4), "{printed}");
+    assert!(printed.contains("the lock 'job/.lock' is lost"), "{printed}");
     let ended = store.file("ended");
     assert!(ended.contains("parent") && ended.contains("child"), "{ended}");
 }
 
 #[test]
-fn neither_an_agent_that_is_away_for_a_moment_nor_a_write_to_its_key_costs_the_lock() {
+fn neither_an_agent_that_is_down_for_a_moment_nor_a_write_to_its_key_costs_the_lock() {
     let dir = tempfile::tempdir().unwrap();
     let addr = own_addr();
     let start = |dir: &Path| {
@@ -378,20 +379,20 @@ fn neither_an_agent_that_is_away_for_a_moment_nor_a_write_to_its_key_costs_the_l
     std::thread::sleep(Duration::from_secs(2));
     let store = Store { _agent: start(dir.path()), addr, dir };
     assert_eq!(store.entries()["job/.lock"], held);
-    store.told(&["kv", "put", "job/.lock", "mine"]);
+    store.stdout_of(&["kv", "put", "job/.lock", "mine"]);
     // It has looked again meanwhile.
     std::thread::sleep(Duration::from_secs(2));
     fs::write(store.dir.path().join("go"), "\n").unwrap();
-    let (status, said) = ours.end();
-    assert_eq!((status, said.as_str()), (Some(0), "up\ndone\n"));
+    let (status, printed) = ours.end();
+    assert_eq!((status, printed.as_str()), (Some(0), "up\ndone\n"));
     assert!(store.entries().is_empty());
 }
 
 #[test]
-fn a_command_is_a_service_until_it_ends_or_is_asked_to() {
+fn a_command_is_a_service_until_it_ends_or_is_signalled() {
     let store = Store::start();
     let url = format!("-store=tidings://{}", store.addr);
-    // As a store the agent tells the same lines.
+    // As a store the agent gives the same lines.
     let watches = [&["watch", "service", "web"][..], &["watch", &url, "web"]];
     let watches = watches.map(|words| Process::spawn(&mut store.command(words)));
     assert!(Command::new("mkfifo").arg(store.dir.path().join("go")).status().unwrap().success());
@@ -400,7 +401,7 @@ fn a_command_is_a_service_until_it_ends_or_is_asked_to() {
     let ours = Process::spawn(&mut store.command(&[&flags[..], &["sh", "-c", script, "-h"]].concat()));
     ours.wait_for("up", 1);
     watches.iter().for_each(|watch| watch.wait_for("+ alpha/w1", 1));
-    assert_eq!(store.told(&["service", "web"]), "alpha  w1  10.0.0.1:80  passing  v1\n");
+    assert_eq!(store.stdout_of(&["service", "web"]), "alpha  w1  10.0.0.1:80  passing  v1\n");
     ours.signal("TERM");
     // It gets no new requests while it finishes the old ones.
     until("it is withdrawn", || store.run(&["service", "web"]).0 == 2);
@@ -420,16 +421,16 @@ fn commands_lead_one_after_the_other() {
         Process::spawn(&mut store.command(&[&["elect"], flags, &["job"], script].concat()))
     };
     assert!(Command::new("mkfifo").arg(store.dir.path().join("go")).status().unwrap().success());
-    let say = "echo token $TIDINGS_ELECTION_TOKEN; read x < go; exit 7";
+    let echo = "echo token $TIDINGS_ELECTION_TOKEN; read x < go; exit 7";
     let seen = elect(&["-observe"], &[]);
     seen.wait_for("Nobody leads\n", 1);
-    let first = elect(&["-proposal=a"], &["sh", "-c", say]);
+    let first = elect(&["-proposal=a"], &["sh", "-c", echo]);
     first.wait_for("token ", 1);
-    let second = elect(&["-proposal=b"], &["sh", "-c", say]);
+    let second = elect(&["-proposal=b"], &["sh", "-c", echo]);
     let mut tokens = Vec::new();
     for (leader, name) in [(first, "a"), (second, "b")] {
         leader.wait_for("\n", 1);
-        let token: u64 = leader.said().trim().strip_prefix("token ").unwrap().parse().unwrap();
+        let token: u64 = leader.printed().trim().strip_prefix("token ").unwrap().parse().unwrap();
         seen.wait_for(&format!("{name} leads with the token {token}\n"), 1);
         tokens.push(token);
         fs::write(store.dir.path().join("go"), "\n").unwrap();

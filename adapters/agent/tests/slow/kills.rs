@@ -17,7 +17,7 @@ const ROUNDS: usize = 3;
 /// Services registered at each agent in each round.
 const PER_ROUND: usize = 3;
 /// The longest anything is awaited. How soon failures are known is tried in virtual time.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An agent that comes back under its name, at its address, with its data.
 struct Agent {
@@ -77,16 +77,16 @@ async fn passing(addr: SocketAddr) -> BTreeSet<String> {
     found.as_array().unwrap().iter().map(name).collect()
 }
 
-/// Waits, woken by each change at this agent, until what it serves is as wanted.
-async fn until(addr: SocketAddr, what: &str, wanted: impl Fn(&BTreeSet<String>) -> bool) {
+/// Waits, woken by each change at this agent, until what it serves meets the condition.
+async fn until(addr: SocketAddr, what: &str, condition: impl Fn(&BTreeSet<String>) -> bool) {
     let start = Instant::now();
     let mut index = "1".to_owned();
     loop {
         let now = passing(addr).await;
-        if wanted(&now) {
+        if condition(&now) {
             return;
         }
-        assert!(start.elapsed() < PATIENCE, "{what} not within {PATIENCE:?}: {} at {addr}", now.len());
+        assert!(start.elapsed() < TIMEOUT, "{what} not within {TIMEOUT:?}: {} at {addr}", now.len());
         let path = format!("/v1/health/service/web?passing&index={index}&wait=500ms");
         index = get(addr, &path).await.headers["x-consul-index"].clone();
     }
@@ -110,7 +110,7 @@ async fn register(agents: &[Agent], round: usize) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn nothing_confirmed_is_lost_and_nobody_dead_is_passing_for_ever() {
+async fn nothing_confirmed_is_lost_and_no_dead_instance_is_passing_for_ever() {
     let dir = tempfile::tempdir().unwrap();
     let mut agents: Vec<Agent> = Vec::new();
     for n in 0..AGENTS {
@@ -126,9 +126,9 @@ async fn nothing_confirmed_is_lost_and_nobody_dead_is_passing_for_ever() {
             // In the middle of a write, as like as not.
             let http = agents[victim].http;
             let body = json!({"ID": format!("torn-{round}"), "Name": "torn"}).to_string();
-            let torn = std::thread::spawn(move || ask_once(http, &body));
+            let torn = std::thread::spawn(move || send_once(http, &body));
             agents[victim].kill();
-            // Whatever became of it: nobody was told that it is done.
+            // Either outcome is valid: the write was never confirmed.
             let _ = torn.join().unwrap();
         }
         let dead: Vec<String> = victims.iter().map(|victim| format!("{}/", agents[*victim].name)).collect();
@@ -148,10 +148,10 @@ async fn nothing_confirmed_is_lost_and_nobody_dead_is_passing_for_ever() {
     assert!(confirmed.len() >= AGENTS * ROUNDS * PER_ROUND, "{}", confirmed.len());
 }
 
-/// Asks without expecting anything: the other side may be killed at any moment.
-fn ask_once(addr: SocketAddr, body: &str) -> std::io::Result<usize> {
+/// Sends a request that may fail: the other side may be killed at any moment.
+fn send_once(addr: SocketAddr, body: &str) -> std::io::Result<usize> {
     let mut stream = TcpStream::connect(addr)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     write!(
         stream,
         "PUT /v1/agent/service/register HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n{body}",

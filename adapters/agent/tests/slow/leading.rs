@@ -20,7 +20,7 @@ impl Store {
         self.file("beats") == beats
     }
 
-    /// Runs the next command, and says for how long it has waited. The one before must have ended by then.
+    /// Runs the next command, and returns how long it has waited. The one before must have ended by then.
     fn next(&self, words: &[&str]) -> Duration {
         let start = Instant::now();
         let next = Process::spawn(&mut self.command(&[words, &["sh", "-c", "echo up; sleep 60"]].concat()));
@@ -34,7 +34,7 @@ impl Store {
 }
 
 #[test]
-fn a_lock_passes_on_after_its_command_has_ended_though_nobody_could_stop_it() {
+fn a_lock_passes_on_after_its_command_has_ended_though_no_process_could_stop_it() {
     for words in [&["lock", "-shell=false", "job"][..], &["lock", "-n=2", "-shell=false", "job"]] {
         let store = Store::start();
         // With two holders allowed, another one has the second place.
@@ -59,8 +59,8 @@ fn a_new_leader_follows_within_a_ttl_and_the_old_one_gives_its_lead_back() {
     let words = &["elect", "-ttl=10s", "job"];
     let first = Process::spawn(&mut store.command(&[&words[..], &["sh", "-c", BEATS]].concat()));
     until("it runs", || !store.file("beats").is_empty());
-    // A note at its key costs nobody the lead.
-    store.told(&["kv", "put", "job/.lock", "a note"]);
+    // A write to its key does not end the leadership.
+    store.stdout_of(&["kv", "put", "job/.lock", "a note"]);
     std::thread::sleep(Duration::from_secs(5));
     assert!(!store.is_silent(), "a note has ended it");
     first.signal("KILL");

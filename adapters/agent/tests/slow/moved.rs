@@ -1,5 +1,5 @@
-//! A store in the place of another one: moved by an export, restored from a backup, or begun anew. Indexes go on, so that
-//! fencing tokens never shrink, and no client waits for an index that only the other one had reached.
+//! A store in the place of another one: moved by an export, restored from a backup, or started empty. Indexes go on, so
+//! that fencing tokens never shrink, and no client waits for an index that only the other one had reached.
 
 use std::ffi::OsString;
 use std::fs;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// How long a client would wait. An answer that comes within half of it was not waited for.
 const WAIT: Duration = Duration::from_secs(50);
 
-/// Locks a key as an election does: the fencing token of whoever holds it.
+/// Locks a key as an election does: the fencing token of the holder.
 fn lock(http: SocketAddr, key: &str) -> u64 {
     let session = request(http, "PUT", "/v1/session/create", r#"{"Lease":"1h"}"#).json();
     let path = format!("/v1/kv/{key}?acquire={}", session["ID"].as_str().unwrap());
@@ -48,7 +48,7 @@ fn ahead(http: SocketAddr) -> u64 {
 }
 
 #[test]
-fn tokens_grow_over_an_export_and_in_a_store_begun_anew() {
+fn tokens_grow_over_an_export_and_in_a_new_store() {
     let dir = tempfile::tempdir().unwrap();
     let (_old, old) = start(dir.path(), "old", &["-store"]);
     // Nothing is left of its first keys, and the new store knows of none.

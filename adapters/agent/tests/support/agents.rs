@@ -9,7 +9,7 @@ use tidings::start::Agent;
 use tidings_core::Status;
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What an agent is to be.
 #[derive(Clone, Default)]
@@ -27,8 +27,8 @@ impl Spec {
     }
 }
 
-/// Starts an agent. Its timing is that of the local profile, with gossip five times as fast and
-/// repeated so often that nobody misses anything.
+/// Starts an agent. Its timing is that of the local profile, with gossip five times as fast and repeated so often that
+/// no member misses an update.
 pub(crate) async fn agent(spec: &Spec) -> Agent {
     let dir = tempfile::tempdir().unwrap();
     let mut words =
@@ -77,13 +77,13 @@ pub(crate) async fn cluster(specs: &[Spec]) -> Cluster {
         }
         agents.push(started);
     }
-    let everybody = |agent: &Agent| {
+    let all_members = |agent: &Agent| {
         let view = agent.control().node().view();
         view.iter().filter(|member| member.status() == Status::Alive).count() == specs.len()
     };
     let start = Instant::now();
-    while !agents.iter().all(everybody) {
-        assert!(start.elapsed() < PATIENCE, "the agents do not find each other");
+    while !agents.iter().all(all_members) {
+        assert!(start.elapsed() < TIMEOUT, "the agents do not find each other");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Cluster { agents }

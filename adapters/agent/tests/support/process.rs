@@ -13,12 +13,12 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A running program and what it has said so far.
+/// A running program and its output so far.
 pub(crate) struct Process {
     child: Child,
-    said: Arc<Mutex<String>>,
+    printed: Arc<Mutex<String>>,
     readers: Vec<JoinHandle<()>>,
 }
 
@@ -39,40 +39,40 @@ impl Process {
     /// Starts any program.
     pub(crate) fn spawn(command: &mut Command) -> Process {
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-        let said = Arc::new(Mutex::new(String::new()));
+        let printed = Arc::new(Mutex::new(String::new()));
         let outputs: [Option<Box<dyn Read + Send>>; 2] = [
             child.stdout.take().map(|stdout| Box::new(stdout) as _),
             child.stderr.take().map(|stderr| Box::new(stderr) as _),
         ];
         let readers =
-            outputs.into_iter().flatten().map(|output| read_all(output, Arc::clone(&said))).collect();
-        Process { child, said, readers }
+            outputs.into_iter().flatten().map(|output| read_all(output, Arc::clone(&printed))).collect();
+        Process { child, printed, readers }
     }
 
     pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// What it has said on stdout so far.
-    pub(crate) fn said(&self) -> String {
-        self.said.lock().unwrap().clone()
+    /// Its stdout so far.
+    pub(crate) fn printed(&self) -> String {
+        self.printed.lock().unwrap().clone()
     }
 
-    /// Waits until it has said this so many times.
+    /// Waits until it has printed this so many times.
     pub(crate) fn wait_for(&self, text: &str, times: usize) {
         let start = Instant::now();
-        while self.said().matches(text).count() < times {
-            assert!(start.elapsed() < PATIENCE, "no {text:?} in:\n{}", self.said());
+        while self.printed().matches(text).count() < times {
+            assert!(start.elapsed() < TIMEOUT, "no {text:?} in:\n{}", self.printed());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
-    /// What an agent says behind a label when it starts, such as `HTTP addr`.
+    /// What an agent prints after a label when it starts, such as `HTTP addr`.
     pub(crate) fn shown<T: FromStr<Err: Debug>>(&self, label: &str) -> T {
         self.wait_for("Log data will now stream", 1);
-        let said = self.said();
+        let printed = self.printed();
         let (_, rest) =
-            said.split_once(&format!(" {label}: '")).unwrap_or_else(|| panic!("no {label} in {said}"));
+            printed.split_once(&format!(" {label}: '")).unwrap_or_else(|| panic!("no {label} in {printed}"));
         rest.split_once('\'').unwrap().0.parse().unwrap()
     }
 
@@ -86,29 +86,29 @@ impl Process {
         self.child.try_wait().unwrap().is_none()
     }
 
-    /// Waits for its end; gives its exit status and what it said on stdout.
+    /// Waits for its exit; returns its status and stdout.
     pub(crate) fn end(mut self) -> (Option<i32>, String) {
         let start = Instant::now();
         let status = loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 break status.code();
             }
-            assert!(start.elapsed() < PATIENCE, "it does not end:\n{}", self.said());
+            assert!(start.elapsed() < TIMEOUT, "it does not end:\n{}", self.printed());
             std::thread::sleep(Duration::from_millis(5));
         };
         for reader in self.readers.drain(..) {
             reader.join().unwrap();
         }
-        (status, self.said())
+        (status, self.printed())
     }
 }
 
-/// Keeps what a process says, until it closes that output.
-fn read_all(mut output: Box<dyn Read + Send>, said: Arc<Mutex<String>>) -> JoinHandle<()> {
+/// Collects an output of a process until it is closed.
+fn read_all(mut output: Box<dyn Read + Send>, printed: Arc<Mutex<String>>) -> JoinHandle<()> {
     std::thread::spawn(move || {
         let mut chunk = [0; 4096];
         while let Ok(n @ 1..) = output.read(&mut chunk) {
-            said.lock().unwrap().push_str(&String::from_utf8_lossy(&chunk[..n]));
+            printed.lock().unwrap().push_str(&String::from_utf8_lossy(&chunk[..n]));
         }
     })
 }
@@ -121,8 +121,8 @@ impl Drop for Process {
     }
 }
 
-/// Whether a program that another package brings is here; the words make it end at once. Where it is
-/// not, its test says so past the harness, and in CI it fails.
+/// Whether an external program is installed; the arguments make it exit at once. If not, the test is reported as
+/// skipped, and in CI it fails.
 pub(crate) fn is_here(program: &str, words: &str, package: &str) -> bool {
     let mut command = Command::new(program);
     let is_here = command.arg(words).stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
@@ -132,7 +132,7 @@ pub(crate) fn is_here(program: &str, words: &str, package: &str) -> bool {
     is_here
 }
 
-/// Says past the harness why the test that calls this ends; in CI it fails.
+/// Prints why the calling test is skipped, bypassing output capture. In CI the test fails.
 pub(crate) fn skipped(why: &str) {
     assert!(std::env::var_os("CI").is_none(), "{why}");
     let test = std::thread::current().name().unwrap_or_default().to_owned();

@@ -26,7 +26,7 @@ pub(crate) async fn done(addr: SocketAddr, path: &str, body: Value) {
     assert_eq!(answer.status, 200, "{path}: {}", answer.text());
 }
 
-/// The first recordings, asked of an agent with this flag for its store. Returns how many cases were compared.
+/// The first recordings, replayed against an agent with this flag for its store. Returns how many cases were compared.
 pub(crate) async fn early(store: &str, indexes: Indexes) -> usize {
     let dir = tempfile::tempdir().unwrap();
     let meta = ["-node-meta=rack=r1", "-node-meta=os=linux", store];

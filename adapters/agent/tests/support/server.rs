@@ -91,7 +91,7 @@ impl Server {
 
     /// What it has printed, over all its runs.
     pub(crate) fn output(&self) -> String {
-        let now = self.process.as_ref().map(Process::said).unwrap_or_default();
+        let now = self.process.as_ref().map(Process::printed).unwrap_or_default();
         format!("{}{now}", self.output)
     }
 

@@ -1,5 +1,5 @@
-//! What the store of Consul was asked, asked of ours: `Replay::play` for each recording. What the recorded agents made
-//! up (IDs, indexes) is matched with what ours make up.
+//! Replays the requests recorded from Consul against our store: `Replay::play` for each recording. What the recorded
+//! agents made up (IDs, indexes) is matched with what ours make up.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::differences::{reason, recorded};
 use super::unrecorded::{When, steps};
-use super::web::{Answer, ask, ask_bytes};
+use super::web::{Answer, send, send_bytes};
 
 /// After so long happens what a recorded request waits for.
 const MEANWHILE: Duration = Duration::from_millis(400);
@@ -22,13 +22,13 @@ const ARRIVAL: Duration = Duration::from_millis(200);
 const HEADERS: [&str; 5] =
     ["Content-Type", "Allow", "Location", "Content-Security-Policy", "X-Content-Type-Options"];
 
-/// What becomes of the second agent, `lima`, when the recording says `kill`, `start` or `leave`.
+/// What becomes of the second agent, `lima`, when the recording has `kill`, `start` or `leave`.
 pub(crate) type Fate = Box<dyn FnMut(&str) + Send>;
 
 /// What the index of an answer is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Indexes {
-    /// As Consul's: that of the last change of what was asked for.
+    /// As Consul's: that of the last change of the requested data.
     OfChanges,
     /// The same for a key that is there; else that of the moment, as etcd keeps no trace of deletes.
     OfMoments,
@@ -39,9 +39,9 @@ pub(crate) struct Replay {
     indexes_are: Indexes,
     /// Indexes of moments, by the recorded ones.
     moments: HashMap<u64, u64>,
-    /// Who is asked in the place of the first agent.
-    asked: SocketAddr,
-    /// Who is asked in the place of `lima`; `None`: the first agent, for sessions on that node.
+    /// The agent that stands in for the first recorded one.
+    target: SocketAddr,
+    /// The agent that stands in for `lima`; `None`: the first agent, for sessions on that node.
     second: Option<SocketAddr>,
     fate: Fate,
     /// Ours by the recorded ones.
@@ -57,7 +57,7 @@ pub(crate) struct Replay {
 
 impl Replay {
     pub(crate) fn new(
-        asked: SocketAddr,
+        target: SocketAddr,
         second: Option<SocketAddr>,
         indexes_are: Indexes,
         fate: Fate,
@@ -65,7 +65,7 @@ impl Replay {
         Replay {
             indexes_are,
             moments: HashMap::new(),
-            asked,
+            target,
             second,
             fate,
             ids: HashMap::new(),
@@ -83,20 +83,20 @@ impl Replay {
         let place =
             |id: &str| cases.iter().position(|case| case["id"] == id).unwrap_or_else(|| panic!("{id}"));
         let mut waiting: Vec<(Value, JoinHandle<Answer>)> = Vec::new();
-        let mut asked = Vec::new();
+        let mut target = Vec::new();
         for case in &cases[place(from)..=place(to)] {
             let id = case["id"].as_str().unwrap();
             for step in steps(recording, id, When::Before) {
                 match step.strip_prefix("ask ") {
                     Some(id) => {
                         let case = &cases[place(id)];
-                        waiting.push((case.clone(), tokio::spawn(self.asking(case))));
-                        asked.push(id);
+                        waiting.push((case.clone(), tokio::spawn(self.send_case(case))));
+                        target.push(id);
                     }
                     None => self.step(step).await,
                 }
             }
-            if asked.contains(&id) {
+            if target.contains(&id) {
                 continue;
             }
             // A server that never has a leader.
@@ -110,11 +110,11 @@ impl Replay {
             let blocks = case["elapsed_s"].is_number() && case["path"].as_str().unwrap().contains("index=");
             if blocks && id.starts_with("cli-") && !id.ends_with("try-10") {
                 // Several clients at once: what it waits for is a later line.
-                waiting.push((case.clone(), tokio::spawn(self.asking(case))));
+                waiting.push((case.clone(), tokio::spawn(self.send_case(case))));
             } else if blocks && !id.starts_with("cli-") {
                 self.blocked(recording, case).await;
             } else {
-                let answer = self.asking(case).await;
+                let answer = self.send_case(case).await;
                 self.compare(recording, case, &answer);
             }
             if waiting.iter().any(|(case, _)| case["id"] == id) {
@@ -137,15 +137,15 @@ impl Replay {
     /// Whether there is what a request waits for.
     async fn has_come(&self, case: &Value, answer: &JoinHandle<Answer>) -> bool {
         if self.indexes_are == Indexes::OfMoments {
-            // Only the answer itself tells.
+            // Only the answer itself shows it.
             tokio::time::sleep(ARRIVAL / 4).await;
             return answer.is_finished();
         }
         let (path, query) = case["path"].as_str().unwrap().split_once('?').unwrap();
         let (since, others): (Vec<_>, Vec<_>) = query.split('&').partition(|pair| pair.starts_with("index="));
         let since = self.index(since[0].strip_prefix("index=").unwrap().parse().unwrap());
-        let path = self.told(&format!("{path}?{}", others.join("&")));
-        let now = ask(self.asked, "GET", &path, &[], "").await;
+        let path = self.translated(&format!("{path}?{}", others.join("&")));
+        let now = send(self.target, "GET", &path, &[], "").await;
         now.headers["x-consul-index"].parse::<u64>().unwrap() > since
     }
 
@@ -195,22 +195,24 @@ impl Replay {
             }
             "index" => {
                 let path = format!("/v1/kv/{first}");
-                let entry = ask(self.asked, "GET", &path, &[], "").await.json();
+                let entry = send(self.target, "GET", &path, &[], "").await.json();
                 self.indexes.insert(second.parse().unwrap(), entry[0]["ModifyIndex"].as_u64().unwrap());
             }
             "session" => {
-                let answer = ask(self.asked, "PUT", "/v1/session/create", &[], second).await;
+                let answer = send(self.target, "PUT", "/v1/session/create", &[], second).await;
                 assert_eq!(answer.status, 200, "{step}: {}", answer.text());
                 self.learn(first, &answer);
             }
             "until" => {
                 let (path, body) = second.split_once(' ').unwrap();
-                self.until((first, &self.told(path), body), "true").await;
+                self.until((first, &self.translated(path), body), "true").await;
             }
-            "ended" => self.until(("GET", &self.told(&format!("/v1/session/info/{first}")), ""), "[]").await,
+            "ended" => {
+                self.until(("GET", &self.translated(&format!("/v1/session/info/{first}")), ""), "[]").await
+            }
             _ => {
-                let path = self.told(&first.replace("LONG", &"k".repeat(8192)));
-                let answer = ask(self.asked, word, &path, &[], second).await;
+                let path = self.translated(&first.replace("LONG", &"k".repeat(8192)));
+                let answer = send(self.target, word, &path, &[], second).await;
                 assert_eq!(answer.status, 200, "{step}: {}", answer.text());
                 if let Some(id) = first.strip_prefix("/v1/session/renew/") {
                     self.times.insert(id.to_owned(), Instant::now());
@@ -219,11 +221,11 @@ impl Replay {
         }
     }
 
-    /// Asks until this is the answer.
-    async fn until(&self, (method, path, body): (&str, &str, &str), wanted: &str) {
+    /// Retries until this is the answer.
+    async fn until(&self, (method, path, body): (&str, &str, &str), awaited: &str) {
         let begun = Instant::now();
-        while ask(self.asked, method, path, &[], body).await.text().trim() != wanted {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{method} {path}: never {wanted}");
+        while send(self.target, method, path, &[], body).await.text().trim() != awaited {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{method} {path}: never {awaited}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -235,7 +237,7 @@ impl Replay {
     }
 
     /// A recorded text with our IDs.
-    fn told(&self, text: &str) -> String {
+    fn translated(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (recorded, ours) in &self.ids {
             text = text.replace(recorded.as_str(), ours);
@@ -249,16 +251,16 @@ impl Replay {
         before.map_or(recorded, |(known, ours)| ours + (recorded - known))
     }
 
-    /// What a reader that waits was told.
+    /// The response to a blocking query.
     fn known(&self, recorded: u64) -> u64 {
         let known = [self.moments.get(&recorded), self.indexes.get(&recorded)];
         known.into_iter().flatten().max().copied().unwrap_or_else(|| self.index(recorded))
     }
 
-    /// Asks what was asked.
-    fn asking(&self, case: &Value) -> impl Future<Output = Answer> + Send + use<> {
+    /// Sends the recorded request.
+    fn send_case(&self, case: &Value) -> impl Future<Output = Answer> + Send + use<> {
         let (path, query) = case["path"].as_str().unwrap().split_once('?').unzip();
-        let mut path = self.told(path.unwrap_or(case["path"].as_str().unwrap()));
+        let mut path = self.translated(path.unwrap_or(case["path"].as_str().unwrap()));
         if let Some(start) = path.find("kkkk").filter(|_| path.contains("...")) {
             path.replace_range(start.., &"k".repeat(8192));
         }
@@ -271,10 +273,10 @@ impl Replay {
                 },
                 _ => pair.to_owned(),
             });
-            path = format!("{path}?{}", self.told(&pairs.collect::<Vec<_>>().join("&")));
+            path = format!("{path}?{}", self.translated(&pairs.collect::<Vec<_>>().join("&")));
         }
         let mut body = self.body(case);
-        let mut addr = self.asked;
+        let mut addr = self.target;
         if case["at"] == "lima" {
             match self.second {
                 Some(second) => addr = second,
@@ -287,7 +289,7 @@ impl Replay {
             }
         }
         let method = case["method"].as_str().unwrap().to_owned();
-        async move { ask_bytes(addr, &method, &path, &[], &body).await }
+        async move { send_bytes(addr, &method, &path, &[], &body).await }
     }
 
     fn body(&self, case: &Value) -> Vec<u8> {
@@ -314,9 +316,9 @@ impl Replay {
             text => return text.as_bytes().to_vec(),
         };
         let mut body = json!(list).to_string();
-        // The answer tells how long it was, which depends on the blanks in it.
-        let told = case["body_text"].as_str().and_then(|text| text.strip_prefix("Request body("));
-        if let Some((length, _)) = told.and_then(|text| text.split_once(" bytes")) {
+        // The answer contains how long it was, which depends on the blanks in it.
+        let translated = case["body_text"].as_str().and_then(|text| text.strip_prefix("Request body("));
+        if let Some((length, _)) = translated.and_then(|text| text.split_once(" bytes")) {
             body += &" ".repeat(length.parse::<usize>().unwrap() - body.len());
         }
         body.into()
@@ -326,14 +328,14 @@ impl Replay {
     fn with_indexes(&self, body: Value) -> Value {
         match body {
             Value::Object(map) => {
-                let told = map.into_iter().map(|(key, value)| match value.as_u64() {
+                let translated = map.into_iter().map(|(key, value)| match value.as_u64() {
                     Some(index) if key == "Index" && index > 0 => (key, json!(self.index(index))),
-                    _ => (self.told(&key), self.with_indexes(value)),
+                    _ => (self.translated(&key), self.with_indexes(value)),
                 });
-                Value::Object(told.collect())
+                Value::Object(translated.collect())
             }
             Value::Array(list) => list.into_iter().map(|value| self.with_indexes(value)).collect(),
-            Value::String(text) => json!(self.told(&text)),
+            Value::String(text) => json!(self.translated(&text)),
             other => other,
         }
     }
@@ -341,7 +343,7 @@ impl Replay {
     /// A request that waits while something happens. It must wait if it did, and wake if it did.
     async fn blocked(&mut self, recording: &str, case: &Value) {
         let (id, begun) = (case["id"].as_str().unwrap(), Instant::now());
-        let waiting = tokio::spawn(self.asking(case));
+        let waiting = tokio::spawn(self.send_case(case));
         tokio::time::sleep(MEANWHILE).await;
         for step in steps(recording, id, When::During) {
             self.step(step).await;
@@ -355,7 +357,7 @@ impl Replay {
         if woken(elapsed) == woken(case["elapsed_s"].as_f64().unwrap()) {
             self.compare(recording, case, &answer);
         } else {
-            // The index is asked with later, whenever it was told.
+            // Later requests use the index, whenever it was returned.
             let _ = self.of_answer(case, &answer);
             self.note(recording, case, Some(format!("answered after {elapsed:.2} s")));
         }
@@ -367,7 +369,7 @@ impl Replay {
         let path = format!("/v1/kv/ttl/{which}");
         let made = self.times[&format!("00000000-0000-0000-0000-00000000000{which}")];
         let answer = loop {
-            let answer = ask(self.asked, "GET", &path, &[], "").await;
+            let answer = send(self.target, "GET", &path, &[], "").await;
             if answer.json()[0].get("Session").is_none() {
                 break answer;
             }
@@ -375,7 +377,7 @@ impl Replay {
             tokio::time::sleep(Duration::from_millis(20)).await;
         };
         let lived = made.elapsed().as_secs_f64();
-        // The first is looked for in time, the others may have gone before that.
+        // The first is looked for in time, the others may have expired before that.
         let on_time = lived >= 19.9 && (which != "1" || lived < 40.0);
         let difference = (!on_time).then(|| format!("it lived {lived:.2} s"));
         let (ours, recorded) = (&answer.json()[0], &case["body"]);
@@ -399,8 +401,8 @@ impl Replay {
         let id = case["id"].as_str().unwrap();
         match (reason(recording, id), difference) {
             (Some(reason), difference) => {
-                let is_as_told = difference.is_some() || reason.starts_with("at times: ");
-                *self.excused.entry(format!("{recording} {id}")).or_default() |= is_as_told;
+                let is_as_documented = difference.is_some() || reason.starts_with("at times: ");
+                *self.excused.entry(format!("{recording} {id}")).or_default() |= is_as_documented;
             }
             (None, Some(difference)) => {
                 self.wrong
@@ -446,14 +448,14 @@ impl Replay {
         if let Some(expected) = case.get("body") {
             return self.difference("", &answer.json(), expected);
         }
-        let expected = self.told(case["body_text"].as_str().unwrap_or_default());
+        let expected = self.translated(case["body_text"].as_str().unwrap_or_default());
         // The words of an answer to a bare 400 were not kept, and a hint at Consul's settings is not for our users.
         let expected = expected.split(" See https://").next().unwrap_or_default();
-        let is_told = !expected.is_empty() || answer.status == 200;
-        (is_told && answer.text() != expected).then(|| format!("{:?}\n  for {expected:?}", answer.text()))
+        let is_returned = !expected.is_empty() || answer.status == 200;
+        (is_returned && answer.text() != expected).then(|| format!("{:?}\n  for {expected:?}", answer.text()))
     }
 
-    /// The index of an answer: that of the key that was asked for, or none that is older than all that is known.
+    /// The index of an answer: that of the requested key, or none that is older than all that is known.
     fn of_moment(&mut self, case: &Value, answer: &Answer, expected: u64, found: u64) -> Option<String> {
         self.moments.insert(expected, found);
         let path = case["path"].as_str().unwrap();
@@ -514,11 +516,11 @@ impl Replay {
                 if recorded.iter().all(|it| it["LockDelay"].is_number()) {
                     // In the order of IDs, which differ.
                     ours.sort_by_key(|it| it["ID"].to_string());
-                    recorded.sort_by_key(|it| self.told(&it["ID"].to_string()));
+                    recorded.sort_by_key(|it| self.translated(&it["ID"].to_string()));
                 }
                 if recorded.iter().all(|it| it["Key"].is_string()) {
                     // Some have IDs in them.
-                    recorded.sort_by_key(|it| self.told(it["Key"].as_str().unwrap()));
+                    recorded.sort_by_key(|it| self.translated(it["Key"].as_str().unwrap()));
                 }
                 let mut pairs = ours.iter().zip(&recorded).enumerate();
                 pairs.find_map(|(at, (ours, recorded))| {
@@ -526,7 +528,7 @@ impl Replay {
                 })
             }
             (Value::String(ours), Value::String(recorded)) => {
-                (*ours != self.with_our_indexes(&self.told(recorded))).then(differs).flatten()
+                (*ours != self.with_our_indexes(&self.translated(recorded))).then(differs).flatten()
             }
             _ => (found != expected).then(differs).flatten(),
         }
@@ -549,7 +551,7 @@ fn plain(value: &Value) -> Value {
 /// A recorded value, with our IDs.
 fn plain_in(replay: &Replay, value: &Value) -> Value {
     match plain(value) {
-        object @ Value::Object(_) => serde_json::from_str(&replay.told(&object.to_string())).unwrap(),
+        object @ Value::Object(_) => serde_json::from_str(&replay.translated(&object.to_string())).unwrap(),
         other => other,
     }
 }

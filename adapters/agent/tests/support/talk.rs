@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 /// The recorded agents.
 pub(crate) const VERSIONS: [&str; 2] = ["serf-0.9.4", "serf-0.10.1"];
 /// The longest an expected object is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Frame {
     at: f64,
@@ -27,7 +27,7 @@ struct Frame {
 pub(crate) struct Talk {
     name: String,
     frames: Vec<Frame>,
-    /// What a `join` is told instead of the recorded address.
+    /// What a `join` gets instead of the recorded address.
     join: Option<SocketAddr>,
 }
 
@@ -72,7 +72,7 @@ impl Talk {
         self
     }
 
-    /// Says what the client said and compares what the agent says.
+    /// Sends the client's recorded bytes and compares the agent's responses.
     pub(crate) async fn replay(&self, agent: SocketAddr) {
         let mut socket = TcpStream::connect(agent).await.unwrap();
         let mut unread = Vec::new();
@@ -84,8 +84,8 @@ impl Talk {
                         // The client waited for something to expire.
                         tokio::time::sleep(Duration::from_millis(3300)).await;
                     }
-                    // The agent may have closed already; that shows in what it says.
-                    let _ = socket.write_all(&self.said(bytes)).await;
+                    // The agent may have closed already; that shows in its responses.
+                    let _ = socket.write_all(&self.with_join_address(bytes)).await;
                 }
                 (None, true) => {
                     let _ = socket.shutdown().await;
@@ -98,7 +98,7 @@ impl Talk {
     }
 
     /// The client's bytes, a join's address replaced.
-    fn said(&self, bytes: &[u8]) -> Vec<u8> {
+    fn with_join_address(&self, bytes: &[u8]) -> Vec<u8> {
         let Some(address) = self.join else { return bytes.to_vec() };
         let mut out = Vec::new();
         for mut object in objects(bytes) {
@@ -128,11 +128,11 @@ impl Talk {
                 continue;
             };
             self.compare("", &header, &expected[first].header);
-            let Some(wanted) = &expected[first].body else {
+            let Some(recorded_body) = &expected[first].body else {
                 expected.remove(first);
                 continue;
             };
-            let is_answer = field(wanted, "From").is_some();
+            let is_answer = field(recorded_body, "From").is_some();
             let body = self.object(socket, unread).await;
             if !is_answer {
                 self.compare("", &body, &expected.remove(first).body.unwrap());
@@ -155,7 +155,7 @@ impl Talk {
 
     async fn expect_end(&self, socket: &mut TcpStream, unread: usize) {
         let mut rest = Vec::new();
-        let read = tokio::time::timeout(PATIENCE, socket.read_to_end(&mut rest)).await;
+        let read = tokio::time::timeout(TIMEOUT, socket.read_to_end(&mut rest)).await;
         assert!(read.is_ok(), "{}: the agent does not close", self.name);
         assert_eq!((unread, rest.len()), (0, 0), "{}: the agent says more: {rest:02x?}", self.name);
     }
@@ -168,19 +168,19 @@ impl Talk {
                 unread.drain(..used);
                 return object;
             }
-            let read = tokio::time::timeout(PATIENCE, socket.read_buf(unread)).await;
+            let read = tokio::time::timeout(TIMEOUT, socket.read_buf(unread)).await;
             let n = read.unwrap_or_else(|_| panic!("{}: the agent says nothing", self.name)).unwrap_or(0);
             assert_ne!(n, 0, "{}: the agent closes", self.name);
         }
     }
 
-    fn compare(&self, path: &str, got: &Value, wanted: &Value) {
-        let context = || format!("{} {path}: got {got}, recorded {wanted}", self.name);
-        match (got, wanted) {
-            (Value::Map(got), Value::Map(wanted)) if is_free(path) => {
-                let _ = (got, wanted);
+    fn compare(&self, path: &str, got: &Value, recorded_body: &Value) {
+        let context = || format!("{} {path}: got {got}, recorded {recorded_body}", self.name);
+        match (got, recorded_body) {
+            (Value::Map(got), Value::Map(recorded_body)) if is_free(path) => {
+                let _ = (got, recorded_body);
             }
-            (Value::Map(got), Value::Map(wanted)) => {
+            (Value::Map(got), Value::Map(recorded_body)) => {
                 let keys = |map: &[(Value, Value)]| {
                     let mut keys: Vec<String> = map.iter().map(|(key, _)| key.to_string()).collect();
                     // Go's maps have no order; its structs start with a capital.
@@ -189,30 +189,35 @@ impl Talk {
                     }
                     keys
                 };
-                assert_eq!(keys(got), keys(wanted), "{}", context());
+                assert_eq!(keys(got), keys(recorded_body), "{}", context());
                 for (key, value) in got {
                     let name = key.as_str().unwrap();
-                    let wanted = &wanted.iter().find(|(other, _)| other == key).unwrap().1;
-                    self.compare(&format!("{path}/{name}"), value, wanted);
+                    let recorded_body = &recorded_body.iter().find(|(other, _)| other == key).unwrap().1;
+                    self.compare(&format!("{path}/{name}"), value, recorded_body);
                 }
             }
-            (Value::Array(got), Value::Array(wanted)) => {
-                assert_eq!(got.len(), wanted.len(), "{}", context());
-                for (got, wanted) in by_name(got).into_iter().zip(by_name(wanted)) {
-                    self.compare(path, got, wanted);
+            (Value::Array(got), Value::Array(recorded_body)) => {
+                assert_eq!(got.len(), recorded_body.len(), "{}", context());
+                for (got, recorded_body) in by_name(got).into_iter().zip(by_name(recorded_body)) {
+                    self.compare(path, got, recorded_body);
                 }
             }
             (Value::Integer(_), Value::Integer(_))
                 if ["Port", "LTime"].iter().any(|key| path.ends_with(key)) => {}
             (Value::F64(_), Value::F64(_)) => {}
             (Value::String(_), Value::String(_)) if path.matches('/').count() == 2 => {}
-            (Value::String(got), Value::String(wanted)) => {
-                assert_eq!(plain(got.as_str().unwrap()), plain(wanted.as_str().unwrap()), "{}", context());
+            (Value::String(got), Value::String(recorded_body)) => {
+                assert_eq!(
+                    plain(got.as_str().unwrap()),
+                    plain(recorded_body.as_str().unwrap()),
+                    "{}",
+                    context()
+                );
             }
-            (Value::Binary(got), Value::Binary(wanted)) if path.ends_with("/Addr") => {
-                assert_eq!(got.len(), wanted.len(), "{}", context());
+            (Value::Binary(got), Value::Binary(recorded_body)) if path.ends_with("/Addr") => {
+                assert_eq!(got.len(), recorded_body.len(), "{}", context());
             }
-            _ => assert_eq!(got, wanted, "{}", context()),
+            _ => assert_eq!(got, recorded_body, "{}", context()),
         }
     }
 }

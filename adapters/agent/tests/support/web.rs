@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// The longest an answer is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An answer as a client reads it.
 #[derive(Debug)]
@@ -29,19 +29,19 @@ impl Answer {
     }
 }
 
-/// Asks, and reads the answer to its end.
-pub(crate) async fn ask(
+/// Sends a request, and reads the answer to its end.
+pub(crate) async fn send(
     addr: SocketAddr,
     method: &str,
     path: &str,
     headers: &[(&str, &str)],
     body: &str,
 ) -> Answer {
-    ask_bytes(addr, method, path, headers, body.as_bytes()).await
+    send_bytes(addr, method, path, headers, body.as_bytes()).await
 }
 
 /// The same with any bytes.
-pub(crate) async fn ask_bytes(
+pub(crate) async fn send_bytes(
     addr: SocketAddr,
     method: &str,
     path: &str,
@@ -57,7 +57,7 @@ pub(crate) async fn ask_bytes(
     }
     request += "\r\n";
     let request = [request.as_bytes(), body].concat();
-    parse(&tokio::time::timeout(PATIENCE, sent(addr, &request)).await.expect("an answer"))
+    parse(&tokio::time::timeout(TIMEOUT, sent(addr, &request)).await.expect("an answer"))
 }
 
 /// Sends a request; all that comes back.
@@ -79,7 +79,7 @@ pub(crate) enum Unanswered {
     Lost,
 }
 
-/// Asks a server that may be killed at any moment, and hangs up when the time is over.
+/// Sends a request to a server that may be killed at any moment, and hangs up when the time is over.
 ///
 /// # Errors
 /// There is no complete answer in time.
@@ -110,17 +110,17 @@ pub(crate) async fn attempt(
 }
 
 pub(crate) async fn get(addr: SocketAddr, path: &str) -> Answer {
-    ask(addr, "GET", path, &[], "").await
+    send(addr, "GET", path, &[], "").await
 }
 
 pub(crate) async fn put(addr: SocketAddr, path: &str, body: &str) -> Answer {
-    ask(addr, "PUT", path, &[], body).await
+    send(addr, "PUT", path, &[], body).await
 }
 
-/// Asks, for tests that have no runtime of their own.
+/// A blocking request, for tests without a runtime.
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn request(addr: SocketAddr, method: &str, path: &str, body: &str) -> Answer {
-    ask(addr, method, path, &[], body).await
+    send(addr, method, path, &[], body).await
 }
 
 /// An answer from its bytes.

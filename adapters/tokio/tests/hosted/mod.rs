@@ -7,7 +7,7 @@ use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Reply, View};
 use tidings_tokio::{Error, Events, Handle, Notice, Options};
 
-use crate::conformance::{News, Peer};
+use crate::conformance::{Delivery, Peer};
 
 /// A runtime to test on.
 pub(crate) trait Host {
@@ -50,10 +50,10 @@ impl<H: Host> Peer for Hosted<H> {
         RegistryView::clone(&self.handle.registry())
     }
 
-    fn next(&mut self) -> News {
+    fn next(&mut self) -> Delivery {
         match H::wait(self.events.next()).expect("the node stopped") {
-            Notice::Event(event) => News::Event(event),
-            Notice::Missed(missed) => News::Missed(missed),
+            Notice::Event(event) => Delivery::Event(event),
+            Notice::Missed(missed) => Delivery::Missed(missed),
             other => panic!("unexpected {other:?}"),
         }
     }

@@ -1,9 +1,8 @@
 //! `load [SECONDS]`: what a registry with many services and many clients costs one agent.
 //!
-//! An agent serves HTTP and DNS on loopback; clients with kept connections ask as fast as they are
-//! answered, for so many seconds (2) at each line. The aims are five times what Consul 1.8.7 does. Both
-//! share the machine, so that a line shows the agent's processor time for each answer, too: on a core of
-//! its own it does as many a second as fit.
+//! An agent serves HTTP and DNS on loopback; clients with kept connections send requests as fast as they are answered,
+//! for so many seconds (2) at each line. The aims are five times what Consul 1.8.7 does. Both share the machine, so that
+//! a line shows the agent's processor time for each answer, too: on a core of its own it does as many a second as fit.
 //!
 //! *Equal* questions are such that the agent may remember its answer. Each of those *built anew* has a
 //! parameter that no other has, so that it cannot. *While others register*, every hundredth request
@@ -27,7 +26,7 @@ use tidings_benches::web::Connection;
 use tokio::task::JoinSet;
 use waiters::Change;
 
-/// Clients that ask at the same time.
+/// Concurrent clients.
 const CLIENTS: usize = 16;
 /// Services and waiters of the larger lines.
 const MANY: usize = 10_000;
@@ -90,7 +89,7 @@ fn health_of(name: &str, more: &str) -> (&'static str, String, String) {
 }
 
 /// What the `n`-th request of a client is.
-pub(crate) type Ask = fn(client: usize, n: usize) -> (&'static str, String, String);
+pub(crate) type MakeRequest = fn(client: usize, n: usize) -> (&'static str, String, String);
 
 impl Bench {
     /// Starts the `i`-th agent.
@@ -119,32 +118,32 @@ impl Bench {
         let ten = Aim::AtLeast(38_000.0);
         let hundred = Aim::AtLeast(6_000.0);
         self.rate("health of 10 instances, equal", ten, |_, _| health_of("ten", "")).await?;
-        let anew: Ask = |client, n| health_of("ten", &format!("&x={client}-{n}"));
-        self.rate("health of 10 instances, built anew", ten, anew).await?;
+        let uncached: MakeRequest = |client, n| health_of("ten", &format!("&x={client}-{n}"));
+        self.rate("health of 10 instances, built anew", ten, uncached).await?;
         self.rate("health of 100 instances, equal", hundred, |_, _| health_of("hundred", "")).await?;
-        let anew: Ask = |client, n| health_of("hundred", &format!("&x={client}-{n}"));
-        self.rate("health of 100 instances, built anew", hundred, anew).await
+        let uncached: MakeRequest = |client, n| health_of("hundred", &format!("&x={client}-{n}"));
+        self.rate("health of 100 instances, built anew", hundred, uncached).await
     }
 
     async fn health_beside_many(&self) -> Result<(), Failure> {
-        let ask: Ask = |client, n| match n % 100 {
+        let send: MakeRequest = |client, n| match n % 100 {
             99 => {
                 let name = format!("service-{client}");
                 ("PUT", REGISTER.to_owned(), service(&name, &name, n))
             }
             _ => health_of("ten", ""),
         };
-        self.rate("health of 10 instances, while others register", Aim::AtLeast(38_000.0), ask).await
+        self.rate("health of 10 instances, while others register", Aim::AtLeast(38_000.0), send).await
     }
 
     async fn registrations(&self, count: usize, what: &'static str, aim: Aim) -> Result<(), Failure> {
-        let many: Ask = |client, n| {
+        let many: MakeRequest = |client, n| {
             let i = (client * 625 + n) % MANY;
             let name = format!("service-{i}");
             ("PUT", REGISTER.to_owned(), service(&name, &name, n))
         };
         // The hundred instances of one service are replaced by others of its name.
-        let few: Ask = |client, n| {
+        let few: MakeRequest = |client, n| {
             let id = format!("hundred-{}", (client * 6 + n) % 100);
             ("PUT", REGISTER.to_owned(), service("hundred", &id, n))
         };
@@ -156,7 +155,7 @@ impl Bench {
         &self,
         what: &'static str,
         aim: Aim,
-        ask: impl Fn(usize, usize) -> (&'static str, String, String) + Clone + Send + 'static,
+        send: impl Fn(usize, usize) -> (&'static str, String, String) + Clone + Send + 'static,
     ) -> Result<(), Failure> {
         let mut clients = Vec::new();
         for i in 0..CLIENTS {
@@ -165,13 +164,13 @@ impl Bench {
         let before = self.agent.usage()?.cpu;
         let start = Instant::now();
         let end = start + self.span;
-        let mut asking = JoinSet::new();
+        let mut callers = JoinSet::new();
         for (i, mut client) in clients.into_iter().enumerate() {
-            let ask = ask.clone();
-            asking.spawn(async move {
+            let send = send.clone();
+            callers.spawn(async move {
                 let mut answers = 0_u32;
                 while Instant::now() < end {
-                    let (method, path, body) = ask(i, answers as usize);
+                    let (method, path, body) = send(i, answers as usize);
                     let answer = client.call(method, &path, &body).await.map_err(broken)?;
                     if answer.status != 200 {
                         return Err(format!("{method} {path} was answered with {}", answer.status));
@@ -182,7 +181,7 @@ impl Bench {
             });
         }
         let mut answers = 0;
-        while let Some(counted) = asking.join_next().await {
+        while let Some(counted) = callers.join_next().await {
             answers += counted.map_err(|error| error.to_string())??;
         }
         let measured = f64::from(answers) / start.elapsed().as_secs_f64();

@@ -17,7 +17,7 @@ pub(crate) struct Row {
 pub(crate) enum Aim {
     AtLeast(f64),
     AtMost(f64),
-    /// Nothing is known of the original.
+    /// There is no figure for Consul.
     None,
 }
 

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::report::{Aim, Row};
 use crate::waiters::{self, Change};
-use crate::{Ask, Bench, CLIENTS, broken};
+use crate::{Bench, CLIENTS, MakeRequest, broken};
 
 /// Keys of which the agent's memory is shown.
 const KEYS: usize = 100_000;
@@ -23,7 +23,7 @@ struct Directory(PathBuf);
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        // Nobody needs it; the next start of the machine clears it away.
+        // No longer needed; a reboot removes it at the latest.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
@@ -32,7 +32,7 @@ pub(crate) async fn run(mut options: Options) -> Result<(), Failure> {
     let dir = Directory(std::env::temp_dir().join(format!("tidings-load-{}", std::process::id())));
     options.flags.extend([format!("-data-dir={}", dir.0.display()), "-store".to_owned()]);
     let bench = Bench::start(options, 2).await?;
-    let write: Ask = |client, n| ("PUT", format!("/v1/kv/own/{client}"), n.to_string());
+    let write: MakeRequest = |client, n| ("PUT", format!("/v1/kv/own/{client}"), n.to_string());
     bench.rate("a key written, and on disk", Aim::None, write).await?;
     bench
         .rate("a key read", Aim::None, |client, _| ("GET", format!("/v1/kv/own/{client}"), String::new()))

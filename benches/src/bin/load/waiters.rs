@@ -40,11 +40,11 @@ pub(crate) async fn wake(
         return Err(format!("{} cannot be written or read", before.0));
     }
     let path = format!("{read}?index={}&wait=60s", now.index);
-    let (told, mut woken) = mpsc::unbounded_channel();
+    let (notify, mut woken) = mpsc::unbounded_channel();
     let mut waiters = Vec::new();
     for i in 0..count {
         let mut waiter = bench.connect(i + 1).await?;
-        waiter.ask("GET", &path, "").await.map_err(broken)?;
+        waiter.send("GET", &path, "").await.map_err(broken)?;
         waiters.push(waiter);
         if i % AT_A_TIME == 0 {
             // They are all one client to the agent's queue of connections.
@@ -52,12 +52,12 @@ pub(crate) async fn wake(
         }
     }
     for mut waiter in waiters {
-        let told = told.clone();
+        let notify = notify.clone();
         tokio::spawn(async move {
-            let _ = told.send(waiter.answer().await);
+            let _ = notify.send(waiter.answer().await);
         });
     }
-    drop(told);
+    drop(notify);
     // Until the agent has nothing to do: all of them wait.
     let mut cpu = bench.agent().usage()?.cpu;
     loop {
@@ -70,7 +70,7 @@ pub(crate) async fn wake(
     }
     let before = bench.agent().usage()?.cpu;
     let start = Instant::now();
-    changer.ask("PUT", change.0, change.1).await.map_err(broken)?;
+    changer.send("PUT", change.0, change.1).await.map_err(broken)?;
     for _ in 0..count {
         let answered = woken.recv().await.ok_or("a waiter was lost")?.map_err(broken)?;
         if answered.status != 200 || answered.index <= now.index {

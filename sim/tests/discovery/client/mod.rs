@@ -9,7 +9,7 @@ pub(crate) mod store;
 
 use tidings_core::discovery::Outcome;
 
-/// What the core is told of an error.
+/// The outcome that the core gets for an error.
 pub(crate) fn outcome(error: &error::Error) -> Outcome {
     error.outcome()
 }

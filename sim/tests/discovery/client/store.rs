@@ -24,7 +24,7 @@ impl Lease {
     }
 }
 
-/// A state of the store: the index that an agent has told.
+/// A state of the store: the index that an agent has returned.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Version(pub(crate) u64);
 

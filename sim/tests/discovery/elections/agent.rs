@@ -30,8 +30,8 @@ const INVALIDATED_AFTER_RENEWAL: f64 = 0.03;
 pub(super) enum Sessions {
     /// One TTL after its last renewal was received, or by its owner. Leases of our agents, etcd and ZooKeeper do.
     Leases,
-    /// Also at any other moment: its node has failed or left, or a check is critical. Then nobody gets the lock for the
-    /// lock-delay.
+    /// Also at any other moment: its node has failed or left, or a check is critical. Then no client gets the lock for
+    /// the lock-delay.
     Consul,
 }
 
@@ -45,7 +45,7 @@ pub(super) enum Mistake {
     /// A lease ends before its time.
     ShortLease,
     /// A store that is moved counts from the beginning.
-    CountsAnew,
+    RestartsIndex,
 }
 
 /// A reader that waits for a change.
@@ -127,7 +127,7 @@ impl Agent {
     fn start(&mut self, now: Time, log: &[u8]) {
         self.store = if log.is_empty() {
             let last = std::mem::take(&mut self.history.borrow_mut().last_store);
-            DurableStore::of(moved(&last, self.has(Mistake::CountsAnew)), None)
+            DurableStore::of(moved(&last, self.has(Mistake::RestartsIndex)), None)
         } else {
             DurableStore::open(now, log, None)
         };
@@ -261,8 +261,8 @@ impl Drop for Agent {
 }
 
 /// A new store with the keys of another one, but not its sessions. Its indexes continue above those of that one.
-fn moved(last: &Store, counts_anew: bool) -> Store {
-    let index = if counts_anew { 1 } else { last.index() + 1 };
+fn moved(last: &Store, restarts_index: bool) -> Store {
+    let index = if restarts_index { 1 } else { last.index() + 1 };
     let indexes = Change::Indexes { keys: index, sessions: index, forgotten: index };
     let copies = last.with_prefix(b"").map(|entry| {
         let (create_index, modify_index) = (index, index);

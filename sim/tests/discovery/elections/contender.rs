@@ -48,7 +48,7 @@ struct Work {
     term: usize,
     /// When it ends by itself.
     end: Time,
-    /// It was asked to end.
+    /// It was signalled to end.
     is_stopping: bool,
 }
 
@@ -130,7 +130,7 @@ impl Contender {
         Candidate::new(self.agent.safe_time(self.setup.ttl), self.draw.seed(), time)
     }
 
-    /// Tells the candidate of an answer, if one has come.
+    /// Passes an answer to the candidate, if one has arrived.
     fn take_answer(&mut self, time: Time) -> bool {
         if let Some(turn) = &mut self.turn
             && let Poll::Ready(token) = time::poll(turn.as_mut())
@@ -167,7 +167,7 @@ impl Contender {
         }
     }
 
-    /// Sends what the candidate wants to send, if there is something.
+    /// Sends the candidate's next request, if there is one.
     fn send_request(&mut self, now: Time, time: Time) -> bool {
         if self.candidate.is_over() && self.work.is_none() {
             if self.setup.works_once && self.candidate.end_by().is_some() {

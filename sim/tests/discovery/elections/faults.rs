@@ -33,8 +33,8 @@ impl Run {
         self.await_renewal();
         let (store, links) = (Pick::These(vec![0]), LinkPick::default());
         let what = match self.draw.below(16) {
-            0..5 => self.store_is_away(),
-            5..9 => self.holder_is_away(),
+            0..5 => self.store_outage(),
+            5..9 => self.holder_outage(),
             9..11 => self.one_way_is_lost(),
             11 => FaultKind::FullDisk { members: store },
             12 => {
@@ -55,13 +55,13 @@ impl Run {
         self.await_renewal();
         match loss {
             Loss::Holder => {
-                let what = self.holder_is_away();
+                let what = self.holder_outage();
                 self.cluster.trouble(FOR_EVER, what);
             }
             Loss::Store => {
-                let what = self.store_is_away();
-                let away = self.draw.between(self.shortest(&what), 3 * self.setup.ttl);
-                self.cluster.trouble(away, what).run(away);
+                let what = self.store_outage();
+                let downtime = self.draw.between(self.shortest(&what), 3 * self.setup.ttl);
+                self.cluster.trouble(downtime, what).run(downtime);
             }
             Loss::Nothing => {
                 let ended = self.history.borrow().ended();
@@ -89,8 +89,8 @@ impl Run {
         if is_moved && !self.has(super::Mistake::MovesEarly) { self.setup.ttl } else { LOOK }
     }
 
-    /// A holder or its agent is away.
-    fn holder_is_away(&mut self) -> FaultKind {
+    /// A holder or its agent is unavailable.
+    fn holder_outage(&mut self) -> FaultKind {
         let holder = self.history.borrow().last_holder;
         let members = Pick::These(vec![if self.draw.chance(0.5) { holder } else { relay_of(holder) }]);
         match self.draw.below(4) {
@@ -111,7 +111,7 @@ impl Run {
         FaultKind::Block { datagrams: true, streams: true, links }
     }
 
-    fn store_is_away(&mut self) -> FaultKind {
+    fn store_outage(&mut self) -> FaultKind {
         let members = Pick::These(vec![0]);
         match self.draw.below(5) {
             0 => FaultKind::PowerLoss { members, comes_back: RestartMode::WithState },

@@ -57,7 +57,7 @@ pub(super) struct History {
 pub(super) type Shared = Rc<RefCell<History>>;
 
 impl History {
-    /// A number that nobody else gets.
+    /// A unique number.
     pub(super) fn number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers

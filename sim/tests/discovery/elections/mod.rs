@@ -139,7 +139,7 @@ impl Setup {
         match loss {
             Loss::Nothing => HANDOVER,
             Loss::Holder => by_the_slowest_clock(session + lock_delay) + HANDOVER,
-            // While it was away, sessions may have ended.
+            // While it was unavailable, sessions may have ended.
             Loss::Store => by_the_slowest_clock(lock_delay) + RETURN,
         }
     }
@@ -211,7 +211,7 @@ fn each_mistake_is_found() {
         (Consul, Mistake::Agent(agent::Mistake::ForgetsDelay), "at work"),
         (Consul, Mistake::Agent(agent::Mistake::ShortDelay), "at work"),
         (Leases, Mistake::Agent(agent::Mistake::ShortLease), "at work"),
-        (Leases, Mistake::Agent(agent::Mistake::CountsAnew), "token"),
+        (Leases, Mistake::Agent(agent::Mistake::RestartsIndex), "token"),
         (Leases, Mistake::MovesEarly, "at work"),
     ] {
         let found = (0..1000).find_map(|seed| {

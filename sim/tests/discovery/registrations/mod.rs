@@ -24,7 +24,7 @@ const TTL: Duration = Duration::from_secs(15);
 const TIME: Duration = Duration::from_secs(120);
 const RETURN: Duration = Duration::from_secs(5);
 
-/// What a program asks the store for.
+/// A program's request to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Request {
     Put,

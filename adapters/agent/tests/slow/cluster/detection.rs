@@ -23,10 +23,10 @@ async fn a_restart_goes_unnoticed_and_a_crash_ends_instances_and_sessions() {
     let dir = tempfile::tempdir().unwrap();
     // Only the closed port can end a suspicion within the time of this test, however busy the machine is.
     std::fs::write(dir.path().join("patient.json"), r#"{"timings": {"suspicion": {"mult": 100}}}"#).unwrap();
-    let patient = "-config-file=patient.json";
-    let store = Agent::start(dir.path(), "store", &[patient, "-store"], &[]);
-    let other = Agent::start(dir.path(), "other", &[patient], &[&store]);
-    let mut web = Agent::start(dir.path(), "web", &[patient], &[&store]);
+    let tolerant = "-config-file=patient.json";
+    let store = Agent::start(dir.path(), "store", &[tolerant, "-store"], &[]);
+    let other = Agent::start(dir.path(), "other", &[tolerant], &[&store]);
+    let mut web = Agent::start(dir.path(), "web", &[tolerant], &[&store]);
     finds_the_store(&web).await;
     assert_eq!(put(web.http, "/v1/agent/service/register", r#"{"Name":"web"}"#).await.status, 200);
     assert_eq!(put(web.http, "/v1/session/create", "{}").await.status, 200);
@@ -37,7 +37,7 @@ async fn a_restart_goes_unnoticed_and_a_crash_ends_instances_and_sessions() {
     web.come_back();
     web.process().wait_for("Refuting", 1);
     for agent in [&store, &other] {
-        let log = agent.process().said();
+        let log = agent.process().printed();
         assert!(!log.contains("EventMemberFailed") && !log.contains("is closed"), "{log}");
     }
     wait_for_len(&web, SESSIONS, 1).await;

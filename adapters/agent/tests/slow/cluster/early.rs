@@ -8,17 +8,18 @@ use super::elsewhere::finds_the_store;
 use crate::support::web::put;
 use crate::support::{Process, own_addr};
 
-/// Starts a command for an agent. What it says on stderr is kept with the rest.
+/// Starts a command for an agent. Its stderr is kept with the rest.
 fn command(http: SocketAddr, words: &[&str]) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
     Process::spawn(command.args(words).env("TIDINGS_HTTP_ADDR", http.to_string()).stderr(Stdio::piped()))
 }
 
 const NO_STORE: &str = "start one agent of the cluster with -store (501 Not Implemented); trying for 30 s\n";
-const AWAY: &str = "Warning: No cluster leader (500 Internal Server Error); the store is back once its agent";
+const UNAVAILABLE: &str =
+    "Warning: No cluster leader (500 Internal Server Error); the store is back once its agent";
 
 #[tokio::test]
-async fn whoever_needs_the_store_waits_for_it() {
+async fn commands_that_need_the_store_wait_for_it() {
     let dir = tempfile::tempdir().unwrap();
     let other = Agent::start(dir.path(), "other", &[], &[]);
     let early = [
@@ -32,18 +33,18 @@ async fn whoever_needs_the_store_waits_for_it() {
     early.iter().for_each(|command| command.wait_for(NO_STORE, 1));
     let mut holder = Agent::start(dir.path(), "holder", &["-store"], &[&other]);
     for command in early {
-        let (status, said) = command.end();
-        assert_eq!((status, said.matches("Warning").count()), (Some(0), 1), "{said}");
+        let (status, printed) = command.end();
+        assert_eq!((status, printed.matches("Warning").count()), (Some(0), 1), "{printed}");
     }
 
     // A write that needs the key to be new is made once.
     finds_the_store(&other).await;
     holder.kill();
     let new = command(other.http, &["kv", "put", "-cas", "new", "1"]);
-    new.wait_for(AWAY, 1);
+    new.wait_for(UNAVAILABLE, 1);
     holder.come_back();
-    let (status, said) = new.end();
-    assert!(status == Some(0) && said.ends_with("Success! Data written to: new\n"), "{said}");
+    let (status, printed) = new.end();
+    assert!(status == Some(0) && printed.ends_with("Success! Data written to: new\n"), "{printed}");
 }
 
 #[tokio::test]
@@ -51,23 +52,26 @@ async fn a_store_that_never_comes_is_an_error_after_half_a_minute() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Agent::start(dir.path(), "alone", &[], &[]);
     let begun = std::time::Instant::now();
-    let (status, said) = command(agent.http, &["kv", "get", "a"]).end();
-    assert_eq!(status, Some(1), "{said}");
-    assert!(said.ends_with("start one agent of the cluster with -store (501 Not Implemented)\n"), "{said}");
+    let (status, printed) = command(agent.http, &["kv", "get", "a"]).end();
+    assert_eq!(status, Some(1), "{printed}");
+    assert!(
+        printed.ends_with("start one agent of the cluster with -store (501 Not Implemented)\n"),
+        "{printed}"
+    );
     assert!(begun.elapsed().as_secs() >= 25, "{:?}", begun.elapsed());
 }
 
 #[tokio::test]
 async fn a_watch_may_begin_before_its_agent_or_store() {
     let dir = tempfile::tempdir().unwrap();
-    // Its first start tells where it will be.
+    // Its first start determines its address.
     let mut agent = Agent::start(dir.path(), "alpha", &[], &[]);
     agent.kill();
     let of_store = ["watch", &format!("-store=tidings://{}?token=s3cret", agent.http), "web"];
     let watches = [command(agent.http, &["watch", "web"]), command(own_addr(), &of_store)];
     for watch in &watches {
         watch.wait_for("connection refused", 1);
-        assert!(!watch.said().contains("s3cret"), "{}", watch.said());
+        assert!(!watch.printed().contains("s3cret"), "{}", watch.printed());
     }
     agent.come_back();
     assert_eq!(

@@ -1,21 +1,21 @@
-//! What is asked of an agent without a store is answered by the one that has it.
+//! An agent without a store forwards requests to the agent that has it.
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use super::agents::Agent;
-use crate::support::web::{Answer, ask, get, put};
+use crate::support::web::{Answer, get, put, send};
 
 /// The longest anything but an answer is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// The longest a client waits to hear that the store is away, and what a busy machine needs besides.
-const AWAY: Duration = Duration::from_secs(7 + 30);
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Longest time until a client learns that the store is unavailable, plus a margin for a busy machine.
+const UNAVAILABLE_WITHIN: Duration = Duration::from_secs(7 + 30);
 
 pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !holds().await {
-        assert!(begun.elapsed() < PATIENCE, "not in time: {what}");
+        assert!(begun.elapsed() < TIMEOUT, "not in time: {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -26,12 +26,12 @@ pub(crate) async fn finds_the_store(agent: &Agent) {
 }
 
 #[track_caller]
-fn assert_away(answer: &Answer) {
+fn assert_unavailable(answer: &Answer) {
     assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
 }
 
 #[tokio::test]
-async fn while_the_store_is_away_nobody_is_told_anything_but_that() {
+async fn an_unavailable_store_gives_only_that_error() {
     let dir = tempfile::tempdir().unwrap();
     let mut holder = Agent::start(dir.path(), "holder", &["-store"], &[]);
     let a = Agent::start(dir.path(), "a", &[], &[&holder]);
@@ -50,9 +50,9 @@ async fn while_the_store_is_away_nobody_is_told_anything_but_that() {
     });
     tokio::time::sleep(Duration::from_millis(300)).await;
     holder.kill();
-    assert_away(&waiting.await.unwrap());
+    assert_unavailable(&waiting.await.unwrap());
     // Each waits for the store, all at once.
-    let asked = [
+    let requests = [
         ("GET", "/v1/kv/x"),
         ("GET", "/v1/kv/x?stale"),
         ("GET", "/v1/kv/missing"),
@@ -66,14 +66,14 @@ async fn while_the_store_is_away_nobody_is_told_anything_but_that() {
     .map(|(method, path)| {
         let (http, begun) = (a.http, Instant::now());
         tokio::spawn(async move {
-            assert_away(&ask(http, method, path, &[], "[]").await);
-            assert!(begun.elapsed() < AWAY, "{method} {path}: {:?}", begun.elapsed());
+            assert_unavailable(&send(http, method, path, &[], "[]").await);
+            assert!(begun.elapsed() < UNAVAILABLE_WITHIN, "{method} {path}: {:?}", begun.elapsed());
         })
     });
-    for answered in asked {
+    for answered in requests {
         answered.await.unwrap();
     }
-    // Who asks while it starts again is answered when it has started.
+    // A request during its restart is answered after the start.
     let early = tokio::spawn({
         let http = a.http;
         async move { get(http, "/v1/kv/x?raw").await }
@@ -85,11 +85,11 @@ async fn while_the_store_is_away_nobody_is_told_anything_but_that() {
     assert!(early.text() == "1" || !in_time, "{} {}", early.status, early.text());
     assert_eq!(get(b.http, "/v1/kv/lock").await.json()[0]["Session"], json!(session));
 
-    // Stopped without a word, it is away as well; what was sent to it may be done.
+    // A paused agent is unavailable as well; requests sent to it may still be applied.
     holder.process().signal("STOP");
     let begun = Instant::now();
-    assert_away(&get(a.http, "/v1/kv/x").await);
-    assert!(begun.elapsed() < AWAY, "{:?}", begun.elapsed());
+    assert_unavailable(&get(a.http, "/v1/kv/x").await);
+    assert!(begun.elapsed() < UNAVAILABLE_WITHIN, "{:?}", begun.elapsed());
     holder.process().signal("CONT");
     eventually("it goes on", async || get(a.http, "/v1/kv/x?raw").await.text() == "1").await;
     // One that leaves takes its store along.
@@ -98,7 +98,7 @@ async fn while_the_store_is_away_nobody_is_told_anything_but_that() {
 }
 
 #[tokio::test]
-async fn of_two_stores_none_answers_until_one_is_taken_away() {
+async fn of_two_stores_none_answers_until_one_is_removed() {
     let dir = tempfile::tempdir().unwrap();
     let first = Agent::start(dir.path(), "first", &["-store"], &[]);
     let other = Agent::start(dir.path(), "other", &[], &[&first]);
@@ -129,7 +129,7 @@ async fn of_two_stores_none_answers_until_one_is_taken_away() {
 }
 
 #[tokio::test]
-async fn nobody_else_says_who_has_the_store() {
+async fn only_the_agent_itself_can_announce_its_store() {
     let dir = tempfile::tempdir().unwrap();
     let holder = Agent::start(dir.path(), "holder", &["-store"], &[]);
     let other = Agent::start(dir.path(), "other", &[], &[&holder]);
@@ -139,7 +139,7 @@ async fn nobody_else_says_who_has_the_store() {
     assert_eq!(found[0]["ServiceMeta"]["store"].as_str().unwrap().len(), 36);
     let named = json!({"Name": "tidings-store"});
     let on = |node: &str| json!({"Node": node, "Address": "192.0.2.1", "Service": {"ID": "x", "Service": "Tidings-Store"}});
-    let gone = |node: &str| json!({"Node": node, "ServiceID": "tidings-store"});
+    let removal = |node: &str| json!({"Node": node, "ServiceID": "tidings-store"});
     for (http, path, body) in [
         (other.http, "/v1/agent/service/register", &named),
         (holder.http, "/v1/agent/service/register", &named),
@@ -148,7 +148,7 @@ async fn nobody_else_says_who_has_the_store() {
         (other.http, "/v1/catalog/register", &on("other")),
         (other.http, "/v1/catalog/register", &on("holder")),
         (other.http, "/v1/catalog/register", &on("printer")),
-        (other.http, "/v1/catalog/deregister", &gone("holder")),
+        (other.http, "/v1/catalog/deregister", &removal("holder")),
     ] {
         let answer = put(http, path, &body.to_string()).await;
         assert!(answer.status >= 400, "{path} {body}: {}", answer.text());

@@ -1,4 +1,4 @@
-//! What Consul's agents were asked, asked of an agent that has no store.
+//! Replays the requests recorded from Consul against an agent without a store.
 
 use super::agents::Agent;
 use super::elsewhere::{eventually, finds_the_store};

@@ -55,7 +55,7 @@ async fn clients_that_wait_for_the_same_share_a_request() {
     for client in clients.into_iter().chain([late]) {
         assert_eq!(client.await.unwrap().text(), "2");
     }
-    // One whose time is over is told what is there.
+    // A blocking query that times out gets the current value.
     let begun = Instant::now();
     let path = format!("/v1/kv/x?raw&index={}&wait=1s", self::index(other.http, "x").await);
     let unchanged = get(other.http, &path).await;
@@ -77,7 +77,7 @@ async fn clients_that_wait_for_many_things_leave_room_for_writes() {
     let clients: Vec<_> =
         (0..REQUESTS_MAX).map(|key| wait_for(other.http, &key.to_string(), &index)).collect();
     let refused = "Refusing requests: clients of this agent wait for changes of";
-    eventually("there are too many", async || other.process().said().contains(refused)).await;
+    eventually("there are too many", async || other.process().printed().contains(refused)).await;
     let begun = Instant::now();
     for _ in 0..20 {
         assert_eq!(put(other.http, "/v1/kv/x", "1").await.json(), json!(true));
@@ -95,7 +95,7 @@ async fn clients_that_wait_for_many_things_leave_room_for_writes() {
         }
     }
     assert_eq!(statuses, BTreeSet::from([429]));
-    assert_eq!(other.process().said().matches(refused).count(), 1, "{}", other.process().said());
+    assert_eq!(other.process().printed().matches(refused).count(), 1, "{}", other.process().printed());
 }
 
 #[tokio::test]
@@ -146,8 +146,8 @@ async fn a_client_that_waits_outlives_a_restart_of_the_agent_with_the_store() {
     assert_eq!(waiting.await.unwrap().text(), "2");
 }
 
-/// Asks as soon as anything listens there.
-fn ask_early(http: SocketAddr, path: &'static str) -> std::thread::JoinHandle<Answer> {
+/// Sends a request as soon as anything listens there.
+fn send_early(http: SocketAddr, path: &'static str) -> std::thread::JoinHandle<Answer> {
     std::thread::spawn(move || {
         while std::net::TcpStream::connect(http).is_err() {
             std::thread::sleep(Duration::from_millis(5));
@@ -169,7 +169,7 @@ async fn agents_that_start_together_do_not_report_that_there_is_no_store() {
     a.with(&["-snapshot=a.snap"]);
     a.kill();
     b.kill();
-    let early = [a.http, b.http].map(|http| ask_early(http, "/v1/kv/x?raw"));
+    let early = [a.http, b.http].map(|http| send_early(http, "/v1/kv/x?raw"));
     b.come_back();
     a.come_back();
     for answer in early {

@@ -69,7 +69,7 @@ pub(crate) fn check_marks(marks: &BTreeMap<String, Outcome>, found: &[String]) -
     if wrong.is_empty() { Ok(()) } else { Err(format!("lost, or there although it failed: {wrong:?}")) }
 }
 
-/// Checks that nobody got the lock of a history within the lock-delay of a session that has not given it back.
+/// Checks that no client got the lock of a history within the lock-delay of a session that has not released it.
 ///
 /// # Errors
 /// The last call of the holder, and that of the next one.
@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(check_holders(&twice, 2, &[]), Ok(()));
         let third = works(&[(1, &[(10, 30)]), (2, &[(15, 40)]), (3, &[(30, 35)])]);
         assert!(check_holders(&third, 2, &[]).is_err());
-        // A machine that stands still keeps nobody's time.
+        // A stalled machine meets no deadline.
         assert_eq!(check_holders(&twice, 1, &[(12, 19)]), Ok(()));
         assert!(check_holders(&twice, 1, &[(21, 29)]).is_err());
     }

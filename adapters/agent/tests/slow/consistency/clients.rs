@@ -24,7 +24,7 @@ const HISTORIES: usize = 4;
 /// Calls of one history; more follow when all is over.
 const CALLS: usize = 100;
 /// How long all that is read before and after a run may take.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// Below this are keys that are written once.
 const MARKS: &str = "marks/";
 
@@ -124,7 +124,7 @@ impl Clients {
     /// Has them work until they are over, and then looks at what all agents have.
     #[tokio::main(flavor = "current_thread")]
     pub(crate) async fn run(&'static self, agents: &[SocketAddr], seed: u64) {
-        let end = now() + PATIENCE.as_nanos() as u64;
+        let end = now() + TIMEOUT.as_nanos() as u64;
         for http in agents {
             eventually(*http, "/v1/kv/?keys", end).await;
         }
@@ -142,7 +142,7 @@ impl Clients {
             }
         }
         tasks.shutdown().await;
-        let end = now() + PATIENCE.as_nanos() as u64;
+        let end = now() + TIMEOUT.as_nanos() as u64;
         for http in agents {
             let histories = self.record().histories.len();
             for history in 0..histories {

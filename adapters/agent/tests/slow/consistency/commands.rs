@@ -80,9 +80,9 @@ impl Commands {
             let job = &self.jobs[contender.job];
             if let Some(process) = contender.process.take_if(|process| !process.is_running()) {
                 let id = process.id();
-                let (status, said) = process.end();
+                let (status, printed) = process.end();
                 *self.ends.entry((job.name, status)).or_default() += 1;
-                for line in said.lines() {
+                for line in printed.lines() {
                     self.output += &format!("{} {} {id} {status:?}: {line}\n", now(), job.name);
                 }
                 contender.next = now() + contender.draw.pick(&[0, 100, 1000]) * 1_000_000;
@@ -113,7 +113,7 @@ impl Commands {
         kill(id, signal).ok().map(|()| id)
     }
 
-    /// Whether somebody has had the lock since.
+    /// Whether a client has had the lock since.
     pub(crate) fn has_worked(&self, job: &str, since: u64) -> bool {
         worker::notes(&self.dir).iter().any(|work| work.job == job && work.last() >= since)
     }
@@ -127,7 +127,7 @@ impl Commands {
 
 impl Contender {
     fn start(&mut self, job: &Job, dir: &Path) -> Process {
-        // Odd numbers are for those that do not end when they are asked to.
+        // Odd numbers are for commands that ignore the signal to end.
         let millis = self.draw.pick(&[300, 501, 1000, 1501, 3000, 5001, 20_000, 20_001]);
         let http = SocketAddr::from((self.host.ip, 8500));
         let mut command = self.host.command(env!("CARGO_BIN_EXE_tidings"));

@@ -48,8 +48,8 @@ const SEED: u64 = 1;
 /// and a busy machine takes its time.
 const RETRY: Duration = Duration::from_secs(15);
 /// After this time without a stall of the machine the store has to answer.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// A machine that stalls for so long lets nothing be said about times.
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// After a stall of this length, timings cannot be checked.
 const BUSY: Duration = Duration::from_secs(300);
 const TICK: Duration = Duration::from_millis(20);
 /// A machine that does not run a waiting thread for so long is too busy for times to be kept.
@@ -195,8 +195,8 @@ impl Story {
     fn recover(&mut self, clients: &Clients) -> Vec<String> {
         let (begun, agents, mut wrong) = (now(), self.cluster.http(), Vec::new());
         while !clients.are_answered(&agents, begun) {
-            if self.calm_since(begun) > PATIENCE {
-                return vec![format!("the store has not answered {PATIENCE:?} after all faults")];
+            if self.calm_since(begun) > TIMEOUT {
+                return vec![format!("the store has not answered {TIMEOUT:?} after all faults")];
             }
             if u128::from(now() - begun) > BUSY.as_nanos() {
                 println!("the machine is too busy: nobody knows whether locks have holders again");

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::linear::{self, FENCED, KEYS, LOCK, Request, Version};
 use crate::support::web;
 
-/// How long nobody can lock a key whose holder's session has ended.
+/// How long no client can lock a key whose holder's session has ended.
 pub(crate) const LOCK_DELAY_SECS: u64 = 2;
 
 /// How a request is sent, if there are several ways.

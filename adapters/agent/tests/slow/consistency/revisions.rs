@@ -48,9 +48,9 @@ fn events(etcd: &Etcd) -> Vec<Event> {
     etcd.ctl(&["put", &last, "the end"]);
     watch.wait_for(&format!("\"key\":\"{}\"", STANDARD.encode(&last)), 1);
     // It is cut off within no line: the last one may still be on its way.
-    let said = watch.said();
+    let printed = watch.printed();
     let mut events = Vec::new();
-    for line in said.lines() {
+    for line in printed.lines() {
         let Ok(line) = serde_json::from_str::<Value>(line) else { continue };
         for event in line["Events"].as_array().into_iter().flatten() {
             let text = |name: &str| STANDARD.decode(event["kv"][name].as_str().unwrap_or_default()).unwrap();

@@ -89,7 +89,7 @@ async fn work() {
     let Ok(role) = std::env::var(ROLE) else { return };
     let [dir, job, millis, stood] = role.split(' ').collect::<Vec<_>>()[..] else { panic!("{role}") };
     let time = millis.parse::<u64>().unwrap() * 1_000_000;
-    // Some do not end when they are asked to.
+    // Some ignore the signal to end.
     let _stubborn = (time % 2_000_000 == 1_000_000).then(|| signal(SignalKind::terminate()).unwrap());
     let token = ["TIDINGS_LOCK_TOKEN", "TIDINGS_ELECTION_TOKEN"].map(|name| std::env::var(name).ok());
     let token = token.into_iter().flatten().next().expect("a fencing token");

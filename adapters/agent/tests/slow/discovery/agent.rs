@@ -14,8 +14,8 @@ use crate::support::web::{get, put};
 use crate::support::{Process, Spec, agent as start, own_addr};
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Of registrations that nobody may forget during a test.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// TTL of registrations that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);
 
 /// An agent with a store for keys, as a process.
@@ -96,7 +96,7 @@ impl Place for Alpha {
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     let start = Instant::now();
     while !is_so().await {
-        assert!(start.elapsed() < PATIENCE, "{what}");
+        assert!(start.elapsed() < TIMEOUT, "{what}");
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -169,7 +169,7 @@ async fn services_share_an_id_side_by_side() {
     let [web, db, mail] = kept;
     web.leave().await.unwrap();
     assert_eq!((ports(&one, "web").await, ports(&one, "db").await), (vec![], vec![81]));
-    // Who is registered anew may have the ID now.
+    // The one that registered again may have the ID now.
     db.replace(Registration::new("db", 91)).unwrap();
     until("the change", async || ports(&other, "db").await == [91]).await;
     db.leave().await.unwrap();
@@ -177,7 +177,7 @@ async fn services_share_an_id_side_by_side() {
 }
 
 #[tokio::test]
-async fn an_agent_asks_for_health() {
+async fn an_agent_probes_health() {
     let alpha = Alpha::start();
     let discovery = alpha.discovery();
     let web = Registration::new("web", 80).ttl(Duration::from_secs(3)).health("127.0.0.1:0".parse().unwrap());
@@ -197,14 +197,14 @@ async fn an_agent_asks_for_health() {
 }
 
 #[tokio::test]
-async fn the_next_agent_is_asked_if_one_is_gone() {
+async fn the_next_agent_is_tried_if_one_is_down() {
     let (mut alpha, beta) = (Alpha::start(), start(&Spec::new("beta", &["-http-addr=127.0.0.1:0"])).await);
     let beta_addr = beta.http().unwrap().addr();
     let both = Discovery::open(&format!("tidings://{},{beta_addr}", alpha.http)).unwrap();
     let web = both.register(Registration::new("web", 80).ttl(Duration::from_secs(3))).unwrap();
     web.accepted().await.unwrap();
     let mut watch = both.watch("web");
-    watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, TIMEOUT).await.unwrap();
     alpha.suffer(Trouble::Kill);
     let only = Discovery::open(&format!("tidings://{beta_addr}")).unwrap();
     until("it is registered at the next one", async || ports(&only, "web").await == [80]).await;
@@ -217,7 +217,7 @@ async fn the_next_agent_is_asked_if_one_is_gone() {
 }
 
 #[tokio::test]
-async fn what_an_agent_refuses_is_told_without_the_token() {
+async fn what_an_agent_refuses_is_reported_without_the_token() {
     let flags = ["-http-addr=127.0.0.1:0", "-http-token=right"];
     let agent = start(&Spec::new("alpha", &flags)).await;
     let addr = agent.http().unwrap().addr();
@@ -239,7 +239,7 @@ async fn what_an_agent_refuses_is_told_without_the_token() {
         let text = format!("{error} {error:?} {wrong:?}");
         assert!(text.contains(&addr.to_string()) && !text.contains("s3cret"), "{text}");
     }
-    // The agent's own, which nobody else may register.
+    // The agent's own, which no client may register.
     let reserved = right.register(Registration::new("tidings-store", 80)).unwrap().accepted().await;
     assert!(matches!(reserved, Err(Error::Refused { .. })), "{reserved:?}");
     // Without a store there are no elections, but there may be one in a moment.
@@ -263,7 +263,7 @@ async fn what_an_agent_refuses_is_told_without_the_token() {
 }
 
 #[test]
-fn urls_of_agents_say_what_is_wrong_with_them() {
+fn invalid_urls_of_agents_are_explained() {
     for (url, expected) in [
         ("tidings://", "takes 1 to 16 hosts, such as tidings://127.0.0.1:8500"),
         ("consul://s3cret@a", "give the token as ?token="),
@@ -294,18 +294,18 @@ async fn leaders_and_locks_take_turns() {
 
     let lock = alpha.command(&["lock", "job", "echo theirs; sleep 2"]);
     until("both stand", async || alpha.get("/v1/session/list").await.as_array().unwrap().len() == 2).await;
-    assert_eq!(lock.said(), "", "the lock is ours");
+    assert_eq!(lock.printed(), "", "the lock is ours");
     leadership.resign().await.unwrap();
-    until("it is theirs", async || lock.said() == "theirs\n").await;
+    until("it is theirs", async || lock.printed() == "theirs\n").await;
     let second = election.lead();
     // It deletes the key, and with it the count of its holders.
-    let second = timeout(PATIENCE, second).await.unwrap().unwrap();
+    let second = timeout(TIMEOUT, second).await.unwrap().unwrap();
     assert_eq!(lock.end().0, Some(0));
     assert!(second.token() > first, "{} after {first}", second.token());
 
-    let deleted = crate::support::web::ask(alpha.http, "DELETE", "/v1/kv/job/.lock", &[], "").await;
+    let deleted = crate::support::web::send(alpha.http, "DELETE", "/v1/kv/job/.lock", &[], "").await;
     assert_eq!(deleted.status, 200);
-    timeout(PATIENCE, second.lost()).await.expect("the seat was taken by hand");
+    timeout(TIMEOUT, second.lost()).await.expect("the seat was taken by hand");
 }
 
 #[tokio::test]

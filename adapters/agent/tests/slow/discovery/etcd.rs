@@ -13,8 +13,8 @@ use crate::etcd::server::{Etcd, is_installed, leader};
 use crate::support::Process;
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// For what nobody may forget during a test.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// TTL of records that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);
 const PASSWORD: &str = "s3cret";
 
@@ -31,22 +31,22 @@ fn kv(etcd: &Etcd, key: &str) -> Value {
 async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let start = Instant::now();
     while !is_so() {
-        assert!(start.elapsed() < PATIENCE, "{what}: never");
+        assert!(start.elapsed() < TIMEOUT, "{what}: never");
         sleep(Duration::from_millis(20)).await;
     }
 }
 
 /// Waits for an event of a watch.
-async fn told(watch: &mut Watch, wanted: impl Fn(&Event) -> bool) -> Event {
+async fn wait_for_event(watch: &mut Watch, condition: impl Fn(&Event) -> bool) -> Event {
     let found = async {
         loop {
             let event = watch.next().await.expect("it goes on").unwrap();
-            if wanted(&event) {
+            if condition(&event) {
                 return event;
             }
         }
     };
-    timeout(PATIENCE, found).await.expect("it is told")
+    timeout(TIMEOUT, found).await.expect("it is told")
 }
 
 /// An etcd on its own, without secrets.
@@ -86,7 +86,7 @@ async fn etcd_is_a_store() {
     }
 }
 
-/// An etcd that wants certificates and passwords, and whose tokens last for two seconds.
+/// An etcd that requires certificates and passwords, and whose tokens last for two seconds.
 struct Closed {
     etcd: Etcd,
     certificates: Certificates,
@@ -141,27 +141,27 @@ async fn passwords_and_certificates_let_in_who_has_them() {
     }
     let closed = Closed::start();
     let mut idle = closed.discovery().watch("late");
-    told(&mut idle, |event| matches!(event, Event::Current)).await;
+    wait_for_event(&mut idle, |event| matches!(event, Event::Current)).await;
     tokio::join!(
         suite::a_service_stays_without_further_calls(&closed),
-        suite::what_a_service_says_arrives(&closed),
+        suite::the_data_of_a_service_arrives(&closed),
         async { closed.discovery().election("job").lead().await.unwrap().resign().await.unwrap() },
     );
     // Its token is over by now.
     let late = closed.discovery().register(Registration::new("late", 1).host("a")).unwrap();
-    idle.wait_for_instances(1, PATIENCE).await.unwrap();
+    idle.wait_for_instances(1, TIMEOUT).await.unwrap();
     late.leave().await.unwrap();
     let certificates = closed.at("", "").split_once('?').unwrap().1.to_owned();
     for (url, expected) in [
         (closed.at("me:s3cretx@", "mine"), "authentication failed, invalid user ID or password"),
         (closed.at("me:s3cret@", "others"), r#"the user needs readwrite on keys that begin with "/others/""#),
-        // Without a password etcd takes the name in the certificate, and knows nobody with this one.
+        // Without a password etcd takes the name in the certificate, and has no such user.
         (closed.at("", "mine"), "permission denied"),
     ] {
         let discovery = Discovery::open(&url).unwrap();
         let error = discovery.list("web").await.unwrap_err();
         let registered = discovery.register(Registration::new("web", 1).host("a")).unwrap();
-        let refused = timeout(PATIENCE, registered.accepted()).await.unwrap().unwrap_err();
+        let refused = timeout(TIMEOUT, registered.accepted()).await.unwrap().unwrap_err();
         assert!(matches!(error, Error::Refused { .. }), "{error:?}");
         for text in [error.to_string(), refused.to_string()] {
             assert!(text.contains(expected), "{text}");
@@ -181,7 +181,7 @@ async fn passwords_and_certificates_let_in_who_has_them() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_said() {
+async fn errors_are_reported() {
     for (url, expected) in [
         ("etcd:///x", "names no host: write etcd://HOST:2379"),
         ("etcd://a?layout=consul", "there are: reception, discoverd"),
@@ -201,7 +201,7 @@ async fn what_is_wrong_is_said() {
     }
     let mut etcd = Etcd::alone(&["--quota-backend-bytes=16384"]);
     let web = open(&etcd, "").register(Registration::new("web", 1).host("a").ttl(LONG)).unwrap();
-    let error = timeout(PATIENCE, web.accepted()).await.unwrap().unwrap_err().to_string();
+    let error = timeout(TIMEOUT, web.accepted()).await.unwrap().unwrap_err().to_string();
     assert!(error.contains("database space exceeded: compact and defragment it"), "{error}");
     etcd.kill();
     let error = open(&etcd, "").list("web").await.unwrap_err();
@@ -223,10 +223,10 @@ async fn programs_of_go_discover_and_reception_are_found() {
     {
         let discovery = open(&etcd, &format!("?layout={layout}"));
         let mut watch = discovery.watch("web");
-        told(&mut watch, |event| matches!(event, Event::Current)).await;
+        wait_for_event(&mut watch, |event| matches!(event, Event::Current)).await;
         etcd.ctl(&["put", &key.replace("web", "web/no"), "x"]);
         etcd.ctl(&["put", key, value]);
-        let view = watch.wait_for_instances(1, PATIENCE).await.unwrap();
+        let view = watch.wait_for_instances(1, TIMEOUT).await.unwrap();
         let found = &view.available()[0];
         assert_eq!((found.addr(), &*found.attributes["zone"]), ("10.0.0.1:80".to_owned(), "a"));
         assert_eq!(discovery.services().await.unwrap(), ["web"]);
@@ -248,7 +248,7 @@ async fn programs_of_go_discover_and_reception_are_found() {
 }
 
 #[tokio::test]
-async fn a_record_comes_back_and_nobody_withdraws_that_of_another() {
+async fn a_record_comes_back_and_no_client_withdraws_that_of_another() {
     if !is_installed() {
         return;
     }
@@ -262,7 +262,7 @@ async fn a_record_comes_back_and_nobody_withdraws_that_of_another() {
     assert_eq!(kv(&etcd, "/discovery/web/1")["create_revision"], created, "it is as old as it was");
     etcd.ctl(&["del", "/discovery/web/1"]);
     until("it is back", || kv(&etcd, "/discovery/web/1")["version"] == 1).await;
-    // Somebody else writes it without a lease.
+    // Another client writes it without a lease.
     etcd.ctl(&["put", "/discovery/web/1", "{}"]);
     until("it is back on a lease", || !kv(&etcd, "/discovery/web/1")["lease"].is_null()).await;
     kept.leave().await.unwrap();
@@ -301,24 +301,24 @@ async fn etcdctl_and_ours_lead_in_turns() {
             etcd.ctl(&["get", "--prefix", "--keys-only", "discovery/job/"]).matches("job").count() == 3
         })
         .await;
-        assert!(!ours.is_finished() && next.said().is_empty(), "theirs leads");
+        assert!(!ours.is_finished() && next.printed().is_empty(), "theirs leads");
         theirs.signal("INT");
-        let leadership = timeout(PATIENCE, ours).await.unwrap().unwrap().unwrap();
-        assert!(leadership.token() > token && next.said().is_empty(), "ours leads");
+        let leadership = timeout(TIMEOUT, ours).await.unwrap().unwrap().unwrap();
+        assert!(leadership.token() > token && next.printed().is_empty(), "ours leads");
         token = leadership.token();
         let seen = async {
             while leaders.next().await.unwrap().unwrap().is_none_or(|leader| leader.token != token) {}
         };
-        timeout(PATIENCE, seen).await.unwrap();
+        timeout(TIMEOUT, seen).await.unwrap();
         leadership.resign().await.unwrap();
         next.wait_for("next\n", 1);
         next.signal("INT");
         next.end();
     }
     // A seat that is deleted by hand is lost.
-    let leadership = timeout(PATIENCE, election.lead()).await.unwrap().unwrap();
+    let leadership = timeout(TIMEOUT, election.lead()).await.unwrap().unwrap();
     etcd.ctl(&["del", "--prefix", "discovery/job/"]);
-    timeout(PATIENCE, leadership.lost()).await.unwrap();
+    timeout(TIMEOUT, leadership.lost()).await.unwrap();
 }
 
 /// All members, beginning with this one.
@@ -340,7 +340,7 @@ async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
         let web = |id: &str| Registration::new(&name, 1).host("a").id(id).ttl(Duration::from_secs(15));
         let first = discovery.register(web("first")).unwrap();
         let mut watch = discovery.watch(&*name);
-        watch.wait_for_instances(1, PATIENCE).await.unwrap();
+        watch.wait_for_instances(1, TIMEOUT).await.unwrap();
         let leadership = discovery.election(&name).ttl(Duration::from_secs(20)).lead().await.unwrap();
         if is_killed {
             members[leads].kill();
@@ -349,7 +349,7 @@ async fn nothing_is_lost_with_a_leader_that_is_killed_or_silent() {
         }
         let second = discovery.register(web("second")).unwrap();
         second.accepted().await.unwrap();
-        let view = watch.wait_for_instances(2, PATIENCE).await.unwrap();
+        let view = watch.wait_for_instances(2, TIMEOUT).await.unwrap();
         assert_eq!(view.offline(), []);
         let sure = leadership.valid_until();
         until("the lead is confirmed", || leadership.valid_until() > sure).await;
@@ -369,7 +369,7 @@ async fn a_member_without_a_quorum_confirms_nothing() {
     let discovery = open(&members[0], "");
     let web = discovery.register(Registration::new("web", 1).host("a").ttl(LONG / 60)).unwrap();
     let mut watch = discovery.watch("web");
-    watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, TIMEOUT).await.unwrap();
     let leadership = discovery.election("job").ttl(Duration::from_secs(10)).lead().await.unwrap();
     for other in &members[1..] {
         other.signal("STOP");
@@ -378,10 +378,11 @@ async fn a_member_without_a_quorum_confirms_nothing() {
     let mut sure = leadership.valid_until();
     while timeout(Duration::from_millis(20), leadership.lost()).await.is_err() {
         sure = leadership.valid_until();
-        assert!(stopped.elapsed() < PATIENCE, "it believes to lead");
+        assert!(stopped.elapsed() < TIMEOUT, "it believes to lead");
     }
     assert!(sure < stopped + Duration::from_secs(10), "another one might lead by now");
-    let Event::Stale(error) = told(&mut watch, |event| matches!(event, Event::Stale(_))).await else {
+    let Event::Stale(error) = wait_for_event(&mut watch, |event| matches!(event, Event::Stale(_))).await
+    else {
         panic!()
     };
     assert!(error.to_string().contains(&members[0].client), "{error}");
@@ -390,7 +391,7 @@ async fn a_member_without_a_quorum_confirms_nothing() {
     for other in &members[1..] {
         other.signal("CONT");
     }
-    told(&mut watch, |event| matches!(event, Event::Current)).await;
+    wait_for_event(&mut watch, |event| matches!(event, Event::Current)).await;
     until("it is confirmed", || matches!(*web.link().borrow(), RegistrationStatus::Up)).await;
-    watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, TIMEOUT).await.unwrap();
 }

@@ -10,7 +10,7 @@ use tidings_tokio::{Handle, Options, spawn};
 use crate::discovery::suite::{self, Place, Trouble};
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn node(name: &str) -> Handle {
     let mut config = Config::local(name, "127.0.0.1:0".parse().unwrap());
@@ -46,25 +46,25 @@ async fn members_see_what_others_have_registered() {
     let service =
         |name| Registration::new(name, 80).id("host-1").attribute("a b", "ü").ttl(Duration::from_secs(3));
     let (web, db) = (one.register(service("web")).unwrap(), one.register(service("db")).unwrap());
-    let view = watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    let view = watch.wait_for_instances(1, TIMEOUT).await.unwrap();
     let found = &view.available()[0];
     assert_eq!(
         (found.addr(), found.node.as_deref(), &*found.id),
         ("127.0.0.1:80".into(), Some("alpha"), "host-1")
     );
     assert_eq!(found.attributes["a b"], "ü");
-    other.watch("db").wait_for_instances(1, PATIENCE).await.unwrap();
+    other.watch("db").wait_for_instances(1, TIMEOUT).await.unwrap();
     assert_eq!(one.local().await.unwrap().len(), 2);
     web.leave().await.unwrap();
     while !watch.view().available().is_empty() {
-        tokio::time::timeout(PATIENCE, watch.next()).await.unwrap();
+        tokio::time::timeout(TIMEOUT, watch.next()).await.unwrap();
     }
     assert_eq!(other.list("db").await.unwrap().available().len(), 1);
     db.leave().await.unwrap();
 }
 
 #[tokio::test]
-async fn a_member_asks_for_health_and_says_what_it_cannot_do() {
+async fn a_member_probes_health_and_reports_what_is_unsupported() {
     let node = node("alpha");
     let discovery = Discovery::with_store(Member::new(node.clone()));
     let web = Registration::new("web", 80).ttl(Duration::from_secs(1)).health("127.0.0.1:0".parse().unwrap());
@@ -72,7 +72,7 @@ async fn a_member_asks_for_health_and_says_what_it_cannot_do() {
     web.accepted().await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
     let is_up = |link: &RegistrationStatus| matches!(link, RegistrationStatus::Up);
-    tokio::time::timeout(PATIENCE, web.link().wait_for(is_up)).await.expect("it is asked").unwrap();
+    tokio::time::timeout(TIMEOUT, web.link().wait_for(is_up)).await.expect("it is asked").unwrap();
     let error = discovery.election("e").lead().await.unwrap_err();
     assert!(matches!(error, Error::Unsupported(_)), "{error}");
     node.shutdown().await.unwrap();

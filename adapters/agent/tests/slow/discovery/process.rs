@@ -12,14 +12,14 @@ use crate::support::Process;
 const STORE: &str = "TIDINGS_TEST_STORE";
 const ROLE: &str = "TIDINGS_TEST_ROLE";
 /// Its parent kills it long before.
-const LONGEST_LIFE: Duration = Duration::from_secs(300);
+const RUN_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// Starts a program that registers the service `name`, with its name as the ID.
 pub(crate) fn registers(store: &str, name: &str, ttl: Duration) -> Process {
     start(store, &format!("register {name} {}", ttl.as_secs()))
 }
 
-/// Starts a program that stands for the election `name` again and again. It says `leads TOKEN` and `lost TOKEN`.
+/// Starts a program that stands for the election `name` again and again. It prints `leads TOKEN` and `lost TOKEN`.
 pub(crate) fn stands(store: &str, name: &str, ttl: Duration) -> Process {
     start(store, &format!("stand {name} {}", ttl.as_secs()))
 }
@@ -55,6 +55,6 @@ async fn child() {
     };
     tokio::select! {
         () = work => {}
-        () = sleep(LONGEST_LIFE) => {}
+        () = sleep(RUN_TIME_MAX) => {}
     }
 }

@@ -12,10 +12,10 @@ use tidings_client::discovery::{
 use tokio::time::{Instant, sleep, timeout};
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// Of registrations that are to be forgotten soon, and not because the machine was busy.
 const SHORT: Duration = Duration::from_secs(4);
-/// Of those that nobody may forget during a test.
+/// TTL of registrations that must not expire during a test.
 const LONG: Duration = Duration::from_secs(600);
 
 /// A store of one's own to try.
@@ -23,12 +23,12 @@ pub(crate) trait Place: Send + 'static {
     /// The store as one more program has it, with connections of its own.
     fn discovery(&self) -> Discovery;
 
-    /// What [`Discovery::open`] takes in another process. `None`: nobody reaches it from there.
+    /// What [`Discovery::open`] takes in another process. `None`: it is unreachable from there.
     fn url(&self) -> Option<String> {
         None
     }
 
-    /// The TTL of a seat that is to be free soon after its leader has gone. `None`: it holds no elections.
+    /// The TTL of a seat that is to be free soon after its leader has died. `None`: it holds no elections.
     fn seat_ttl(&self) -> Option<Duration> {
         Some(Duration::from_secs(6))
     }
@@ -44,7 +44,7 @@ pub(crate) enum Trouble {
     Stop,
     /// It goes on, as after SIGCONT.
     GoOn,
-    /// It is gone at once, as after `kill -9`. Connections are refused.
+    /// It stops at once, as after `kill -9`. Connections are refused.
     Kill,
     /// It is started again at the same address, with what it had written down.
     Start,
@@ -62,13 +62,13 @@ pub(crate) async fn all(place: impl Place) {
 pub(crate) async fn quiet(place: &impl Place) {
     tokio::join!(
         a_service_stays_without_further_calls(place),
-        what_a_service_says_arrives(place),
+        the_data_of_a_service_arrives(place),
         a_change_is_one_event_and_leaving_is_another(place),
-        whoever_no_longer_fits_is_gone(place),
+        an_instance_that_no_longer_matches_is_removed(place),
         the_oldest_comes_first(place),
         calls_are_shared_by_weight(place),
-        whoever_waits_is_told(place),
-        whoever_registers_last_has_the_id(place),
+        a_waiting_client_is_notified(place),
+        the_last_registration_has_the_id(place),
         processes::one_that_is_killed_is_forgotten(place),
         processes::one_that_stood_still_is_back(place),
         elections::candidates_take_turns(place),
@@ -86,27 +86,27 @@ fn service(name: &str, ttl: Duration) -> Registration {
 
 /// Waits until something is so.
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !is_so().await {
         assert!(Instant::now() < end, "in vain: {what}");
         sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Asks again if a busy machine has no answer in time.
-async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<T, Error>) -> T {
-    let end = Instant::now() + PATIENCE;
+/// Retries if a busy machine has no answer in time.
+async fn patiently<T>(mut send: impl AsyncFnMut() -> Result<T, Error>) -> T {
+    let end = Instant::now() + TIMEOUT;
     loop {
-        match ask().await {
+        match send().await {
             Err(Error::Unreachable { .. }) if Instant::now() < end => sleep(Duration::from_millis(100)).await,
             answer => return answer.unwrap(),
         }
     }
 }
 
-/// The next thing that a watch tells: `+ID`, `-ID`, `current` or `stale`.
+/// The next event of a watch: `+ID`, `-ID`, `current` or `stale`.
 async fn next(watch: &mut Watch) -> String {
-    let event = timeout(PATIENCE, watch.next()).await.expect("there is news");
+    let event = timeout(TIMEOUT, watch.next()).await.expect("there is news");
     match event.expect("it goes on").unwrap() {
         Event::Up(instance) => format!("+{}", instance.id),
         Event::Down(instance) => format!("-{}", instance.id),
@@ -124,29 +124,29 @@ pub(crate) async fn a_service_stays_without_further_calls(place: &impl Place) {
     assert_eq!(next(&mut watch).await, "+kept");
     assert_eq!(next(&mut watch).await, "current");
     sleep(ttl * 3).await;
-    let asked = place.discovery();
-    assert_eq!(patiently(async || asked.list("kept").await).await.available().len(), 1);
+    let observer = place.discovery();
+    assert_eq!(patiently(async || observer.list("kept").await).await.available().len(), 1);
     assert!(timeout(Duration::from_millis(1), watch.next()).await.is_err(), "nothing has happened");
     assert!(matches!(*kept.link().borrow(), RegistrationStatus::Up));
 }
 
-pub(crate) async fn what_a_service_says_arrives(place: &impl Place) {
+pub(crate) async fn the_data_of_a_service_arrives(place: &impl Place) {
     let (one, other) = (place.discovery(), place.discovery());
     assert_eq!(patiently(async || one.list("said").await).await.available(), [], "none is no error");
-    let said = service("said", LONG)
+    let registration = service("said", LONG)
         .attribute("size", "größer als 30 °")
         .attribute("a", "\"{}\"")
         .tag("blau")
         .tag("b=c");
-    let said = one.register(said).unwrap();
+    let registration = one.register(registration).unwrap();
     let random = one.register(Registration::new("said", 81).ttl(LONG)).unwrap();
-    said.accepted().await.unwrap();
+    registration.accepted().await.unwrap();
     random.accepted().await.unwrap();
     let view = patiently(async || other.list("said").await).await;
     assert_eq!(view.available().len(), 2);
     let found = view.get("said").unwrap();
     assert_eq!((found.addr(), &*found.tags), ("h:80".to_owned(), &["blau".to_owned(), "b=c".to_owned()][..]));
-    assert_eq!(found.attributes, said.instance().attributes);
+    assert_eq!(found.attributes, registration.instance().attributes);
     let found = view.get(&random.instance().id).unwrap();
     assert!(found.id.len() == 36 && !found.host.is_empty() && found.port == 81, "{found:?}");
     assert!(patiently(async || other.services().await).await.contains(&"said".to_owned()));
@@ -159,7 +159,7 @@ pub(crate) async fn what_a_service_says_arrives(place: &impl Place) {
     assert_eq!(blue.available().len(), 1);
     let error = other.list("a/b").await.unwrap_err();
     assert!(matches!(error, Error::Invalid(_)), "{error}");
-    said.leave().await.unwrap();
+    registration.leave().await.unwrap();
     random.leave().await.unwrap();
 }
 
@@ -176,13 +176,13 @@ pub(crate) async fn a_change_is_one_event_and_leaving_is_another(place: &impl Pl
     assert_eq!(watch.view().offline().len(), 1);
 }
 
-pub(crate) async fn whoever_no_longer_fits_is_gone(place: &impl Place) {
+pub(crate) async fn an_instance_that_no_longer_matches_is_removed(place: &impl Place) {
     let blue = || service("filtered", LONG).tag("blue").attribute("zone", "a");
     let filtered = place.discovery().register(blue()).unwrap();
     let mut all = place.discovery().watch("filtered");
     let mut some = place.discovery().watch(Query::from("filtered").tag("blue").attribute("zone", "a"));
     for watch in [&mut all, &mut some] {
-        watch.wait_for_instances(1, PATIENCE).await.unwrap();
+        watch.wait_for_instances(1, TIMEOUT).await.unwrap();
         while next(watch).await != "current" {}
     }
     filtered.replace(service("filtered", LONG).tag("blue").attribute("zone", "b")).unwrap();
@@ -205,7 +205,7 @@ pub(crate) async fn the_oldest_comes_first(place: &impl Place) {
     // Those that come at the same time are all there, too.
     aged.extend(["x", "y"].map(one));
     let mut watch = place.discovery().watch("aged");
-    let view = watch.wait_for_instances(5, PATIENCE).await.unwrap();
+    let view = watch.wait_for_instances(5, TIMEOUT).await.unwrap();
     let ids: Vec<&str> = view.available().iter().map(|instance| &*instance.id).collect();
     assert_eq!(ids[..3], ["z", "m", "a"], "{ids:?}");
     assert_eq!(view.oldest().unwrap().id, "z");
@@ -218,18 +218,18 @@ async fn calls_are_shared_by_weight(place: &impl Place) {
     let _large = discovery.register(service("weighted", LONG).id("large").weights(3, 0)).unwrap();
     let _small = discovery.register(service("weighted", LONG).id("small")).unwrap();
     let mut watch = place.discovery().watch("weighted");
-    let weights = watch.wait_for_instances(2, PATIENCE).await.unwrap().get("large").unwrap().weights;
+    let weights = watch.wait_for_instances(2, TIMEOUT).await.unwrap().get("large").unwrap().weights;
     assert_eq!((weights.passing, weights.warning), (3, 0));
     let picker = watch.picker();
     assert_eq!((0..40).filter(|_| picker.pick().unwrap().0.id == "large").count(), 30);
 }
 
-pub(crate) async fn whoever_waits_is_told(place: &impl Place) {
+pub(crate) async fn a_waiting_client_is_notified(place: &impl Place) {
     let discovery = place.discovery();
     let error = discovery.watch("awaited").wait_for_instances(1, Duration::from_secs(1)).await.unwrap_err();
     assert_eq!(error.to_string(), "wait timeout exceeded: no instance of \"awaited\" within 1 s");
     let before = patiently(async || discovery.list("awaited").await).await;
-    let (after, awaited) = tokio::join!(timeout(PATIENCE, discovery.wait_for_change(&before)), async {
+    let (after, awaited) = tokio::join!(timeout(TIMEOUT, discovery.wait_for_change(&before)), async {
         sleep(Duration::from_secs(1)).await;
         place.discovery().register(service("awaited", LONG)).unwrap()
     });
@@ -240,10 +240,10 @@ pub(crate) async fn whoever_waits_is_told(place: &impl Place) {
 /// Waits until a registration knows that another one has its ID.
 async fn replaced(registered: &ServiceHandle) {
     let is_replaced = |link: &RegistrationStatus| matches!(link, RegistrationStatus::Doubtful(error) | RegistrationStatus::Gone(error) if **error == Error::Replaced);
-    timeout(PATIENCE, registered.link().wait_for(is_replaced)).await.expect("it is told").unwrap();
+    timeout(TIMEOUT, registered.link().wait_for(is_replaced)).await.expect("it is told").unwrap();
 }
 
-pub(crate) async fn whoever_registers_last_has_the_id(place: &impl Place) {
+pub(crate) async fn the_last_registration_has_the_id(place: &impl Place) {
     let ttl = Duration::from_secs(9);
     let web = |port| Registration::new("same", port).host("h").id("same").ttl(ttl);
     let (program, next) = (place.discovery(), place.discovery());
@@ -257,7 +257,7 @@ pub(crate) async fn whoever_registers_last_has_the_id(place: &impl Place) {
     second.accepted().await.unwrap();
     assert_eq!(next_up(&mut watch).await, 2);
     replaced(&first).await;
-    // Whatever it has to say of itself, it is not its turn.
+    // Even if its own data changes, it does not take the ID back.
     first.replace(web(1).attribute("version", "2")).unwrap();
     assert!(timeout(ttl * 2, next_up(&mut watch)).await.is_err(), "they take the ID from each other");
     // Who ends leaves the newer one alone, in one program, too.
@@ -286,12 +286,12 @@ pub(crate) async fn a_thousand_come_and_go_past_a_reader_that_never_reads(place:
     let (mut reader, mut deaf) = (place.discovery().watch("many"), place.discovery().watch("many"));
     let one = |n| discovery.register(service("many", LONG).id(format!("m{n}"))).unwrap();
     let many: Vec<_> = (0..1000).map(one).collect();
-    let view = reader.wait_for_instances(1000, PATIENCE).await.unwrap();
+    let view = reader.wait_for_instances(1000, TIMEOUT).await.unwrap();
     assert_eq!(view.available().len(), 1000);
     until("who does not read sees them, too", async || deaf.view().available().len() == 1000).await;
     drop(many);
     until("all are gone", async || reader.view().available().is_empty()).await;
     until("for all", async || deaf.view().available().is_empty()).await;
-    // Only what is so now is worth telling.
+    // Only the current state is reported.
     assert_eq!(next(&mut deaf).await, "current");
 }

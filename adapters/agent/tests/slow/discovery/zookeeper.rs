@@ -18,8 +18,8 @@ use crate::discovery::suite::{self, Place, Trouble};
 use crate::support::{Process, is_here, own_addr};
 
 /// The longest anything is awaited.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// For what nobody may forget during a test.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// TTL of records that must not expire during a test.
 const LONG: Duration = Duration::from_secs(30);
 
 /// One server, and what comes behind its address in the URL.
@@ -53,7 +53,7 @@ fn open(server: &Server, rest: &str) -> Discovery {
 async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let start = Instant::now();
     while !is_so() {
-        assert!(start.elapsed() < PATIENCE, "{what}: never");
+        assert!(start.elapsed() < TIMEOUT, "{what}: never");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -91,7 +91,7 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
     let (server, ours) = (&place.0, place.discovery());
     let theirs = curator(classes.path(), server, "register", "web");
     let mut watch = ours.watch("web");
-    let view = watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    let view = watch.wait_for_instances(1, TIMEOUT).await.unwrap();
     let java = view.get("java").unwrap();
     assert_eq!((java.addr().as_str(), java.attributes["größe"].as_str()), ("java.example:8080", "30"));
 
@@ -99,10 +99,10 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
         Registration::new("web", 80).id("rust").host("h").attribute("farbe", "blau").tag("new").ttl(LONG);
     let web = ours.register(web).unwrap();
     web.accepted().await.unwrap();
-    let (status, said) = curator(classes.path(), server, "list", "web").end();
-    assert_eq!(status, Some(0), "{said}");
+    let (status, printed) = curator(classes.path(), server, "list", "web").end();
+    assert_eq!(status, Some(0), "{printed}");
     for line in ["java java.example:8080 {größe=30}\n", "rust h:80 {farbe=blau}\n"] {
-        assert!(said.contains(line), "{said}");
+        assert!(printed.contains(line), "{printed}");
     }
     theirs.signal("TERM");
     until("Curator's program is gone", || {
@@ -116,14 +116,14 @@ async fn curators_programs_and_ours_find_each_other_and_take_turns() {
     until("both have a seat", || server.nodes("/apps/boss/").len() == 2).await;
     let next = tokio::spawn(async move { election.lead().await });
     until("all have a seat", || server.nodes("/apps/boss/").len() == 3).await;
-    assert_eq!(latch.said(), "");
+    assert_eq!(latch.printed(), "");
     let token = first.token();
     first.resign().await.unwrap();
-    until("Curator leads", || latch.said().contains("leads")).await;
+    until("Curator leads", || latch.printed().contains("leads")).await;
     let leader = ours.election("boss").observe().next().await.unwrap().unwrap().unwrap();
     assert_eq!(leader.proposal, b"java");
     latch.signal("TERM");
-    let next = timeout(PATIENCE, next).await.unwrap().unwrap().unwrap();
+    let next = timeout(TIMEOUT, next).await.unwrap().unwrap().unwrap();
     assert!(token < leader.token && leader.token < next.token(), "{token} {leader:?} {next:?}");
 }
 
@@ -151,7 +151,7 @@ async fn exhibitor_knows_the_servers() {
         return;
     }
     let answer = Arc::new(Mutex::new(String::new()));
-    let say = |text: &str| text.clone_into(&mut answer.lock().unwrap());
+    let set_answer = |text: &str| text.clone_into(&mut answer.lock().unwrap());
     let url = exhibitor(answer.clone()).await;
     let discovery = Discovery::open(&format!("exhibitor://{url}?prefix=apps")).unwrap();
     for (text, expected) in [
@@ -160,24 +160,24 @@ async fn exhibitor_knows_the_servers() {
         ("200 OK\n<html>", "refuses: its answer is no list of servers: "),
         ("200 OK\n{\"servers\":[],\"port\":2181}", "is unavailable: it knows no servers of ZooKeeper now"),
     ] {
-        say(text);
+        set_answer(text);
         let error = discovery.list("web").await.unwrap_err().to_string();
         assert!(error.starts_with(&format!("http://{url} {expected}")), "{error}");
     }
 
     let mut server = Server::alone();
     let (ip, port) = server.addr.split_once(':').unwrap();
-    say(&format!("200 OK\n{{\"servers\":[\"{ip}\"],\"port\":{port}}}"));
+    set_answer(&format!("200 OK\n{{\"servers\":[\"{ip}\"],\"port\":{port}}}"));
     let web = discovery.register(Registration::new("web", 80).host("h").ttl(LONG)).unwrap();
     web.accepted().await.unwrap();
     assert_eq!(open(&server, "/apps").list("web").await.unwrap().available().len(), 1);
 
-    // It is gone, too, when its last list is needed.
-    say("500 Internal Server Error\n");
+    // It is down, too, when its last list is needed.
+    set_answer("500 Internal Server Error\n");
     server.kill();
     server.restart(true);
     let mut watch = discovery.watch("web");
-    watch.wait_for_instances(1, PATIENCE).await.unwrap();
+    watch.wait_for_instances(1, TIMEOUT).await.unwrap();
 }
 
 #[tokio::test]
@@ -205,7 +205,7 @@ async fn what_makes_no_sense_is_named() {
 }
 
 #[tokio::test]
-async fn a_refusal_says_what_to_do() {
+async fn a_refusal_explains_what_to_do() {
     if !is_installed() {
         return;
     }
@@ -244,7 +244,7 @@ async fn limits_are_named() {
     web.accepted().await.unwrap();
     // Sent, it would cut the connection of the service.
     let large = discovery.election("boss").ttl(LONG).proposal(vec![b'x'; 2_000_000]);
-    let error = timeout(PATIENCE, large.lead()).await.unwrap().unwrap_err();
+    let error = timeout(TIMEOUT, large.lead()).await.unwrap().unwrap_err();
     assert!(matches!(&error, Error::Invalid(words) if words.contains("jute.maxbuffer")), "{error}");
     assert!(matches!(*web.link().borrow(), RegistrationStatus::Up));
 
@@ -276,11 +276,11 @@ async fn what_was_written_without_an_answer_does_not_stay() {
     // Both have given up once at least.
     sleep(ttl / 2).await;
     server.signal("CONT");
-    let _leader = timeout(PATIENCE, candidate).await.unwrap().unwrap().unwrap();
+    let _leader = timeout(TIMEOUT, candidate).await.unwrap().unwrap().unwrap();
     web.accepted().await.unwrap();
     until("one seat is left", || server.nodes("/apps/boss/").len() == 1).await;
     until("one instance is left", || server.nodes("/apps/web/").len() == 1).await;
-    // So does what is withdrawn while nobody answers.
+    // So does what is withdrawn while no server answers.
     server.signal("STOP");
     let _ = web.leave().await;
     server.signal("CONT");
@@ -297,5 +297,5 @@ async fn a_server_without_the_others_confirms_no_leader() {
     let leader = discovery.election("boss").ttl(Duration::from_secs(5)).lead().await.unwrap();
     servers[1..].iter().for_each(|server| server.signal("STOP"));
     // The one that is left does not know yet, and would answer whatever needs no others.
-    timeout(PATIENCE, leader.lost()).await.unwrap();
+    timeout(TIMEOUT, leader.lost()).await.unwrap();
 }

@@ -1,4 +1,4 @@
-//! Certificates for an etcd that wants to see some.
+//! Certificates for an etcd that requires them.
 
 use std::fs;
 use std::net::Ipv4Addr;

@@ -20,7 +20,7 @@ async fn is_there(addr: SocketAddr, session: &str) -> bool {
     get(addr, &format!("/v1/session/info/{session}")).await.json() != json!([])
 }
 
-/// Waits until a session has ended, and says how long that took.
+/// Waits until a session has ended, and returns how long that took.
 async fn until_ended(addr: SocketAddr, session: &str) -> Duration {
     let start = Instant::now();
     while is_there(addr, session).await {
@@ -91,7 +91,7 @@ async fn a_session_lives_on_if_its_agent_comes_back_soon_and_ends_if_not() {
 }
 
 #[tokio::test]
-async fn a_lease_ends_no_sooner_than_it_says_and_frees_its_key_at_once() {
+async fn a_lease_ends_no_sooner_than_its_ttl_and_frees_its_key_at_once() {
     if !is_installed() {
         return;
     }
@@ -159,7 +159,7 @@ async fn all_keys_of_a_session_are_freed_however_large_they_are_and_whatever_bec
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
-    let said = log(&agent);
-    let lines: Vec<&str> = said.lines().filter(|line| line.contains("stay locked")).collect();
-    assert!(lines.len() == 1 && lines[0].contains(&first) && lines[0].contains("k/few/b"), "{said}");
+    let printed = log(&agent);
+    let lines: Vec<&str> = printed.lines().filter(|line| line.contains("stay locked")).collect();
+    assert!(lines.len() == 1 && lines[0].contains(&first) && lines[0].contains("k/few/b"), "{printed}");
 }

@@ -26,7 +26,7 @@ pub(crate) fn http(agent: &Agent) -> SocketAddr {
     agent.http().expect("it serves HTTP").addr()
 }
 
-/// All that an agent has said.
+/// The agent's complete log.
 fn log(agent: &Agent) -> String {
     let lines = agent.control().log().subscribe(Level::Trace, "test".to_owned()).backlog;
     lines.iter().map(|line| format!("{}\n", line.text)).collect()

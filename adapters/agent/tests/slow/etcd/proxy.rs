@@ -36,6 +36,6 @@ async fn behind_its_proxy_sessions_are_renewed_clients_woken_and_leaders_stay() 
     assert_eq!(put(http, "/v1/kv/a", "2").await.text(), "true");
     assert_eq!(waiting.await.unwrap().json()[0]["Value"], "Mg==");
     // It leads for longer than two TTLs, and ends with the status of its command.
-    let (status, said) = tokio::task::spawn_blocking(|| leader.end()).await.unwrap();
-    assert_eq!((status, &*said), (Some(0), ""));
+    let (status, printed) = tokio::task::spawn_blocking(|| leader.end()).await.unwrap();
+    assert_eq!((status, &*printed), (Some(0), ""));
 }

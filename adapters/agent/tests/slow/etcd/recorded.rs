@@ -1,4 +1,4 @@
-//! What the store of Consul was asked, asked of one in etcd.
+//! Replays the requests recorded from Consul against a store in etcd.
 
 use super::server::{Etcd, is_installed};
 use crate::support::recordings;

@@ -64,13 +64,14 @@ impl Side {
         self.sessions.push(created["ID"].as_str().expect("a session").to_owned());
     }
 
-    /// A step as this side has to be asked, with its own indexes and sessions.
+    /// A step as a request to this side, with its own indexes and sessions.
     fn step(&self, step: &Step) -> Value {
-        let mut asked = json!({ "Verb": step.verb, "Key": step.key, "Flags": step.flags });
-        asked["Value"] = STANDARD.encode(&step.value).into();
-        asked["Session"] = self.sessions[step.session].clone().into();
-        asked["Index"] = if step.knows { self.indexes.get(step.key).copied().unwrap_or(0) } else { 0 }.into();
-        json!({ "KV": asked })
+        let mut requested = json!({ "Verb": step.verb, "Key": step.key, "Flags": step.flags });
+        requested["Value"] = STANDARD.encode(&step.value).into();
+        requested["Session"] = self.sessions[step.session].clone().into();
+        requested["Index"] =
+            if step.knows { self.indexes.get(step.key).copied().unwrap_or(0) } else { 0 }.into();
+        json!({ "KV": requested })
     }
 
     /// An answer with names in place of sessions, and without indexes.

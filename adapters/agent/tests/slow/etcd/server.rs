@@ -17,7 +17,7 @@ pub(crate) struct Etcd {
     dir: TempDir,
 }
 
-/// Whether there is an etcd to test with. If not, the test says so and ends.
+/// Whether there is an etcd to test with. If not, the test is skipped with a message.
 pub(crate) fn is_installed() -> bool {
     is_here("etcd", "--version", "etcd-server") && is_here("etcdctl", "version", "etcd-client")
 }
@@ -84,7 +84,7 @@ impl Etcd {
         (proxy, addr)
     }
 
-    /// Takes all of its data away, while it does not run.
+    /// Deletes all its data while it is stopped.
     pub(crate) fn forget(&self) {
         std::fs::remove_dir_all(self.dir.path().join("data")).unwrap();
     }
@@ -111,12 +111,12 @@ impl Etcd {
         self.dir.path()
     }
 
-    /// What `etcdctl` says to these words.
+    /// The output of `etcdctl` with these arguments.
     pub(crate) fn ctl(&self, words: &[&str]) -> String {
         let done = self.command(words).output().unwrap();
-        let said = String::from_utf8_lossy(&done.stdout).into_owned();
-        assert!(done.status.success(), "{words:?}: {said}{}", String::from_utf8_lossy(&done.stderr));
-        said
+        let printed = String::from_utf8_lossy(&done.stdout).into_owned();
+        assert!(done.status.success(), "{words:?}: {printed}{}", String::from_utf8_lossy(&done.stderr));
+        printed
     }
 
     /// An `etcdctl` with these words.

@@ -28,7 +28,7 @@ async fn certificates_open_the_door_both_ways() {
     assert_eq!(put(http(&good), "/v1/kv/a", "1").await.text(), "true");
     assert_eq!(get(http(&good), "/v1/kv/a?raw").await.text(), "1");
     assert!(etcd.dir().join("data").exists());
-    // Without a certificate, without TLS, and without knowing whom to trust.
+    // Without a certificate, without TLS, and without the CA.
     for store in [
         json!({ "endpoints": endpoints, "ca_file": ca }),
         json!({ "endpoints": endpoints }),

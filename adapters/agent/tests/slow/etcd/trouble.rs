@@ -1,4 +1,4 @@
-//! An etcd that is away, slow, forgetful or refuses us, and one that loses its leader.
+//! An etcd that is unavailable, slow, forgetful or refuses us, and one that loses its leader.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use crate::support::web::{get, put};
 const PASSWORD: &str = "s3cret";
 
 #[tokio::test]
-async fn while_it_is_away_nothing_is_there_nor_missing() {
+async fn while_it_is_unavailable_nothing_is_there_nor_missing() {
     if !is_installed() {
         return;
     }
@@ -33,16 +33,16 @@ async fn while_it_is_away_nothing_is_there_nor_missing() {
     for answer in [read, stale, written, session] {
         assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
     }
-    let said = log(&agent);
-    assert!(said.contains("keys and sessions are unavailable"), "{said}");
-    assert!(said.contains("connection refused"), "{said}");
+    let printed = log(&agent);
+    assert!(printed.contains("keys and sessions are unavailable"), "{printed}");
+    assert!(printed.contains("connection refused"), "{printed}");
     etcd.start();
     etcd.wait_until_ready();
     assert_eq!(get(addr, "/v1/kv/a?raw").await.text(), "1");
 }
 
 #[tokio::test]
-async fn who_waits_sleeps_through_a_pause_and_who_asks_is_told() {
+async fn a_pause_fails_requests_but_not_blocking_queries() {
     if !is_installed() {
         return;
     }
@@ -155,7 +155,7 @@ async fn users_get_what_they_may_have_and_passwords_are_never_shown() {
 }
 
 #[tokio::test]
-async fn what_it_has_forgotten_wakes_who_must_know_and_nobody_else() {
+async fn compaction_wakes_only_the_affected_queries() {
     if !is_installed() {
         return;
     }
@@ -196,9 +196,9 @@ async fn who_knows_more_than_it_does_after_a_restore_is_answered_at_once() {
     }
     let index = get(addr, "/v1/kv/dir/a").await.headers["x-consul-index"].clone();
     let paths = ["/v1/kv/dir/a?", "/v1/kv/dir/?recurse&", "/v1/kv/missing?", "/v1/session/list?"];
-    let asked = paths.map(|path| format!("{path}index={index}&wait={}s", WAIT.as_secs()));
+    let requested = paths.map(|path| format!("{path}index={index}&wait={}s", WAIT.as_secs()));
     let wait = |path: String| tokio::spawn(async move { get(addr, &path).await });
-    let waiting = asked.clone().map(wait);
+    let waiting = requested.clone().map(wait);
     // They wait by then.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(waiting.iter().all(|waiting| !waiting.is_finished()));
@@ -207,7 +207,7 @@ async fn who_knows_more_than_it_does_after_a_restore_is_answered_at_once() {
     etcd.start();
     etcd.wait_until_ready();
     let begun = Instant::now();
-    for waiting in waiting.into_iter().chain(asked.map(wait)) {
+    for waiting in waiting.into_iter().chain(requested.map(wait)) {
         let answer = waiting.await.unwrap();
         assert!(begun.elapsed() < WAIT / 2, "{:?}", begun.elapsed());
         let known: u64 = index.parse().unwrap();

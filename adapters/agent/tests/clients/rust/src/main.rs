@@ -1,7 +1,7 @@
-//! What a service does over its life, through client crates made for Consul.
+//! The life cycle of a service, through client crates made for Consul.
 //!
-//! Arguments: the HTTP interfaces of two agents of one cluster, as `HOST:PORT`. What fails is told by
-//! a panic and the exit status.
+//! Arguments: the HTTP interfaces of two agents of one cluster, as `HOST:PORT`. A failure is reported by a panic and the
+//! exit status.
 
 mod store;
 
@@ -15,7 +15,7 @@ use rs_consul::types::{
 };
 use rs_consul::{Config as OtherConfig, Consul};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() {
@@ -27,7 +27,7 @@ async fn main() {
         store::at_agents(&client(alpha), &client(bravo)).await;
         store::with_locks(&other(alpha), &other(bravo)).await;
     };
-    tokio::time::timeout(PATIENCE, both).await.expect("all of it within a minute");
+    tokio::time::timeout(TIMEOUT, both).await.expect("all of it within a minute");
     println!("done");
 }
 
@@ -121,7 +121,7 @@ async fn in_the_catalog(alpha: &Consul, bravo: &Consul) {
     let look = async |index| {
         let request = GetServiceNodesRequest { service: "db", passing: true, ..Default::default() };
         let query =
-            Query { index, wait: Some(Duration::from_secs(10)), timeout: Some(PATIENCE), ..Query::default() };
+            Query { index, wait: Some(Duration::from_secs(10)), timeout: Some(TIMEOUT), ..Query::default() };
         bravo.get_service_nodes(request, Some(query)).await.unwrap()
     };
     let mut found = look(None).await;

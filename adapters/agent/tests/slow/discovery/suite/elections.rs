@@ -6,11 +6,11 @@ use tidings_client::discovery::{Election, Leaders, Leadership};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::{PATIENCE, Place, until};
+use super::{Place, TIMEOUT, until};
 use crate::discovery::process;
 use crate::support::Process;
 
-/// Of seats that are given up: no store allows all of them more, and nobody waits for so long.
+/// TTL of candidates that resign: the longest that all stores allow, and longer than any test waits.
 const SEAT: Duration = Duration::from_secs(40);
 const SOON: Duration = Duration::from_secs(30);
 
@@ -38,14 +38,14 @@ async fn leads(leaders: &mut Leaders, who: Option<&str>) {
             }
         }
     };
-    timeout(PATIENCE, seen).await.unwrap_or_else(|_| panic!("{who:?} is not seen to lead"));
+    timeout(TIMEOUT, seen).await.unwrap_or_else(|_| panic!("{who:?} is not seen to lead"));
 }
 
 pub(crate) async fn candidates_take_turns(place: &impl Place) {
     if place.seat_ttl().is_none() {
         return;
     }
-    // No seat ends by itself so soon: whoever stands down does so at once.
+    // No lease expires so soon: a resignation takes effect at once.
     let by = |who| election(place, "turns", SEAT, who);
     let mut leaders = by("nobody").observe();
     leads(&mut leaders, None).await;
@@ -70,11 +70,12 @@ pub(crate) async fn candidates_take_turns(place: &impl Place) {
     leads(&mut leaders, None).await;
 }
 
-/// Waits until a process says this of a token, which has to be greater than another one.
-async fn says(process: &Process, what: &str, after: u64) -> u64 {
+/// Waits until a process prints this with a token, which has to be greater than another one.
+async fn wait_for_token(process: &Process, what: &str, after: u64) -> u64 {
     let find = || {
-        let said = process.said();
-        let mut tokens = said.lines().rev().filter_map(|line| line.split_once(what)?.1.trim().parse().ok());
+        let printed = process.printed();
+        let mut tokens =
+            printed.lines().rev().filter_map(|line| line.split_once(what)?.1.trim().parse().ok());
         tokens.next().filter(|token| *token > after)
     };
     until(&format!("a process says {what:?}"), async || find().is_some()).await;
@@ -84,25 +85,25 @@ async fn says(process: &Process, what: &str, after: u64) -> u64 {
 pub(crate) async fn a_killed_leader_is_followed(place: &impl Place) {
     let (Some(url), Some(ttl)) = (place.url(), place.seat_ttl()) else { return };
     let killed = process::stands(&url, "killed", ttl);
-    let token = says(&killed, "leads ", 0).await;
+    let token = wait_for_token(&killed, "leads ", 0).await;
     let next = stand(election(place, "killed", ttl, "next"));
     leads(&mut election(place, "killed", ttl, "").observe(), Some("child")).await;
     assert!(!next.is_finished());
     killed.signal("KILL");
-    let next = won(next, PATIENCE).await;
+    let next = won(next, TIMEOUT).await;
     assert!(next.token() > token, "{} after {token}", next.token());
 }
 
 pub(crate) async fn a_leader_that_stood_still_has_lost(place: &impl Place) {
     let (Some(url), Some(ttl)) = (place.url(), place.seat_ttl()) else { return };
     let stopped = process::stands(&url, "stopped", ttl);
-    let token = says(&stopped, "leads ", 0).await;
+    let token = wait_for_token(&stopped, "leads ", 0).await;
     stopped.signal("STOP");
-    let next = won(stand(election(place, "stopped", ttl, "next")), PATIENCE).await;
+    let next = won(stand(election(place, "stopped", ttl, "next")), TIMEOUT).await;
     assert!(next.token() > token, "{} after {token}", next.token());
     stopped.signal("CONT");
-    assert_eq!(says(&stopped, "lost ", 0).await, token);
+    assert_eq!(wait_for_token(&stopped, "lost ", 0).await, token);
     let token = next.token();
     next.resign().await.unwrap();
-    says(&stopped, "leads ", token).await;
+    wait_for_token(&stopped, "leads ", token).await;
 }

@@ -13,9 +13,9 @@ pub(crate) async fn one_that_is_killed_is_forgotten(place: &impl Place) {
     assert_eq!(next(&mut watch).await, "+killed");
     killed.signal("KILL");
     assert_eq!(next(&mut watch).await, "-killed");
-    let asked = place.discovery();
+    let observer = place.discovery();
     until("it is listed no more", async || {
-        patiently(async || asked.list("killed").await).await.available().is_empty()
+        patiently(async || observer.list("killed").await).await.available().is_empty()
     })
     .await;
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use tidings_client::discovery::{Discovery, Error, RegistrationStatus, ServiceHandle, Watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{PATIENCE, Place, SHORT, Trouble, next, service, until};
+use super::{Place, SHORT, TIMEOUT, Trouble, next, service, until};
 
-/// What a program knows that believes all that it is told.
+/// The view of a program that applies every event.
 struct Listener {
     watch: Watch,
     there: BTreeSet<String>,
@@ -22,9 +22,9 @@ impl Listener {
     /// Listens until it knows of one instance, and that this is all.
     async fn knows(&mut self, id: &str) {
         while !self.is_current || !self.there.iter().eq([id]) {
-            let told = next(&mut self.watch).await;
-            self.is_current = told == "current" || self.is_current && told != "stale";
-            match told.split_at(1) {
+            let event = next(&mut self.watch).await;
+            self.is_current = event == "current" || self.is_current && event != "stale";
+            match event.split_at(1) {
                 ("+", id) => drop(self.there.insert(id.to_owned())),
                 ("-", id) => assert!(self.there.remove(id), "{id} goes that never came"),
                 _ => {}
@@ -38,8 +38,8 @@ async fn is_back(place: &impl Place, registered: &ServiceHandle, listener: &mut 
     let id = &registered.instance().id;
     let up = registered.link().wait_for(|link| matches!(link, RegistrationStatus::Up)).await.map(drop);
     up.unwrap();
-    let asked = place.discovery();
-    let is_listed = async || asked.list(&**id).await.is_ok_and(|view| view.get(id).is_some());
+    let observer = place.discovery();
+    let is_listed = async || observer.list(&**id).await.is_ok_and(|view| view.get(id).is_some());
     until(&format!("{id} is listed again"), is_listed).await;
     listener.knows(id).await;
 }
@@ -75,13 +75,13 @@ pub(crate) async fn all(place: impl Place) {
         return;
     }
     let long_after = Instant::now() + SHORT * 5;
-    // Whoever comes now is no worse off than those who were there.
+    // A client that starts now is no worse off than the earlier ones.
     let late = place.discovery().register(service("late", SHORT)).unwrap();
     let mut late_listener = Listener::new(&place.discovery(), "late");
     let error = place.discovery().list("late").await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
     if let Some(leadership) = leadership {
-        timeout(PATIENCE, leadership.lost()).await.expect("a leader without a store stops by itself");
+        timeout(TIMEOUT, leadership.lost()).await.expect("a leader without a store stops by itself");
     }
     sleep_until(long_after).await;
     assert!(matches!(*early.link().borrow(), RegistrationStatus::Gone(_)), "{early:?}");
@@ -97,7 +97,7 @@ pub(crate) async fn all(place: impl Place) {
     is_back(&place, &early, &mut listener).await;
     is_back(&place, &late, &mut late_listener).await;
     drop((early, late));
-    let asked = place.discovery();
-    let is_gone = async |name| asked.list(name).await.is_ok_and(|view| view.available().is_empty());
-    until("both are gone", async || is_gone("early").await && is_gone("late").await).await;
+    let observer = place.discovery();
+    let is_removed = async |name| observer.list(name).await.is_ok_and(|view| view.available().is_empty());
+    until("both are gone", async || is_removed("early").await && is_removed("late").await).await;
 }

@@ -13,7 +13,7 @@ use crate::support::{Process, is_here, own_ip, skipped};
 /// Where Debian has the classes.
 const JARS: &str = "/usr/share/java";
 /// A slow machine needs some seconds for a start.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A server of a ZooKeeper, with its data.
 pub(crate) struct Server {
@@ -23,7 +23,7 @@ pub(crate) struct Server {
     process: Option<Process>,
 }
 
-/// Whether there is a ZooKeeper to test with. If not, the test says so and ends.
+/// Whether there is a ZooKeeper to test with. If not, the test is skipped with a message.
 pub(crate) fn is_installed() -> bool {
     is_here("java", "-version", "default-jre-headless") && has_jar("zookeeper", "zookeeper")
 }
@@ -60,7 +60,7 @@ impl Server {
         Server::configured(1, count).remove(0)
     }
 
-    /// So many that are one. They are slow to notice that others are gone.
+    /// An ensemble of this size. Its servers are slow to detect each other's failures.
     pub(crate) fn ensemble(count: usize) -> Vec<Server> {
         Server::configured(count, 0)
     }
@@ -107,27 +107,27 @@ impl Server {
 
     fn wait_until_ready(&self) {
         let start = Instant::now();
-        while !self.says("srvr").contains("Mode: ") {
-            assert!(start.elapsed() < PATIENCE, "it does not start");
+        while !self.admin_command("srvr").contains("Mode: ") {
+            assert!(start.elapsed() < TIMEOUT, "it does not start");
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
     /// What it answers to one of its words for administrators; nothing if it does not answer.
-    fn says(&self, word: &str) -> String {
-        let mut said = String::new();
-        let asked = TcpStream::connect(&self.addr).and_then(|mut stream| {
+    fn admin_command(&self, word: &str) -> String {
+        let mut printed = String::new();
+        let outcome = TcpStream::connect(&self.addr).and_then(|mut stream| {
             stream.set_read_timeout(Some(Duration::from_secs(10)))?;
             stream.write_all(word.as_bytes())?;
-            stream.read_to_string(&mut said)
+            stream.read_to_string(&mut printed)
         });
-        asked.map(|_| said).unwrap_or_default()
+        outcome.map(|_| printed).unwrap_or_default()
     }
 
     /// The paths of all nodes that belong to sessions, below this one.
     pub(crate) fn nodes(&self, path: &str) -> Vec<String> {
-        let said = self.says("dump");
-        said.lines().map(str::trim).filter(|line| line.starts_with(path)).map(str::to_owned).collect()
+        let printed = self.admin_command("dump");
+        printed.lines().map(str::trim).filter(|line| line.starts_with(path)).map(str::to_owned).collect()
     }
 
     pub(crate) fn kill(&mut self) {
