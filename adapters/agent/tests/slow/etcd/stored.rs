@@ -30,7 +30,10 @@ fn an_agent_serves_the_keys_and_sessions_of_915e74c() {
     }
     let etcd = Etcd::alone(&[]);
     let file = etcd.dir().join("value");
-    for record in stored("etcd.json")["kvs"].as_array().unwrap() {
+    // In the original order: the session refers to the revision of the first record, that of its node.
+    let mut records = stored("etcd.json")["kvs"].as_array().unwrap().clone();
+    records.sort_by_key(|record| record["create_revision"].as_u64());
+    for record in records {
         let [key, value] =
             ["key", "value"].map(|field| BASE64_STANDARD.decode(record[field].as_str().unwrap()).unwrap());
         fs::write(&file, value).unwrap();
