@@ -25,7 +25,7 @@ use crate::trouble_log::TroubleLog;
 const REFUSALS_QUEUED_MAX: usize = 64;
 
 /// Frees the tree node that an empty map would retain.
-pub(crate) fn give_back<K, V>(map: &mut BTreeMap<K, V>) {
+pub(crate) fn release_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
     if map.is_empty() {
         *map = BTreeMap::new();
     }
@@ -46,7 +46,7 @@ pub(crate) struct Context {
     pub(crate) outputs: VecDeque<Output>,
     /// What is being handled, for the trace.
     pub(crate) cause: Cause,
-    pub(crate) notes: TroubleLog,
+    pub(crate) trouble_log: TroubleLog,
     pub(crate) timers: Timers,
     pub(crate) metrics: Metrics,
     refusals_queued: usize,
@@ -71,7 +71,7 @@ impl Context {
             cause: Cause::Timer,
             outputs: VecDeque::new(),
             refusals_queued: 0,
-            notes: TroubleLog::default(),
+            trouble_log: TroubleLog::default(),
         }
     }
 
@@ -87,7 +87,7 @@ impl Context {
 
     pub(crate) fn event(&mut self, event: Event) {
         if let Event::Conflict { existing, addr } = &event {
-            self.notes.claimed(self.now, existing.name(), *addr);
+            self.trouble_log.claimed(self.now, existing.name(), *addr);
         }
         self.outputs.push_back(Output::Event(event));
     }
@@ -110,7 +110,7 @@ impl Context {
         self.metrics.refused += 1;
         // The source port of a stream is ephemeral.
         let port = if matches!(self.cause, Cause::Stream(_)) { 0 } else { source.port() };
-        self.notes.refused(self.now, SocketAddr::new(source.ip(), port), &reason);
+        self.trouble_log.refused(self.now, SocketAddr::new(source.ip(), port), &reason);
         if self.refusals_queued < REFUSALS_QUEUED_MAX {
             self.refusals_queued += 1;
             self.event(Event::Refused(Box::new(Refused { source, reason })));

@@ -22,7 +22,7 @@ impl Node {
             return;
         }
         self.cx.cause = Cause::Packet(from);
-        self.swim.own_claim_heard = false;
+        self.swim.own_claim_received = false;
         self.swim.rings.begin_packet();
         let limits = self.cx.config.packet.clone();
         // Borrowed for the length of this packet, so that its messages may change the node.
@@ -33,7 +33,7 @@ impl Node {
             Ok(message) => {
                 // A decrypted message lies in another buffer.
                 let sealed = !payload.as_ptr_range().contains(&message.as_ptr());
-                self.swim.packets.heard(from, sealed);
+                self.swim.packets.record_encryption(from, sealed);
                 opener.expand(message, &limits, |message| match message {
                     Ok(message) => self.on_message(from, message),
                     Err(refusal) => self.cx.refuse(from, refusal),
@@ -96,7 +96,7 @@ impl Node {
             versions,
             is_restarting: flag == Some(Flag::Restart),
         };
-        self.swim.own_claim_heard |= *claim.name == *self.swim.me && claim.addr == self.swim.addr;
+        self.swim.own_claim_received |= *claim.name == *self.swim.me && claim.addr == self.swim.addr;
         self.swim.apply_alive(&mut self.cx, from, &claim);
     }
 

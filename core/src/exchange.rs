@@ -79,7 +79,7 @@ impl Node {
     /// Sends this node's full state as a push/pull.
     fn send_state(&mut self, id: StreamId, join: bool, side: Side) {
         // Each encrypted state is unique, so it cannot be cached.
-        let bytes = if self.sent_states.is_some() && self.swim.packets.keyring().is_empty() {
+        let bytes = if self.state_cache.is_some() && self.swim.packets.keyring().is_empty() {
             self.shared_state(join, side)
         } else {
             let (message, sealed) = (self.own_state(join, None), self.is_encrypted(id));
@@ -116,12 +116,12 @@ impl Node {
         self.serf.encode_clocks(&self.registry_digest(), &mut serf_state);
         let key = CacheKey { join, side, config: &config, serf_state };
         let view = self.swim.members.view();
-        if let Some(bytes) = self.sent_states.as_mut().and_then(|states| states.sent(view, &key)) {
+        if let Some(bytes) = self.state_cache.as_mut().and_then(|states| states.sent(view, &key)) {
             return bytes;
         }
         let message = self.own_state(join, None);
         let bytes = self.swim.packets.close_frame(&mut self.cx, &message, side, false);
-        if let Some(states) = &mut self.sent_states {
+        if let Some(states) = &mut self.state_cache {
             states.insert(SentState::new(bytes.clone(), message.len(), self.swim.members.view(), key));
         }
         bytes
@@ -159,7 +159,7 @@ impl Node {
                 // A dialled address is the peer's gossip address. If it refused plaintext, the next attempt is
                 // encrypted.
                 if side == Side::Dialled {
-                    self.swim.packets.heard(peer, sealed);
+                    self.swim.packets.record_encryption(peer, sealed);
                 }
                 return Some(frame);
             }
@@ -175,7 +175,7 @@ impl Node {
 
     /// Merges a cached state without decoding it. Returns `false` if it has to be decoded.
     fn on_shared_state(&mut self, id: StreamId, data: &[u8]) -> bool {
-        let Some(sent) = self.sent_states.as_mut().and_then(|states| states.received(data)) else {
+        let Some(sent) = self.state_cache.as_mut().and_then(|states| states.received(data)) else {
             return false;
         };
         let Some(stream) = self.swim.streams.current(id) else { return false };

@@ -81,7 +81,7 @@ impl Peer {
     }
 
     /// Whether it pings this node, though it does not answer.
-    pub(crate) const fn is_heard(&self) -> bool {
+    pub(crate) const fn is_pinging(&self) -> bool {
         self.pinged != 0
     }
 }
@@ -132,7 +132,7 @@ impl TroubleLog {
     }
 
     /// A member has pinged this node.
-    pub(crate) fn heard(&mut self, member: &str) {
+    pub(crate) fn on_ping(&mut self, member: &str) {
         if let Some(entries) = &mut self.0
             && let Some(peer) = entries.peers.get_mut(member)
         {
@@ -229,7 +229,7 @@ impl TroubleLog {
         self.0.as_ref()?.peers.get(name)
     }
 
-    pub(crate) fn misfits(&self) -> &[Refused] {
+    pub(crate) fn refused_senders(&self) -> &[Refused] {
         self.0.as_ref().map_or(&[], |entries| &entries.refused)
     }
 
@@ -240,7 +240,7 @@ impl TroubleLog {
     pub(crate) fn holdings(&self) -> [ResourceUsage; 2] {
         [
             ResourceUsage::new("members with trouble", self.peers().count(), PEERS_MAX),
-            ResourceUsage::new("senders of refused input", self.misfits().len(), REFUSED_MAX),
+            ResourceUsage::new("senders of refused input", self.refused_senders().len(), REFUSED_MAX),
         ]
     }
 }
@@ -263,21 +263,21 @@ mod tests {
     fn only_trouble_takes_memory_and_good_answers_end_it() {
         let (mut log, b): (TroubleLog, Arc<str>) = (TroubleLog::default(), "b".into());
         log.probed(secs(1), &b, ProbeOutcome::InTime);
-        log.heard("b");
+        log.on_ping("b");
         assert!(log.0.is_none(), "nothing happened");
         log.probed(secs(2), &b, ProbeOutcome::Late);
-        log.heard("b");
-        assert!(!log.peer("b").unwrap().is_heard(), "it answers");
+        log.on_ping("b");
+        assert!(!log.peer("b").unwrap().is_pinging(), "it answers");
         log.probed(secs(3), &b, ProbeOutcome::ByHelper);
-        assert!(!log.peer("b").unwrap().is_heard(), "it pinged while it still answered");
-        log.heard("b");
+        assert!(!log.peer("b").unwrap().is_pinging(), "it pinged while it still answered");
+        log.on_ping("b");
         let peer = *log.peer("b").expect("it had trouble");
         let counts = [ProbeOutcome::InTime, ProbeOutcome::Late, ProbeOutcome::ByHelper]
             .map(|it| peer.history.count(it));
-        assert_eq!((counts, peer.is_heard()), ([6, 1, 1], true));
+        assert_eq!((counts, peer.is_pinging()), ([6, 1, 1], true));
         let pinged = [(); 2].map(|()| {
             log.probed(secs(3), &b, ProbeOutcome::ByHelper);
-            log.peer("b").unwrap().is_heard()
+            log.peer("b").unwrap().is_pinging()
         });
         assert_eq!(pinged, [true, false], "a ping counts for two probes");
         (0..8).for_each(|n| log.probed(secs(4 + n), &b, ProbeOutcome::InTime));
@@ -293,9 +293,9 @@ mod tests {
         log.refused(secs(2), addr(9), &Refusal::Decrypt);
         log.stalled(secs(3), Duration::from_secs(2));
         log.release_memory(secs(181));
-        assert_eq!((log.peers().count(), log.misfits().len(), log.stalls().count), (1, 1, 1));
+        assert_eq!((log.peers().count(), log.refused_senders().len(), log.stalls().count), (1, 1, 1));
         log.release_memory(secs(182));
-        assert_eq!((log.peers().count(), log.misfits().len(), log.stalls().count), (0, 1, 1));
+        assert_eq!((log.peers().count(), log.refused_senders().len(), log.stalls().count), (0, 1, 1));
         log.release_memory(secs(184));
         assert!(log.0.is_none());
     }
@@ -311,7 +311,7 @@ mod tests {
             log.refused(secs(10), addr(1000 + n), &Refusal::Label);
             log.accused(secs(10 + n as u64), &format!("n{n}").as_str().into());
         }
-        assert!(log.misfits().iter().any(|it| it.source == addr(7) && it.count == 10));
+        assert!(log.refused_senders().iter().any(|it| it.source == addr(7) && it.count == 10));
         assert!(log.holdings().iter().all(|holding| holding.held == holding.most), "{:?}", log.holdings());
         assert!(log.peer("n999").is_some() && log.peer("n0").is_none());
     }

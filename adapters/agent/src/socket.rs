@@ -113,7 +113,7 @@ impl Socket {
     }
 
     /// Whether the connection leaves enough file descriptors for other uses.
-    pub(crate) fn leaves_files(&self) -> bool {
+    pub(crate) fn has_spare_fds(&self) -> bool {
         either!(self, it => has_spare_fds(it))
     }
 

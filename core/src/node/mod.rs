@@ -50,7 +50,7 @@ const IDLE_OUTPUTS_CAPACITY: usize = 2;
 pub struct Node {
     pub(crate) registry: Option<Box<Registry>>,
     /// Lent by the caller for the length of one input, so that equal states are encoded once.
-    pub(crate) sent_states: Option<Box<StateCache>>,
+    pub(crate) state_cache: Option<Box<StateCache>>,
     pub(crate) cx: Context,
     pub(crate) swim: Swim,
     pub(crate) serf: Serf,
@@ -96,7 +96,7 @@ impl Node {
             });
         let requests = cx.config.requests.enabled.then(Box::default);
         let deferred = Deferred::default();
-        let mut node = Node { cx, config, swim, serf, registry, requests, deferred, sent_states: None };
+        let mut node = Node { cx, config, swim, serf, registry, requests, deferred, state_cache: None };
         node.deliver_notices();
         Ok(node)
     }
@@ -145,7 +145,9 @@ impl Node {
                 }
             }
             Input::Clock(time) => self.swim.on_clock(&self.cx, time),
-            Input::Network(network) => self.swim.checkup.iter_mut().for_each(|it| it.network = network),
+            Input::Network(network) => {
+                self.swim.diagnostic_probe.iter_mut().for_each(|it| it.network = network)
+            }
             Input::CheckResult { id, status, output } => {
                 if let Some(registry) = &mut self.registry {
                     registry.on_result(&mut self.cx, id, status, &output);
@@ -241,7 +243,7 @@ impl Node {
         let late = self.cx.timers.next().map_or(Duration::ZERO, |due| self.cx.now.since(due));
         if late > self.cx.config.probe.timeout {
             self.swim.stall.on_awake(self.cx.now);
-            self.cx.notes.stalled(self.cx.now, late);
+            self.cx.trouble_log.stalled(self.cx.now, late);
         }
     }
 
@@ -287,7 +289,7 @@ impl Node {
     /// Frees memory left from busier times. The next packet reallocates the buffers of normal operation.
     fn release_memory(&mut self) {
         let Node { cx, swim, serf, .. } = self;
-        cx.notes.release_memory(cx.now);
+        cx.trouble_log.release_memory(cx.now);
         if swim.members.lent.is_none() {
             // A borrowed queue is not this node's to shrink.
             cx.outputs.shrink_to(IDLE_OUTPUTS_CAPACITY);
@@ -304,7 +306,7 @@ impl Node {
             Key::Forget(name) => swim.on_forget(cx, &name),
             // These timers only matter while they are set.
             Key::AddressChanged(_) | Key::Restart(_) => {}
-            Key::AddressConflict(name) => swim.on_contest(cx, &name),
+            Key::AddressConflict(name) => swim.on_address_conflict_due(cx, &name),
             Key::Forward(seq) => swim.on_forward_over(cx, seq),
             Key::Stream(id) => swim.on_stream_over(cx, id),
             Key::KeepAlive(id) => requests.iter_mut().for_each(|it| it.on_keepalive(cx, swim, id)),
@@ -318,7 +320,7 @@ impl Node {
             Key::Large(hash) => serf.on_large_due(cx, swim, hash),
             Key::Transfers => serf.send_transfers(cx, swim),
             Key::DiagnosticProbe => {
-                if let Some(checkup) = swim.on_checkup(cx) {
+                if let Some(checkup) = swim.on_diagnostic_probe_due(cx) {
                     serf.answer_evidence_queries(cx, swim, &checkup);
                 }
             }
@@ -361,7 +363,7 @@ impl Node {
 
     fn on_notice(&mut self, notice: Notice) {
         let Node { cx, swim, serf, registry, requests, deferred, .. } = self;
-        if let Notice::Alive { .. } | Notice::Gone(_) | Notice::Updated(_) = notice {
+        if let Notice::Alive { .. } | Notice::Departed(_) | Notice::Updated(_) = notice {
             serf.on_membership_change(cx, swim);
         }
         match notice {
@@ -371,8 +373,8 @@ impl Node {
                     registry.on_member_alive(cx, swim, &name);
                 }
             }
-            Notice::Gone(name) => {
-                serf.on_gone(cx, swim, &name);
+            Notice::Departed(name) => {
+                serf.on_departed(cx, swim, &name);
                 swim.seek_if_alone(cx);
                 if let Some(registry) = registry
                     && bug!(cx, DropsTheFailed)

@@ -82,7 +82,7 @@ impl Registry {
     fn on_update(&mut self, cx: &mut Context, swim: &Swim, from: SocketAddr, update: &Update) -> MergeResult {
         let owner = &update.key().owner;
         // Of a name that is claimed at two addresses, these may be records of either host.
-        if !is_member(swim, owner) || swim.contests.is_open(owner) {
+        if !is_member(swim, owner) || swim.conflicts.is_open(owner) {
             self.held_back.push(cx.now, update.clone());
             return MergeResult::Known;
         }

@@ -18,7 +18,7 @@ use crate::input::StreamId;
 use crate::output::StreamAction;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::swim::packets::fresh_nonce;
+use crate::swim::packets::new_nonce;
 use crate::timers::{Key, Tick};
 use crate::trie::Record as _;
 use crate::wire::frame;
@@ -254,6 +254,6 @@ fn plan_sync_after(cx: &mut Context, time: Duration) {
 pub(super) fn send(cx: &mut Context, swim: &Swim, id: StreamId, message: &[u8], first: bool) {
     let mut out = BytesMut::new();
     let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
-    frame::close_registry(message, first, &config, keyring, || fresh_nonce(&mut cx.rng), &mut out);
+    frame::close_registry(message, first, &config, keyring, || new_nonce(&mut cx.rng), &mut out);
     cx.stream(id, StreamAction::Send(out.freeze()));
 }

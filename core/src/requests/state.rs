@@ -21,7 +21,7 @@ use crate::output::{Output, StreamAction};
 use crate::registry::service::Text;
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::swim::packets::fresh_nonce;
+use crate::swim::packets::new_nonce;
 use crate::swim::table::member::Status;
 use crate::time::Time;
 use crate::timers::Key;
@@ -373,7 +373,7 @@ fn send_frame(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut OpenReques
     open.sent = open.sent.wrapping_add(1);
     let mut out = BytesMut::new();
     let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
-    frame::close_request(&message, first, &config, keyring, || fresh_nonce(&mut cx.rng), &mut out);
+    frame::close_request(&message, first, &config, keyring, || new_nonce(&mut cx.rng), &mut out);
     cx.stream(id, StreamAction::Send(out.freeze()));
 }
 

@@ -49,7 +49,7 @@ use bytes::Bytes;
 use crate::command::{CommandError, Reply, Token};
 use crate::config::Config;
 pub(crate) use crate::context::reply;
-use crate::context::{Context, give_back};
+use crate::context::{Context, release_if_empty};
 use crate::event::QueryId;
 use crate::input::PersistId;
 use crate::lamport::{LamportClock, LamportTime};
@@ -59,7 +59,7 @@ use crate::serf::events::delivery::EventDelivery;
 use crate::serf::members::non_members::NonMembers;
 use crate::serf::queries::large_messages::LargeMessages;
 #[cfg(feature = "testing")]
-pub(crate) use crate::serf::queries::large_messages::{OFFER, Offer, WANT};
+pub(crate) use crate::serf::queries::large_messages::{OFFER, Offer, REQUEST};
 use crate::serf::queries::open_queries::{OpenQuery, PendingQuery, ReturnAddress};
 use crate::serf::restart::restore::Restored;
 use crate::serf::restart::snapshot::Snapshot;
@@ -196,10 +196,10 @@ impl Serf {
         if bug!(cx, ForgetsEvents) {
             self.events = EventBuffer::new(cx.config.events.buffer, cx.config.events.buffer_bytes_max);
         }
-        give_back(&mut self.open);
-        give_back(&mut self.pending);
-        give_back(&mut self.key_answers);
-        give_back(&mut self.waits);
+        release_if_empty(&mut self.open);
+        release_if_empty(&mut self.pending);
+        release_if_empty(&mut self.key_answers);
+        release_if_empty(&mut self.waits);
         self.release_large();
     }
 

@@ -25,7 +25,7 @@ impl EncryptingPeers {
     }
 
     /// Records whether a member encrypts. Bounded, since a packet can be replayed from any address.
-    pub(crate) fn heard(&mut self, from: SocketAddr, sealed: bool) {
+    pub(crate) fn record(&mut self, from: SocketAddr, sealed: bool) {
         if !sealed {
             self.members.remove(&from);
         } else if self.members.len() < self.sealing.members.max {

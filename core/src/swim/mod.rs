@@ -76,7 +76,7 @@ pub(crate) enum Notice {
         departed_since: Option<Time>,
     },
     /// A member is dead or has left.
-    Gone(Name),
+    Departed(Name),
     /// A member's meta changed.
     Updated(Name),
     /// SWIM forgets a member that departed long ago; the Serf layer may retain it.
@@ -118,15 +118,15 @@ pub(crate) struct Swim {
     pub(crate) probing: ProbeState,
     pub(crate) stall: Stall,
     /// The running diagnostic probe.
-    pub(crate) checkup: Option<Box<DiagnosticProbe>>,
+    pub(crate) diagnostic_probe: Option<Box<DiagnosticProbe>>,
     walk: ProbeOrder,
     /// Hashes of the members gossiped to last, oldest first.
     recent_targets: Vec<u64>,
     pub(crate) streams: Streams,
     pub(crate) joins: Joins,
-    pub(crate) contests: AddressConflicts,
+    pub(crate) conflicts: AddressConflicts,
     /// The current packet contained this node's own alive claim.
-    pub(crate) own_claim_heard: bool,
+    pub(crate) own_claim_received: bool,
     /// The search for the cluster, if there are seeds.
     search: Option<Box<SeedSearch>>,
     pub(crate) name_vote_running: bool,
@@ -151,13 +151,13 @@ impl Swim {
             suspicions: Suspicions::new(hash_seed),
             probing: ProbeState::default(),
             stall: Stall::default(),
-            checkup: None,
+            diagnostic_probe: None,
             walk: ProbeOrder::default(),
             recent_targets: Vec::new(),
             streams: Streams::default(),
             joins: Joins::default(),
-            contests: AddressConflicts::default(),
-            own_claim_heard: false,
+            conflicts: AddressConflicts::default(),
+            own_claim_received: false,
             search: None,
             name_vote_running: false,
             notices: Vec::new(),
@@ -360,7 +360,7 @@ impl Swim {
         self.probing.release_memory();
         self.members.release_memory();
         self.joins.release_memory();
-        self.contests.release_memory();
+        self.conflicts.release_memory();
         self.suspicions.release_memory();
         if self.gossip.is_empty() {
             // The next round is long after the last one.

@@ -117,9 +117,9 @@ impl Packets {
     }
 
     /// Records whether a member encrypts.
-    pub(crate) fn heard(&mut self, from: SocketAddr, sealed: bool) {
+    pub(crate) fn record_encryption(&mut self, from: SocketAddr, sealed: bool) {
         if self.answers_in_kind() && (sealed || self.in_kind.is_some()) {
-            self.in_kind().heard(from, sealed);
+            self.in_kind().record(from, sealed);
         }
     }
 
@@ -205,7 +205,7 @@ impl Packets {
         }
         let in_kind = self.in_kind.as_ref().filter(|_| sealed);
         let config = in_kind.map_or(&self.config, |known| known.sealing());
-        frame::close(message, side, config, &self.keyring, || fresh_nonce(&mut cx.rng), &mut out);
+        frame::close(message, side, config, &self.keyring, || new_nonce(&mut cx.rng), &mut out);
         out.freeze()
     }
 
@@ -229,13 +229,13 @@ impl Packets {
             *out = BytesMut::with_capacity(most.max(*chunk));
             *chunk = (2 * *chunk).min(*chunk_max);
         }
-        let nonce = || fresh_nonce(&mut cx.rng);
+        let nonce = || new_nonce(&mut cx.rng);
         closer.close(inner, crc, config, keyring, nonce, out);
         cx.datagram(to, out.split().freeze());
     }
 }
 
-pub(crate) fn fresh_nonce(rng: &mut Rng) -> [u8; 12] {
+pub(crate) fn new_nonce(rng: &mut Rng) -> [u8; 12] {
     let mut nonce = [0; 12];
     rng.fill(&mut nonce);
     nonce

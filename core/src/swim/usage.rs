@@ -44,7 +44,7 @@ impl Swim {
             ResourceUsage::new("accepted streams", accepted, config.push_pull.concurrent_max),
             ResourceUsage::new("bytes in streams", buffered, buffers),
             ResourceUsage::new("joins", self.joins.len(), JOINS_MAX),
-            ResourceUsage::new("contested names", self.contests.len(), CONFLICTS_MAX),
+            ResourceUsage::new("contested names", self.conflicts.len(), CONFLICTS_MAX),
             ResourceUsage::new("members that encrypt already", self.packets.encrypting(), members),
         ]
     }

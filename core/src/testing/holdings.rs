@@ -9,7 +9,7 @@ impl Node {
     pub fn holdings(&self) -> impl Iterator<Item = ResourceUsage> + '_ {
         let config = self.config();
         let layers = self.swim.holdings(config).into_iter().chain(self.serf.holdings(config));
-        let layers = layers.chain(self.cx.notes.holdings());
+        let layers = layers.chain(self.cx.trouble_log.holdings());
         let layers = layers.chain(self.registry.iter().flat_map(|registry| registry.holdings(config)));
         layers.chain(self.requests.iter().flat_map(|requests| requests.holdings(config)))
     }

@@ -131,7 +131,7 @@ impl Node {
     /// Lends the node what is shared; called again, takes it back.
     fn exchange_memory(&mut self, shared: &mut Shared) {
         swap(&mut self.swim.members.lent, &mut shared.members);
-        swap(&mut self.sent_states, &mut shared.states);
+        swap(&mut self.state_cache, &mut shared.states);
         self.swim.packets.swap_scratch(&mut shared.scratch);
         if let Some(registry) = &mut self.registry {
             swap(&mut registry.table.pool, &mut shared.records);

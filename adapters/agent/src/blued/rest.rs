@@ -48,7 +48,7 @@ impl Api for Blued {
             },
             Some(Call::Fetch(part)) => match address::from_path(part) {
                 Some(addr) => {
-                    self.0.directory.settled().await;
+                    self.0.directory.synced().await;
                     fetch(self, &addr)
                 }
                 None => no_address(),

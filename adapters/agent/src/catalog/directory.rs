@@ -139,7 +139,7 @@ impl LiveCatalog {
     }
 
     /// Waits until look-ups may be served.
-    pub(crate) async fn settled(&self) {
+    pub(crate) async fn synced(&self) {
         let _ = self.0.settled.subscribe().wait_for(|settled| *settled).await;
     }
 

@@ -175,7 +175,7 @@ mod tests {
                 _ => read(&format!(", {key:?}: {default:?}")),
             };
             assert_eq!(resolved(&explicit), resolved(&read("")), "{key}");
-            assert!(read("").only_at_start(&explicit).is_empty(), "{key}");
+            assert!(read("").keys_needing_restart(&explicit).is_empty(), "{key}");
         }
     }
 }

@@ -169,7 +169,7 @@ impl Settings {
     }
 
     /// Clears the setting that caused an error, so that further errors can be found. Returns whether it was set.
-    pub(crate) fn take_away(&mut self, error: &ConfigError) -> bool {
+    pub(crate) fn clear_cause_of(&mut self, error: &ConfigError) -> bool {
         match error {
             ConfigError::Setting { key, .. } => {
                 // Either of two conflicting settings may be wrong.
@@ -212,7 +212,7 @@ impl Settings {
     }
 
     /// The keys that differ in `later` and take effect only after a restart.
-    pub(crate) fn only_at_start(&self, later: &Settings) -> Vec<&'static str> {
+    pub(crate) fn keys_needing_restart(&self, later: &Settings) -> Vec<&'static str> {
         let (mut before, mut after) = (self.clone(), later.clone());
         setting::all()
             .filter(|row| !row.is_reloadable && row.effective(&mut before) != row.effective(&mut after))
@@ -294,7 +294,7 @@ mod tests {
                 "rpc_socket_mode": "0660", "http_config": {"block_endpoints": ["/v1/acl"]}}"#,
         );
         let expected = ["datacenter", "rpc_socket_mode", "http_addr", "http_config.block_endpoints"];
-        assert_eq!(before.only_at_start(&after), expected);
+        assert_eq!(before.keys_needing_restart(&after), expected);
     }
 
     #[test]

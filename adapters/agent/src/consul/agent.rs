@@ -31,7 +31,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
     };
     let view = node.view();
     let (meta, services, checks) = {
-        let catalog = api.directory.catalog();
+        let catalog = api.catalog.catalog();
         let own = catalog.node(&name);
         let meta = own.map_or(Value::Null, |own| json::value(&json::NodeMeta(own)));
         (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
@@ -67,7 +67,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
         "Stats": {
             "agent": { "checks": checks.to_string(), "services": services.to_string() },
             "registry": {
-                "own_records": api.directory.own_records().to_string(),
+                "own_records": api.catalog.own_records().to_string(),
                 "own_records_max": config.registry.own_records_max.to_string(),
             },
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
@@ -103,7 +103,7 @@ const fn status(status: Status) -> u8 {
 fn member(api: &ConsulApi, member: &Member) -> Value {
     let mut tags: Map<String, Value> =
         member.tags().iter().map(|(key, value)| (key.to_owned(), json!(value))).collect();
-    let catalog = api.directory.catalog();
+    let catalog = api.catalog.catalog();
     let info = catalog.node(member.name()).and_then(|node| node.info());
     for (key, value) in [
         ("role", "consul"),

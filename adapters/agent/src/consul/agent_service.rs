@@ -29,9 +29,9 @@ use crate::web::request::Request;
 
 /// Runs a registry command. Once it is acknowledged, reads see its effect.
 pub(super) async fn run_command(api: &ConsulApi, command: RegistryCommand) -> Answer {
-    match api.directory.node().register(command).await {
+    match api.catalog.node().register(command).await {
         Ok(()) => {
-            api.directory.refresh();
+            api.catalog.refresh();
             Answer::done()
         }
         Err(Error::Command(CommandError::Registry(error))) => refusal(api, &error),
@@ -158,7 +158,7 @@ async fn maintain(api: &ConsulApi, params: &Params, service: Option<&str>) -> An
 
 /// Reads the agent's own node under the catalog's lock.
 fn own<T>(api: &ConsulApi, reader: impl FnOnce(&Node) -> T) -> Option<T> {
-    api.directory.catalog().node(api.name()).map(reader)
+    api.catalog.catalog().node(api.name()).map(reader)
 }
 
 pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
@@ -186,7 +186,7 @@ pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
         Since::Hash(hash) => Some((hash, Instant::now() + waiting.wait)),
         Since::Index(_) => None,
     });
-    let mut changed = api.directory.watch(Watch::Node(api.name().into()));
+    let mut changed = api.catalog.watch(Watch::Node(api.name().into()));
     loop {
         let Some(mut value) = one(api, id) else {
             return Err(Answer::error(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")));
@@ -214,7 +214,7 @@ fn content_hash(value: &Value) -> String {
 
 /// The current state of all local checks.
 async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
-    let checks = api.directory.node().inspect(|node| {
+    let checks = api.catalog.node().inspect(|node| {
         let owned = node.checks().map(|it| (it.spec.clone(), it.status, it.output.clone()));
         owned.collect::<Vec<_>>()
     });

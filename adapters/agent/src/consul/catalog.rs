@@ -200,7 +200,7 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
         if filter.has_filter() {
             found.retain(|it| filter.passes(&json::health(it, datacenter)));
         }
-        let list = api.parts.health(&found, datacenter, params.has("registered-at"));
+        let list = api.entry_cache.health(&found, datacenter, params.has("registered-at"));
         (catalog.service_index(name), list)
     })
 }

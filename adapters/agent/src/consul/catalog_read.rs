@@ -36,7 +36,7 @@ pub(super) fn read(
     reader: impl FnOnce(&Catalog) -> Read,
 ) -> Result<Answer, Answer> {
     let consistency = params.consistency().map_err(Answer::bad)?;
-    Ok(with_headers(reader(&api.directory.catalog()), consistency))
+    Ok(with_headers(reader(&api.catalog.catalog()), consistency))
 }
 
 /// Runs a blocking query: reads again after each change of a part of the catalog, until the index passes the client's
@@ -50,8 +50,8 @@ pub(super) async fn wait<F: Future<Output = Answer>>(
     now: impl Fn() -> F,
 ) -> Answer {
     // Subscribe before the first read, so that no change is missed.
-    let mut changed = api.directory.watch(watch);
-    if since > api.directory.catalog().index() {
+    let mut changed = api.catalog.watch(watch);
+    if since > api.catalog.catalog().index() {
         let _ = tokio::time::timeout_at(end.min(Instant::now() + PAUSE), changed.changed()).await;
         return now().await;
     }

@@ -44,7 +44,7 @@ pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Ans
 
 /// A node's name in the catalog's letter case. Names are case-insensitive.
 pub(super) fn as_spelt(api: &ConsulApi, name: Text) -> Text {
-    node_named(&api.directory.catalog(), &name).map_or(name, |node| node.name().clone())
+    node_named(&api.catalog.catalog(), &name).map_or(name, |node| node.name().clone())
 }
 
 fn has_failed(api: &ConsulApi, node: &str) -> bool {

@@ -27,12 +27,12 @@ pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer,
     let (node, coordinate) = read(&request.body)?;
     let external = |name: &str| {
         let view = api.control.node().view();
-        api.directory.catalog().node(name).is_some() && view.get(name).is_none()
+        api.catalog.catalog().node(name).is_some() && view.get(name).is_none()
     };
     // The coordinate of an unknown node is dropped.
     if external(&node) {
-        api.positions.retain(external);
-        if !api.positions.put(node, coordinate) {
+        api.external_coordinates.retain(external);
+        if !api.external_coordinates.put(node, coordinate) {
             return Err(Answer::refused(format!(
                 "this agent stores the coordinates of {EXTERNAL_MAX} nodes at most"
             )));
@@ -60,7 +60,7 @@ pub(super) fn read(body: &[u8]) -> Result<(String, Coordinate), RegistrationErro
 
 /// The coordinates of these nodes, of those that have one.
 async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<Value> {
-    let reported = api.positions.all();
+    let reported = api.external_coordinates.all();
     let found = api.control.node().inspect(move |node| {
         let of = |name: String| {
             let known = node.coordinate(&name).or_else(|| reported.get(&name).copied());
@@ -74,7 +74,7 @@ async fn coordinates(api: &ConsulApi, names: Vec<String>) -> Vec<Value> {
 
 /// All coordinates and their index, cached for up to `max_age`.
 async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
-    let latest = || lock(&api.positions.latest);
+    let latest = || lock(&api.external_coordinates.latest);
     {
         let latest = latest();
         if latest.at.is_some_and(|at| at.elapsed() < max_age) {
@@ -83,7 +83,7 @@ async fn current(api: &ConsulApi, max_age: Duration) -> (u64, Bytes) {
     }
     let view = api.control.node().view();
     let members = view.iter().map(|it| it.name().to_owned());
-    let others = api.positions.all().into_keys().filter(|name| view.get(name).is_none());
+    let others = api.external_coordinates.all().into_keys().filter(|name| view.get(name).is_none());
     let names: Vec<String> = members.chain(others).collect();
     let all = answer::written(&coordinates(api, names).await);
     let mut latest = latest();

@@ -20,7 +20,7 @@ struct Waiting {
 
 /// Serves requests until aborted. The forwarding agent has already authenticated the client.
 pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver<MemberRequest>) {
-    let max = waiting_max(api.directory.node().config().requests.open_max);
+    let max = waiting_max(api.catalog.node().config().requests.open_max);
     let conditions = ConditionLog::new(api.control.log().clone(), "store");
     let waiting = Arc::new(Waiting { max, permits: Semaphore::new(max), conditions });
     let mut under_way = JoinSet::new();

@@ -139,7 +139,7 @@ fn system(api: &ConsulApi, now: u64) -> Value {
         "kernelArch": std::env::consts::ARCH,
         "virtualizationSystem": "",
         "virtualizationRole": "",
-        "hostid": api.directory.node().config().registry.node.as_ref().map_or("", |info| &info.id),
+        "hostid": api.catalog.node().config().registry.node.as_ref().map_or("", |info| &info.id),
     })
 }
 

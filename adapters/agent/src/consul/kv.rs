@@ -138,7 +138,7 @@ pub(super) async fn read_store(
     let stale = params.consistency().map_err(Answer::bad)? == "stale";
     let waiting = params.waiting().map_err(Answer::bad)?;
     let since = waiting.and_then(|waiting| Some(WaitOptions { index: waiting.index()?, end: waiting.end() }));
-    Ok(api.keeper()?.read(what, since, stale).await?)
+    Ok(api.store_backend()?.read(what, since, stale).await?)
 }
 
 /// A JSON response with the index header.
@@ -245,7 +245,7 @@ async fn delete(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, 
 
 /// Writes, and reports whether the condition held.
 async fn write(api: &ConsulApi, operation: Operation) -> Result<Answer, Answer> {
-    let failed = api.keeper()?.transact(vec![operation]).await?.err().unwrap_or_default();
+    let failed = api.store_backend()?.transact(vec![operation]).await?.err().unwrap_or_default();
     match failed.into_iter().next().map(|failed| failed.failure) {
         None => Ok(Answer::json(true.into())),
         Some(

@@ -26,7 +26,7 @@ impl Counted {
         let core = node.metrics().await.unwrap_or_default();
         let stats = node.stats().await.unwrap_or_default();
         let (nodes, instances) = {
-            let catalog = api.directory.catalog();
+            let catalog = api.catalog.catalog();
             (catalog.nodes().count() as u64, catalog.instances() as u64)
         };
         let mut gauges = vec![

@@ -72,17 +72,17 @@ use crate::web::Answer;
 pub(crate) struct ConsulApi {
     config: HttpConfig,
     registry: RegistryConfig,
-    directory: LiveCatalog,
+    catalog: LiveCatalog,
     control: Control,
     dns_port: Option<u16>,
     dns_counts: Arc<Counts>,
     events: EventLog,
     cache: Cache,
-    parts: EntryCache,
+    entry_cache: EntryCache,
     queries: Queries,
-    positions: ExternalCoordinates,
+    external_coordinates: ExternalCoordinates,
     /// The store, if this agent has one.
-    keeper: Option<Arc<StoreBackend>>,
+    store_backend: Option<Arc<StoreBackend>>,
     /// Forwards requests to the agent that hosts the store.
     forwarder: Forwarder,
     process: Process,
@@ -92,20 +92,20 @@ pub(crate) struct ConsulApi {
 
 impl ConsulApi {
     fn name(&self) -> &str {
-        &self.directory.node().config().name
+        &self.catalog.node().config().name
     }
 
     /// Whether this agent hosts the cluster's store.
     fn announces(&self) -> bool {
-        self.keeper.is_some() && self.registry.store == Some(StoreConfig::Disk)
+        self.store_backend.is_some() && self.registry.store == Some(StoreConfig::Disk)
     }
 
     /// This agent's store.
     ///
     /// # Errors
     /// The response to send if it has none.
-    fn keeper(&self) -> Result<&StoreBackend, Answer> {
-        self.keeper.as_deref().ok_or_else(unsupported::store)
+    fn store_backend(&self) -> Result<&StoreBackend, Answer> {
+        self.store_backend.as_deref().ok_or_else(unsupported::store)
     }
 
     /// Refuses a request for another data centre. An empty name means the local one.

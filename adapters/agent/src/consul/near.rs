@@ -24,9 +24,9 @@ impl Near {
         }
         let origin =
             if near == "_agent" { api.name().to_owned() } else { as_spelt(api, near.into()).to_string() };
-        let names: Vec<Text> = api.directory.catalog().nodes().map(|node| node.name().clone()).collect();
-        let external = api.positions.all();
-        let distances = api.directory.node().inspect(move |node| {
+        let names: Vec<Text> = api.catalog.catalog().nodes().map(|node| node.name().clone()).collect();
+        let external = api.external_coordinates.all();
+        let distances = api.catalog.node().inspect(move |node| {
             let of = |name: &str| node.coordinate(name).or_else(|| external.get(name).copied());
             let origin = of(&origin)?;
             let distance = |name: &Text| Some((name.to_string(), origin.distance(&of(name)?).as_secs_f64()));

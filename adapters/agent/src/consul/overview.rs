@@ -40,8 +40,8 @@ impl Summary<'_> {
 }
 
 pub(super) async fn services(api: &ConsulApi, _: &Request) -> Answer {
-    api.directory.settled().await;
-    let catalog = api.directory.catalog();
+    api.catalog.synced().await;
+    let catalog = api.catalog.catalog();
     let mut all = BTreeMap::new();
     for (name, tags) in catalog.services().into_iter().filter(|(name, _)| is_shown(name)) {
         let mut summary =

@@ -35,7 +35,7 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer
 
 /// `/v1/query/ID` and its sub-resources.
 pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    api.directory.settled().await;
+    api.catalog.synced().await;
     let argument = request.argument.as_str();
     let of = |suffix: &str| argument.strip_suffix(suffix).filter(|_| request.method == Method::GET);
     if let Some(name) = of("/execute") {
@@ -225,7 +225,7 @@ async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer,
     let service = criteria["Service"].as_str().unwrap_or_default();
     let only_passing = params.has("passing-only") || criteria["OnlyPassing"] == true;
     let mut nodes: Vec<Value> = {
-        let catalog = api.directory.catalog();
+        let catalog = api.catalog.catalog();
         let mut found: Vec<_> = catalog.service(service).collect();
         // Spreads the load of clients that use the first instance.
         if let Some(rng) = &api.queries.rng {

@@ -97,17 +97,17 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     }
     let request = Request { argument: params::argument(argument), ..request };
     // An in-memory store serves only this agent, and each agent reaches etcd directly.
-    if endpoint.stored && (api.keeper.is_none() && !txn::uses_catalog(&request) || api.announces()) {
+    if endpoint.stored && (api.store_backend.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
             ForwardResult::Here => {}
-            ForwardResult::Nobody => return unsupported::store(),
-            ForwardResult::Elsewhere(answer) => return answer,
+            ForwardResult::NoStore => return unsupported::store(),
+            ForwardResult::Forwarded(answer) => return answer,
         }
     }
     let Some(watched) = endpoint.watched else {
         return (endpoint.handler)(api, &request).await;
     };
-    api.directory.settled().await;
+    api.catalog.synced().await;
     let waiting = match request.params.waiting() {
         Ok(waiting) => waiting,
         Err(message) => return Answer::bad(message),
@@ -131,7 +131,7 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     }
     let key = request.params.name(&request.path, &["pretty", "token"]);
     // Read the index first, so that stale data is never cached under a newer one.
-    let stamp = stamp(&api.directory.catalog(), part);
+    let stamp = stamp(&api.catalog.catalog(), part);
     if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }

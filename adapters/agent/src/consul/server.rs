@@ -162,16 +162,16 @@ impl Server {
         let api = Arc::new(ConsulApi {
             config,
             registry,
-            directory,
+            catalog: directory,
             control,
             dns_port,
             dns_counts,
             events,
             cache: Cache::default(),
-            parts: EntryCache::default(),
+            entry_cache: EntryCache::default(),
             queries: Queries::new(queries),
-            positions: ExternalCoordinates::default(),
-            keeper: store.0,
+            external_coordinates: ExternalCoordinates::default(),
+            store_backend: store.0,
             forwarder,
             process: process.clone(),
             operator,
@@ -188,7 +188,7 @@ impl Server {
         let loaded = self.certificates.as_ref().map(|it| it.read_again()).transpose()?;
         Ok(move || {
             if let (Some(certificates), Some(loaded)) = (&self.certificates, loaded) {
-                certificates.show(loaded);
+                certificates.install(loaded);
             }
         })
     }

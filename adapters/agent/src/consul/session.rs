@@ -46,10 +46,10 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
     match verb {
         "create" => create(api, request).await,
         "destroy" => {
-            api.keeper()?.end(id(argument)?).await?;
+            api.store_backend()?.destroy_session(id(argument)?).await?;
             Ok(Answer::json(true.into()))
         }
-        "renew" => match api.keeper()?.renew(id(argument)?).await? {
+        "renew" => match api.store_backend()?.renew(id(argument)?).await? {
             Some(session) => Ok(Answer::json(json!([SessionJson::from(&session)]))),
             None => Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found"))),
         },
@@ -126,16 +126,16 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let New { mut session, is_lease } = read(&request.body)?;
     if is_lease {
         let id = session.id.to_string();
-        api.keeper()?.begin(session).await?;
+        api.store_backend()?.create_session(session).await?;
         return Ok(Answer::json(json!({ "ID": id })));
     }
     if session.node.is_empty() {
-        session.node = request.passed_on_by.clone().unwrap_or_else(|| api.name().to_owned());
+        session.node = request.forwarded_by.clone().unwrap_or_else(|| api.name().to_owned());
     }
-    api.directory.settled().await;
+    api.catalog.synced().await;
     // A registration that the client has just made at the forwarding agent arrives here a moment later.
     let deadline =
-        Instant::now() + if request.passed_on_by.is_some() { PROPAGATION_DELAY } else { Duration::ZERO };
+        Instant::now() + if request.forwarded_by.is_some() { PROPAGATION_DELAY } else { Duration::ZERO };
     while let Err(refusal) = check(api, &mut session) {
         if Instant::now() >= deadline {
             return Err(refusal);
@@ -143,15 +143,15 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
         tokio::time::sleep(PROPAGATION_DELAY / 10).await;
     }
     let (id, node) = (session.id.to_string(), session.node.clone());
-    api.keeper()?.begin(session).await?;
+    api.store_backend()?.create_session(session).await?;
     // A check may have failed since it was validated.
-    api.directory.touch(&node);
+    api.catalog.touch(&node);
     Ok(Answer::json(json!({ "ID": id })))
 }
 
 /// Validates a session's node and checks: all must exist, and none may be critical.
 fn check(api: &ConsulApi, session: &mut Session) -> Result<(), Answer> {
-    let catalog = api.directory.catalog();
+    let catalog = api.catalog.catalog();
     let node = node_named(&catalog, &session.node);
     let node = node.ok_or_else(|| Answer::refused("Missing node registration"))?;
     session.node = node.name().to_string();

@@ -39,10 +39,10 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     let parsed = read(&request.body)?;
     let TransactionRequest { keys, key_positions, mut registry, writes } = parsed;
     if !registry.is_empty() {
-        api.directory.settled().await;
+        api.catalog.synced().await;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
         // Validate before any change.
-        let faults = txn_registry::faults(&api.directory.catalog(), &registry);
+        let faults = txn_registry::faults(&api.catalog.catalog(), &registry);
         if !faults.is_empty() {
             return Ok(failure(faults.into_iter(), writes));
         }
@@ -50,16 +50,16 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     }
     let reached = match number(&request.params, "above")? {
         None => None,
-        Some(above) if above <= INDEX_MAX => Some(api.keeper()?.raise(above).await?),
+        Some(above) if above <= INDEX_MAX => Some(api.store_backend()?.raise(above).await?),
         Some(above) => {
             return Err(Answer::bad(format!("above={above} is too large, {INDEX_MAX} is the most")));
         }
     };
     let mut results = Vec::new();
-    if !keys.is_empty() && api.keeper.is_none() {
+    if !keys.is_empty() && api.store_backend.is_none() {
         results = forward_keys(api, request, &key_positions).await?;
     } else if !keys.is_empty() || registry.is_empty() {
-        match api.keeper()?.transact(keys).await? {
+        match api.store_backend()?.transact(keys).await? {
             Ok(entries) => {
                 results.extend(entries.iter().map(|entry| json!({ "KV": EntryJson::from(entry) })))
             }
@@ -94,13 +94,13 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
     }
     let keys = Request { body: body.to_string().into(), ..request.clone() };
     match api.forwarder.answer(false, &keys).await {
-        ForwardResult::Elsewhere(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+        ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
             let outcome: Value =
                 serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;
             Ok(outcome["Results"].as_array().cloned().unwrap_or_default())
         }
-        ForwardResult::Elsewhere(refusal) => Err(refusal),
-        ForwardResult::Here | ForwardResult::Nobody => Err(unsupported::store()),
+        ForwardResult::Forwarded(refusal) => Err(refusal),
+        ForwardResult::Here | ForwardResult::NoStore => Err(unsupported::store()),
     }
 }
 

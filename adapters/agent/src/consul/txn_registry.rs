@@ -126,7 +126,7 @@ pub(super) async fn carry_out(api: &ConsulApi, steps: Vec<(usize, Step)>) -> Res
                 return Err(answer);
             }
         }
-        let catalog = api.directory.catalog();
+        let catalog = api.catalog.catalog();
         let remaining = now.iter().filter(|(_, step)| !step.verb.starts_with("delete"));
         // A write at another agent may not have been replicated here yet; then return what was sent.
         results.extend(remaining.map(|(_, step)| {
@@ -163,11 +163,11 @@ fn command(batch: &[(usize, Step)]) -> Result<Option<RegistryCommand>, Registrat
 /// # Errors
 /// The response that the first invalid operation would get.
 pub(super) fn validate(api: &ConsulApi, steps: &[(usize, Step)]) -> Result<(), Answer> {
-    let catalog = api.directory.catalog();
+    let catalog = api.catalog.catalog();
     let (mut new_nodes, mut new_services) = (BTreeSet::new(), BTreeSet::new());
     for batch in batches(steps) {
         let Some(command) = command(batch)? else { continue };
-        command.validate(api.directory.node().config()).map_err(|error| refusal(api, &error))?;
+        command.validate(api.catalog.node().config()).map_err(|error| refusal(api, &error))?;
         let RegistryCommand::Write(write) = command else { continue };
         new_nodes.extend(write.info.map(|_| write.node.clone()));
         new_services.extend(write.service.map(|(id, _)| (write.node.clone(), id)));

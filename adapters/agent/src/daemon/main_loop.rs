@@ -150,7 +150,7 @@ impl MainLoop<'_> {
                 return Err(error);
             }
         };
-        let needs_restart = self.settings.only_at_start(&settings);
+        let needs_restart = self.settings.keys_needing_restart(&settings);
         if !needs_restart.is_empty() {
             let needs_restart = needs_restart.join(", ");
             self.log.warn("agent", format_args!("Restart required for changed settings: {needs_restart}"));

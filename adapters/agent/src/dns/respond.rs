@@ -132,7 +132,7 @@ impl Responder {
     /// Waits for the catalog's first sync, and queries the recursors. Late results are left out.
     pub(super) async fn finish(&self, mut pending: PendingQuestion) -> Vec<u8> {
         if let Resolution::Early = pending.known {
-            self.directory.settled().await;
+            self.directory.synced().await;
             match self.answered(pending.request, pending.transport).0 {
                 Response::Later(later) => pending = later,
                 Response::Ready(answer) => return answer,

@@ -174,7 +174,7 @@ async fn accept(mut listener: Listener, shared: Arc<Shared>) {
             }
         };
         let clients = shared.clients.count();
-        if clients >= CLIENTS_MAX || !socket.leaves_files() {
+        if clients >= CLIENTS_MAX || !socket.has_spare_fds() {
             let what = if clients >= CLIENTS_MAX { "" } else { "few files are left: " };
             let idle = shared.clients.evict_idle(None, Duration::ZERO);
             let (done, client) = match &idle {

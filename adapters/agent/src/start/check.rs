@@ -102,7 +102,7 @@ fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig>
             found.add(&format!("These are the first {PROBLEMS_MAX} problems; there may be more"), None);
             return None;
         }
-        if !settings.take_away(&error) {
+        if !settings.clear_cause_of(&error) {
             return None;
         }
     }

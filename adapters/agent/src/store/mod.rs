@@ -187,7 +187,7 @@ impl StoreBackend {
     ///
     /// # Errors
     /// The store is unavailable or read-only.
-    pub(crate) async fn begin(&self, session: Session) -> Result<(), StoreError> {
+    pub(crate) async fn create_session(&self, session: Session) -> Result<(), StoreError> {
         match self {
             StoreBackend::Local(it) => it.begin(session).await,
             StoreBackend::Etcd(it) => it.begin(session).await,
@@ -209,7 +209,7 @@ impl StoreBackend {
     ///
     /// # Errors
     /// The store is unavailable or read-only.
-    pub(crate) async fn end(&self, id: SessionId) -> Result<(), StoreError> {
+    pub(crate) async fn destroy_session(&self, id: SessionId) -> Result<(), StoreError> {
         match self {
             StoreBackend::Local(it) => it.end(id).await,
             StoreBackend::Etcd(it) => it.end(id).await,

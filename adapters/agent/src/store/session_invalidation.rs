@@ -35,7 +35,7 @@ pub(crate) async fn run(catalog: LiveCatalog, backend: Arc<StoreBackend>, log: L
         StoreBackend::Etcd(etcd) => return etcd.end_with_checks(&catalog).await,
     };
     let touched = catalog.touched();
-    catalog.settled().await;
+    catalog.synced().await;
     let all_known = tokio::time::sleep(STARTUP_GRACE);
     tokio::pin!(all_known);
     let mut left_over = BTreeSet::new();

@@ -56,7 +56,7 @@ impl Certificates {
     }
 
     /// Uses the [reloaded](Self::read_again) configuration for new connections.
-    pub(crate) fn show(&self, reloaded: Arc<ServerConfig>) {
+    pub(crate) fn install(&self, reloaded: Arc<ServerConfig>) {
         *lock(&self.current) = reloaded;
     }
 
@@ -127,7 +127,7 @@ mod tests {
         assert!(Arc::ptr_eq(&before, &loaded.current()), "what was good stays");
         fs::copy(at("b.crt"), at("a.crt")).unwrap();
         fs::copy(at("b.key"), at("a.key")).unwrap();
-        loaded.show(loaded.read_again().unwrap());
+        loaded.install(loaded.read_again().unwrap());
         assert!(!Arc::ptr_eq(&before, &loaded.current()));
     }
 

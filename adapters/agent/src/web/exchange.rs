@@ -70,7 +70,7 @@ pub(super) async fn respond<A: Api>(
                 body,
                 as_text,
                 as_metrics,
-                passed_on_by: None,
+                forwarded_by: None,
             };
             tokio::select! {
                 biased;

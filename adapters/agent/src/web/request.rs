@@ -40,7 +40,7 @@ pub(crate) struct Request {
     /// The client requests metrics in Prometheus format.
     pub(crate) as_metrics: bool,
     /// The node whose agent forwarded the request.
-    pub(crate) passed_on_by: Option<String>,
+    pub(crate) forwarded_by: Option<String>,
 }
 
 /// An HTTP API that a listener serves.

@@ -62,7 +62,7 @@ impl Serf {
     }
 
     /// SWIM reports that a member is dead or has left.
-    pub(crate) fn on_gone(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
+    pub(crate) fn on_departed(&mut self, cx: &mut Context, swim: &mut Swim, name: &str) {
         let Some(member) = noticed(swim, name) else { return };
         let pruned = self.pruned(name).is_some();
         let (status, kind) = match member.status {

@@ -128,14 +128,14 @@ impl Serf {
     }
 
     fn member_report(&self, cx: &Context, swim: &Swim, probe: &DiagnosticProbe) -> MemberReport {
-        let stalls = cx.notes.stalls();
+        let stalls = cx.trouble_log.stalls();
         let refused = |it: &trouble_log::Refused| Refused {
             source: it.source,
             why: it.why,
             about: String::from(&*it.about),
             count: it.count,
         };
-        let mut all: Vec<Refused> = cx.notes.misfits().iter().map(refused).collect();
+        let mut all: Vec<Refused> = cx.trouble_log.refused_senders().iter().map(refused).collect();
         all.sort_by_key(|refused| Reverse(refused.count));
         all.truncate(REFUSED_MAX);
         let mut keys: Vec<u32> = swim.packets.keyring().keys().map(short_hash).collect();
@@ -176,8 +176,8 @@ impl Serf {
 fn peers(cx: &Context, probe: &DiagnosticProbe) -> Vec<Peer> {
     let noted = |name: &str| {
         let mut peer = Peer { member: short_hash(name.as_bytes()), ..Peer::default() };
-        if let Some(known) = cx.notes.peer(name) {
-            peer.heard = known.is_heard();
+        if let Some(known) = cx.trouble_log.peer(name) {
+            peer.heard = known.is_pinging();
             peer.accusations = known.accusations;
             let count = |answered| known.history.count(answered);
             (peer.late, peer.by_helper) = (count(ProbeOutcome::Late), count(ProbeOutcome::ByHelper));
@@ -192,7 +192,7 @@ fn peers(cx: &Context, probe: &DiagnosticProbe) -> Vec<Peer> {
         Peer { tries: ROUNDS, small, full, stream, slowest, heard, ..peer }
     });
     let is_tried = |name: &str| probe.targets.iter().any(|target| *target.identity.name == *name);
-    let others = cx.notes.peers().filter(|(name, _)| !is_tried(name)).map(|(name, _)| noted(name));
+    let others = cx.trouble_log.peers().filter(|(name, _)| !is_tried(name)).map(|(name, _)| noted(name));
     let mut peers: Vec<Peer> = tried.chain(others).collect();
     peers.sort_by_key(|peer| Reverse(peer.trouble()));
     peers

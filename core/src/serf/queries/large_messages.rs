@@ -36,7 +36,7 @@ use crate::wire::serf_message::{self as serf, Filters, SerfType, encode_filters}
 /// Announces a message.
 pub(crate) const OFFER: &str = "_serf_tidings-offer";
 /// Requests a message from one member. This query is never forwarded.
-pub(crate) const WANT: &str = "_serf_tidings-want";
+pub(crate) const REQUEST: &str = "_serf_tidings-want";
 
 /// Limit of cached and awaited messages.
 const MESSAGES_MAX: usize = 256;
@@ -253,7 +253,7 @@ impl Serf {
         // The request is for one node, and must not advance its clock.
         let id = QueryId { ltime: LamportTime(ltime.0.saturating_sub(1)), id: cx.rng.u32() & 0x7fff_ffff };
         let offer = Offer { hash, size: *size };
-        let bytes = Self::encode_large_query(WANT, offer, id, swim.addr, &swim.me);
+        let bytes = Self::encode_large_query(REQUEST, offer, id, swim.addr, &swim.me);
         swim.packets.send_direct(cx, to, &bytes);
     }
 

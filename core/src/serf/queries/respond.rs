@@ -44,7 +44,7 @@ impl Serf {
         from: SocketAddr,
         query: &serf::Query<'_>,
     ) -> bool {
-        if query.name == large_messages::WANT && !tidings_only::emulates_serf(&cx.config) {
+        if query.name == large_messages::REQUEST && !tidings_only::emulates_serf(&cx.config) {
             // Addressed to this node alone: neither recorded nor forwarded.
             self.on_message_request(cx, swim, from, query);
             return false;

@@ -13,7 +13,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use crate::context::{Context, give_back};
+use crate::context::{Context, release_if_empty};
 use crate::event::Event;
 use crate::swim::table::claim::AliveClaim;
 use crate::swim::table::member::{Identity, Incarnation, Member, Versions};
@@ -98,7 +98,7 @@ impl AddressConflicts {
     }
 
     pub(crate) fn release_memory(&mut self) {
-        give_back(&mut self.0);
+        release_if_empty(&mut self.0);
     }
 }
 
@@ -110,7 +110,7 @@ fn gap(cx: &Context) -> Duration {
 impl Swim {
     /// Whether this node is checking if another live member has its name.
     pub(crate) fn is_name_contested(&self) -> bool {
-        self.contests.is_pinged(&self.me)
+        self.conflicts.is_pinged(&self.me)
     }
 
     /// Returns the state of the name's old address, and starts to ping it if that is unknown.
@@ -123,14 +123,14 @@ impl Swim {
         let about_us = *claim.name == *self.me;
         let pinged = if about_us { claim.addr } else { member.addr() };
         if let Some(conflict) =
-            self.contests.0.get_mut(claim.name).filter(|conflict| conflict.pinged == pinged)
+            self.conflicts.0.get_mut(claim.name).filter(|conflict| conflict.pinged == pinged)
         {
             if !conflict.silent && claim.incarnation > conflict.claim.incarnation {
                 conflict.claim = Claim::of(claim);
             }
             return if conflict.silent { Holder::Silent } else { Holder::Pinged };
         }
-        if self.contests.len() >= CONFLICTS_MAX || self.leaving {
+        if self.conflicts.len() >= CONFLICTS_MAX || self.leaving {
             return Holder::Unknown;
         }
         let name = member.identity.name.clone();
@@ -145,14 +145,14 @@ impl Swim {
             moved: false,
             claim: Claim::of(claim),
         };
-        self.contests.0.insert(name.clone(), conflict);
+        self.conflicts.0.insert(name.clone(), conflict);
         self.send_conflict_ping(cx, &name);
         Holder::Pinged
     }
 
     /// Pings the address that had the name.
     fn send_conflict_ping(&mut self, cx: &mut Context, name: &Name) {
-        let Some(conflict) = self.contests.0.get_mut(name) else { return };
+        let Some(conflict) = self.conflicts.0.get_mut(name) else { return };
         conflict.pings += 1;
         conflict.due = cx.now + if conflict.pings < PINGS { gap(cx) } else { 2 * gap(cx) };
         cx.timers.set(Key::AddressConflict(name.clone()), conflict.due);
@@ -172,10 +172,10 @@ impl Swim {
     }
 
     /// Takes the next step of an address conflict.
-    pub(crate) fn on_contest(&mut self, cx: &mut Context, name: &Name) {
-        let Some(conflict) = self.contests.0.get_mut(name) else { return };
+    pub(crate) fn on_address_conflict_due(&mut self, cx: &mut Context, name: &Name) {
+        let Some(conflict) = self.conflicts.0.get_mut(name) else { return };
         if conflict.silent {
-            self.contests.0.remove(name);
+            self.conflicts.0.remove(name);
             self.notices.push(Notice::ConflictResolved(name.clone()));
             return;
         }
@@ -201,7 +201,7 @@ impl Swim {
 
     /// Records that a name has moved to another address.
     pub(crate) fn name_moved(&mut self, name: &Name) {
-        if let Some(conflict) = self.contests.0.get_mut(name) {
+        if let Some(conflict) = self.conflicts.0.get_mut(name) {
             conflict.moved = true;
             self.notices.push(Notice::ConflictResolved(name.clone()));
         }
@@ -210,7 +210,7 @@ impl Swim {
     /// Reports a conflict if the ack is from a name's old address: both nodes are alive.
     pub(crate) fn on_holder_ack(&mut self, cx: &mut Context, seq: u32) {
         let pinged = |(_, conflict): &(&Name, &AddressConflict)| conflict.seq == seq && !conflict.silent;
-        let Some(name) = self.contests.0.iter().find(pinged).map(|(name, _)| name.clone()) else { return };
+        let Some(name) = self.conflicts.0.iter().find(pinged).map(|(name, _)| name.clone()) else { return };
         let Some(conflict) = self.end_conflict(cx, &name) else { return };
         let Some(existing) = self.members.known(&name).cloned() else { return };
         cx.event(Event::Conflict { existing, addr: conflict.claim.addr });
@@ -221,7 +221,7 @@ impl Swim {
     }
 
     fn end_conflict(&mut self, cx: &mut Context, name: &Name) -> Option<AddressConflict> {
-        let conflict = self.contests.0.remove(name)?;
+        let conflict = self.conflicts.0.remove(name)?;
         cx.timers.cancel(&Key::AddressConflict(name.clone()));
         Some(conflict)
     }

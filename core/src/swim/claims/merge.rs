@@ -216,7 +216,7 @@ impl Swim {
         if self.suspicions.get(accusation.node).is_some_and(counts) {
             let (name, from) = (self.shared_name(accusation.node), self.shared_name(accusation.from));
             self.suspicions.confirm(&name, from, is_witness);
-            self.awareness.on_gone(cx, &name);
+            self.awareness.on_failure_confirmed(cx, &name);
             self.on_accuser_counted(cx, &name, accusation);
         } else if earlier {
             self.schedule_suspicion(cx, &self.shared_name(accusation.node));
@@ -270,7 +270,7 @@ impl Swim {
         }
         let attested = self.suspicions.get(&name).is_none_or(Suspicion::is_attested);
         if attested || *accusation.from != *self.me {
-            self.awareness.on_gone(cx, &name);
+            self.awareness.on_failure_confirmed(cx, &name);
         }
         self.end_suspicion(cx, &name);
         set_restarting(cx, &name, false);
@@ -281,7 +281,7 @@ impl Swim {
         self.members.mark_departed(&name, cx.now, state == State::Dead);
         cx.timers.set(Key::Forget(name.clone()), cx.now + cx.config.gossip.to_the_dead);
         self.gossip_accusation(cx, Accuse::Dead, accusation, waiter);
-        self.notices.push(Notice::Gone(name));
+        self.notices.push(Notice::Departed(name));
     }
 
     /// The members that this node suspects, in no order.
@@ -339,7 +339,7 @@ impl Swim {
         cx.metrics.refutations += 1;
         let accuser = self.members.known(from).filter(|_| accusation != State::Alive && *from != *self.me);
         if let Some(accuser) = accuser {
-            cx.notes.accused(cx.now, &accuser.identity.name);
+            cx.trouble_log.accused(cx.now, &accuser.identity.name);
         }
         self.notices.push(Notice::Refuted);
         self.awareness.on_missed(cx, [None]);

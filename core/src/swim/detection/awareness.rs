@@ -49,7 +49,7 @@ impl Awareness {
     }
 
     /// Removes the points for a member that others also consider suspect or dead.
-    pub(crate) fn on_gone(&mut self, cx: &mut Context, name: &str) {
+    pub(crate) fn on_failure_confirmed(&mut self, cx: &mut Context, name: &str) {
         self.change(cx, |missed| missed.retain(|from| from.as_deref() != Some(name)));
     }
 

@@ -93,7 +93,7 @@ impl DiagnosticProbe {
 impl Swim {
     /// Starts a diagnostic probe unless one is running. Returns whether the query will get the outcome.
     pub(crate) fn start_diagnostic_probe(&mut self, cx: &mut Context, query: QueryId) -> bool {
-        if let Some(probe) = &mut self.checkup {
+        if let Some(probe) = &mut self.diagnostic_probe {
             let has_room = probe.waiting.len() < WAITING_MAX;
             if has_room {
                 probe.waiting.push(query);
@@ -113,9 +113,9 @@ impl Swim {
         let waiting = [query].into();
         let network = HostNetwork::default();
         let probe = DiagnosticProbe { targets, pings: Vec::new(), round: 0, clock: None, network, waiting };
-        self.checkup = Some(Box::new(probe));
+        self.diagnostic_probe = Some(Box::new(probe));
         cx.outputs.push_back(Output::ReadClock);
-        self.on_checkup(cx);
+        self.on_diagnostic_probe_due(cx);
         true
     }
 
@@ -123,7 +123,7 @@ impl Swim {
     fn to_try(&self, cx: &mut Context) -> Vec<Arc<Identity>> {
         let me = &self.me;
         let identity = |member: &Member| member.identity.clone();
-        let troubled = cx.notes.peers().filter_map(|(name, _)| self.members.known(name));
+        let troubled = cx.trouble_log.peers().filter_map(|(name, _)| self.members.known(name));
         let mut chosen: Vec<Arc<Identity>> =
             troubled.filter(|member| is_tried(member)).take(TROUBLED_MAX).map(identity).collect();
         let departed =
@@ -141,8 +141,8 @@ impl Swim {
     }
 
     /// Sends the next round, or returns the outcome after the last one.
-    pub(crate) fn on_checkup(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
-        let mut probe = self.checkup.take()?;
+    pub(crate) fn on_diagnostic_probe_due(&mut self, cx: &mut Context) -> Option<Box<DiagnosticProbe>> {
+        let mut probe = self.diagnostic_probe.take()?;
         if probe.round == ROUNDS {
             return Some(probe);
         }
@@ -165,7 +165,7 @@ impl Swim {
         probe.round += 1;
         let next = if probe.round < ROUNDS { gap } else { timeout };
         cx.timers.set(Key::DiagnosticProbe, cx.now + next);
-        self.checkup = Some(probe);
+        self.diagnostic_probe = Some(probe);
         None
     }
 
@@ -192,7 +192,7 @@ impl Swim {
 
     /// Handles an otherwise unexpected ack; returns whether it belongs to the diagnostic probe.
     pub(crate) fn on_diagnostic_ack(&mut self, cx: &mut Context, seq: u32) -> bool {
-        let Some(probe) = &mut self.checkup else { return false };
+        let Some(probe) = &mut self.diagnostic_probe else { return false };
         let Some(index) = probe.pings.iter().position(|sent| sent.seq == seq) else { return false };
         let sent = probe.pings.swap_remove(index);
         let target = &mut probe.targets[sent.target];
@@ -203,7 +203,7 @@ impl Swim {
         } else {
             target.small += 1;
             if took < cx.config.probe.timeout {
-                cx.notes.probed(cx.now, &target.identity.name, ProbeOutcome::InTime);
+                cx.trouble_log.probed(cx.now, &target.identity.name, ProbeOutcome::InTime);
             }
         }
         self.end_diagnostic_probe_early(cx);
@@ -212,7 +212,7 @@ impl Swim {
 
     /// The stream of a ping has connected, was answered, or has failed.
     pub(crate) fn on_stream_trial(&mut self, cx: &mut Context, seq: u32, outcome: StreamTrial) {
-        let Some(probe) = &mut self.checkup else { return };
+        let Some(probe) = &mut self.diagnostic_probe else { return };
         let Some(target) = probe.targets.iter_mut().find(|it| it.on_stream == Some(seq)) else { return };
         // A failure after connecting counts as unanswered.
         if !(target.stream == StreamTrial::Unanswered && outcome == StreamTrial::Silent) {
@@ -226,19 +226,19 @@ impl Swim {
 
     /// Number of queries that wait for the diagnostic probe.
     pub(crate) fn diagnostic_waiters(&self) -> usize {
-        self.checkup.as_ref().map_or(0, |probe| probe.waiting.len())
+        self.diagnostic_probe.as_ref().map_or(0, |probe| probe.waiting.len())
     }
 
     fn end_diagnostic_probe_early(&mut self, cx: &mut Context) {
-        if self.checkup.as_ref().is_some_and(|probe| probe.is_settled()) {
+        if self.diagnostic_probe.as_ref().is_some_and(|probe| probe.is_settled()) {
             cx.timers.set(Key::DiagnosticProbe, cx.now);
         }
     }
 
     /// Records a ping from another member.
     pub(crate) fn record_ping(&mut self, cx: &mut Context, from: &str) {
-        cx.notes.heard(from);
-        if let Some(probe) = &mut self.checkup
+        cx.trouble_log.on_ping(from);
+        if let Some(probe) = &mut self.diagnostic_probe
             && let Some(target) = probe.targets.iter_mut().find(|target| *target.identity.name == *from)
         {
             target.has_pinged = true;
@@ -247,7 +247,7 @@ impl Swim {
 
     /// The driver reports the time of day.
     pub(crate) fn on_clock(&mut self, cx: &Context, time: Duration) {
-        if let Some(probe) = &mut self.checkup {
+        if let Some(probe) = &mut self.diagnostic_probe {
             probe.clock = Some((time, cx.now));
         }
     }

@@ -168,12 +168,12 @@ impl Swim {
         let Some(probe) = self.probing.current.take() else { return };
         if probe.acked_by_stream {
             cx.metrics.probes_by_stream += 1;
-            cx.notes.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
+            cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::ByStream);
             self.awareness.on_success(cx);
             return self.probe_ended(cx, probe, ProbeResult::AckedByStream);
         }
         cx.metrics.probes_failed += 1;
-        cx.notes.probed(cx.now, &probe.target.name, ProbeOutcome::Never);
+        cx.trouble_log.probed(cx.now, &probe.target.name, ProbeOutcome::Never);
         let (target, incarnation) = (probe.target.clone(), probe.incarnation);
         let (expected, silent) = (probe.nacks_expected, &probe.silent);
         let nacks = expected - silent.len() as u8;
@@ -216,7 +216,7 @@ impl Swim {
         if !ping.node.is_empty() && *ping.node != *self.me {
             return cx.refuse(from, self.not_this_node(ping.node));
         }
-        if self.own_claim_heard {
+        if self.own_claim_received {
             // The sender is testing whether another node has this name.
             return;
         }
@@ -302,7 +302,7 @@ impl Swim {
                 true if from == probe.target.addr => ProbeOutcome::Late,
                 true => ProbeOutcome::ByHelper,
             };
-            cx.notes.probed(cx.now, &probe.target.name, answered);
+            cx.trouble_log.probed(cx.now, &probe.target.name, answered);
             // Coordinates need samples of all members alike.
             let trip = (!probe.late && !probe.is_extra)
                 .then(|| RoundTrip { name: probe.target.name.clone(), time: cx.now.since(probe.sent) });

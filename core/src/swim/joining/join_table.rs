@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use crate::command::{JoinFailure, Token};
-use crate::context::give_back;
+use crate::context::release_if_empty;
 use crate::input::ResolveId;
 
 /// Joins under way at the same time, at most.
@@ -72,8 +72,8 @@ impl Joins {
     }
 
     pub(crate) fn release_memory(&mut self) {
-        give_back(&mut self.joins);
-        give_back(&mut self.resolving);
+        release_if_empty(&mut self.joins);
+        release_if_empty(&mut self.resolving);
     }
 }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use smallvec::SmallVec;
 
-use crate::context::give_back;
+use crate::context::release_if_empty;
 use crate::rng::Rng;
 use crate::swim::spreading::rings::{RingOrder, Successors};
 use crate::swim::table::member::{Identity, Member, State, Status};
@@ -74,7 +74,7 @@ impl Members {
 
     pub(crate) fn release_memory(&mut self) {
         self.successors = [None, None];
-        give_back(&mut self.departed);
+        release_if_empty(&mut self.departed);
         self.recently_dead.shrink_to(0);
     }
 

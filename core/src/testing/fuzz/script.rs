@@ -25,7 +25,7 @@ use crate::registry::record::{Body, Key, Kind, Record, Stamp, Update};
 use crate::registry::service::{Service, Text};
 use crate::registry::sync_session::SyncSession;
 use crate::registry::table::SHARED_KEY;
-use crate::serf::{OFFER, Offer, Serf, WANT};
+use crate::serf::{OFFER, Offer, REQUEST, Serf};
 use crate::swim::table::member::{Incarnation, Versions};
 use crate::time::Time;
 use crate::wire::Keyring;
@@ -215,7 +215,7 @@ impl Drive {
         }
         self.next += 1;
         let id = QueryId { ltime, id: self.next as u32 };
-        let kind = if how & 1 == 0 { OFFER } else { WANT };
+        let kind = if how & 1 == 0 { OFFER } else { REQUEST };
         self.datagram(at, &Serf::encode_large_query(kind, Offer::of(&message), id, at, &from));
     }
 

@@ -15,7 +15,7 @@ impl Etcd {
     /// Runs until it is dropped.
     pub(in crate::store) async fn end_with_checks(&self, catalog: &LiveCatalog) {
         let touched = catalog.touched();
-        catalog.settled().await;
+        catalog.synced().await;
         // Nodes to retry, and whether their catalog entry has changed.
         let mut left_over: BTreeMap<String, bool> = BTreeMap::new();
         loop {

@@ -42,7 +42,7 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
         body: Vec::new(),
         as_text: false,
         as_metrics: false,
-        passed_on_by: Some(from.to_owned()),
+        forwarded_by: Some(from.to_owned()),
     };
     Reader::new(bytes).fields(REQUEST, |field, r| {
         match field {
@@ -126,14 +126,14 @@ mod tests {
             body: vec![0, 159, 255],
             as_text: true,
             as_metrics: false,
-            passed_on_by: None,
+            forwarded_by: None,
         };
         let bytes = write_request(&request, &request.params);
         assert!(!bytes.windows(6).any(|part| part == b"secret"));
         let read = read_request(&bytes, "lima").unwrap();
         assert_eq!((read.method, read.path, read.body), (request.method, request.path, request.body));
         assert_eq!(read.params, Params::parse("cas=1&x=%26%3D%20&x"));
-        assert_eq!((read.as_text, read.passed_on_by.as_deref()), (true, Some("lima")));
+        assert_eq!((read.as_text, read.forwarded_by.as_deref()), (true, Some("lima")));
     }
 
     #[test]

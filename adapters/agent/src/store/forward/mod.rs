@@ -40,9 +40,9 @@ pub(crate) enum ForwardResult {
     /// This agent hosts the store.
     Here,
     /// No agent hosts a store.
-    Nobody,
+    NoStore,
     /// The other agent's response, or the error for the client.
-    Elsewhere(Answer),
+    Forwarded(Answer),
 }
 
 /// Why another agent has not answered a request.
@@ -113,20 +113,20 @@ impl Forwarder {
             Err(error) => Err(error),
         };
         match reply {
-            Ok(bytes) => ForwardResult::Elsewhere(read_answer(&bytes).unwrap_or_else(|error| {
+            Ok(bytes) => ForwardResult::Forwarded(read_answer(&bytes).unwrap_or_else(|error| {
                 let reason = format!("the answer of the agent that has the store cannot be read: {error}");
                 StoreError::Unknown(reason).into()
             })),
             Err(ForwardError::Here) => ForwardResult::Here,
-            Err(ForwardError::NoStore) => ForwardResult::Nobody,
-            Err(ForwardError::Failed(error)) => ForwardResult::Elsewhere(error.into()),
+            Err(ForwardError::NoStore) => ForwardResult::NoStore,
+            Err(ForwardError::Failed(error)) => ForwardResult::Forwarded(error.into()),
         }
     }
 
     /// The agent that has the store, if it is another one.
     async fn holder(&self, announces: bool) -> Result<Text, ForwardError> {
         let catalog = &self.0.catalog;
-        catalog.settled().await;
+        catalog.synced().await;
         let mut holders = holders(catalog, announces);
         if holders.is_empty() {
             let mut changed = catalog.watch(Watch::Service(SERVICE.into()));

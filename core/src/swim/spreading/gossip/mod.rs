@@ -14,7 +14,7 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
-use crate::context::{Context, give_back};
+use crate::context::{Context, release_if_empty};
 use crate::trace::Decision;
 use crate::wire::compound::Compound;
 use crate::wire::limits::{COMPOUND_PART_OVERHEAD, COMPOUND_PARTS_MAX};
@@ -126,7 +126,7 @@ impl BroadcastQueues {
     }
 
     pub(crate) fn release_memory(&mut self) {
-        self.queues.iter_mut().for_each(|queue| give_back(&mut queue.order));
+        self.queues.iter_mut().for_each(|queue| release_if_empty(&mut queue.order));
         self.about.shrink_to(0);
     }
 
