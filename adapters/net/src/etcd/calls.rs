@@ -7,7 +7,7 @@ use super::channel::ResponseStream;
 use super::client::{Client, RetryPolicy};
 use super::error::EtcdError;
 use super::messages::{
-    CREATE, Compare, DeleteRangeRequest, EQUAL, GREATER, KeyValue, LESS, LeaseGrantRequest, LeaseRequest,
+    CREATE, Compare, DeleteRangeRequest, EQUAL, GREATER, KeyValue, LESS, LeaseGrantWithId, LeaseRequest,
     LeaseResponse, LeaseRevokeResponse, MOD, PutRequest, RangeRequest, Request, TxnRequest, TxnResponse,
     WatchCreate, WatchRequest, WatchResponse,
 };
@@ -67,7 +67,7 @@ impl Client {
 
     /// The lease with this ID, which is renewed if it is there already; 0: a new one.
     pub async fn grant_as(&self, id: i64, ttl: i64) -> Result<i64, EtcdError> {
-        let granted = self.unary(GRANT, &LeaseGrantRequest { ttl, id }, RetryPolicy::Repeatable).await;
+        let granted = self.unary(GRANT, &LeaseGrantWithId { ttl, id }, RetryPolicy::Repeatable).await;
         match granted {
             Err(EtcdError::Refused(words)) if words.contains("lease already exists") => {
                 if self.keep_alive(id).await? { Ok(id) } else { Err(EtcdError::Away(words)) }

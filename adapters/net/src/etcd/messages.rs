@@ -192,9 +192,16 @@ pub struct LeaseGrantRequest {
     /// Seconds.
     #[prost(int64, tag = "1")]
     pub ttl: i64,
-    /// The ID that it is to have; 0: any.
+}
+
+/// The same with an ID. A type of its own, since the released one cannot get another field.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct LeaseGrantWithId {
+    #[prost(int64, tag = "1")]
+    pub(super) ttl: i64,
+    /// 0: any.
     #[prost(int64, tag = "2")]
-    pub id: i64,
+    pub(super) id: i64,
 }
 
 /// The answer to a grant, and to each keep-alive.
