@@ -61,7 +61,7 @@ fn compare() -> Result<(), String> {
     for (name, now) in &counts {
         let Some(before) = baseline.get(name) else {
             println!("{name:<46} {now:>12} {:>12}", "none");
-            wrong.push(format!("{name} is not in {FILE}: write it anew with --write"));
+            wrong.push(format!("{name} is not in {FILE}: rewrite it with --write"));
             continue;
         };
         let ratio = *now as f64 / *before as f64;
@@ -71,7 +71,7 @@ fn compare() -> Result<(), String> {
         }
     }
     for name in baseline.keys().filter(|name| !counts.contains_key(*name)) {
-        wrong.push(format!("{name} is in {FILE}, but there is no such bench: write it anew with --write"));
+        wrong.push(format!("{name} is in {FILE}, but there is no such bench: rewrite it with --write"));
     }
     wrong.extend(scaling(&counts));
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\ninstructions: ")) }
@@ -95,7 +95,7 @@ fn scaling(counts: &Counts) -> Vec<String> {
 
 fn read_baseline() -> Result<(String, Counts), String> {
     let text = std::fs::read_to_string(FILE).map_err(|error| format!("{FILE}: {error}"))?;
-    let broken = || format!("{FILE} is no baseline: write it anew with --write");
+    let broken = || format!("{FILE} is no baseline: rewrite it with --write");
     let json: Value = serde_json::from_str(&text).map_err(|_| broken())?;
     let toolchain = json["toolchain"].as_str().ok_or_else(broken)?;
     let counts = json["instructions"].as_object().ok_or_else(broken)?;
@@ -116,7 +116,7 @@ fn count() -> Result<Counts, String> {
     let printed = output(Command::new("cargo").args(words).arg("--output-format=json"))?;
     let counts: Counts = printed.lines().filter_map(one).collect();
     if counts.is_empty() {
-        Err(format!("the bench says nothing that is understood: {printed}"))
+        Err(format!("cannot parse the output of the bench: {printed}"))
     } else {
         Ok(counts)
     }

@@ -166,7 +166,7 @@ impl Workload {
             let lost: Vec<Vec<usize>> = runs.iter().map(missing).collect();
             println!("lost at {of} agents: {} of {all}", lost.iter().map(Vec::len).sum::<usize>());
             for (run_index, lost) in runs.iter().zip(&lost).filter(|(_, lost)| !lost.is_empty()) {
-                println!("  events {lost:?} at the agent that was to tell {:?}", due(run_index));
+                println!("  events {lost:?} at the agent that was to deliver {:?}", due(run_index));
             }
         }
         println!("taken for failed: {failed:?}");

@@ -57,7 +57,7 @@ async fn run(options: Options) -> Result<(), Failure> {
     let each = times.iter().flat_map(|(_, times)| times.iter().copied());
     let (others, ours): (Vec<_>, Vec<_>) = each.partition(|(_, other)| *other);
     if last.is_empty() {
-        return Err("no event was told by all agents".into());
+        return Err("no event was delivered by all agents".into());
     }
     println!("{events} events through {count} agents, from the request to its arrival over RPC");
     println!("at the last agent: {}", Spread::of(last));

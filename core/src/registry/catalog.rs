@@ -4,7 +4,7 @@
 //! those. It decides what is visible:
 //!
 //! - Every member is a node until it leaves, and so is every external node whose agent has not left. If two
-//!  agents claim one external node, the later claim is shown, the same on all agents.
+//!   agents claim one external node, the later claim is shown, the same on all agents.
 //! - Each member has the check `serfHealth`, which is critical while the member is failed.
 //!
 //! Each change raises the catalog's index. Every entry has the index of its creation and of its last change, for

@@ -211,7 +211,7 @@ fn responder(
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, rng: rng, recursors, counts })
+    Ok(Responder { directory, zone, config, rng, recursors, counts })
 }
 
 struct Serving {

@@ -4,7 +4,7 @@
 //! for so many seconds (2) at each line. The aims are five times what Consul 1.8.7 does. Both share the machine, so that
 //! a line shows the agent's processor time for each answer, too: on a core of its own it does as many a second as fit.
 //!
-//! *Equal* questions are such that the agent may remember its answer. Each of those *built anew* has a
+//! *Equal* questions are such that the agent may remember its answer. Each of those *uncached* has a
 //! parameter that no other has, so that it cannot. *While others register*, every hundredth request
 //! registers a service of another name. Waiters all wait for one service of one instance, which then
 //! changes once; what is shown is the time to the last answer.
@@ -119,10 +119,10 @@ impl Bench {
         let hundred = Aim::AtLeast(6_000.0);
         self.rate("health of 10 instances, equal", ten, |_, _| health_of("ten", "")).await?;
         let uncached: MakeRequest = |client, n| health_of("ten", &format!("&x={client}-{n}"));
-        self.rate("health of 10 instances, built anew", ten, uncached).await?;
+        self.rate("health of 10 instances, uncached", ten, uncached).await?;
         self.rate("health of 100 instances, equal", hundred, |_, _| health_of("hundred", "")).await?;
         let uncached: MakeRequest = |client, n| health_of("hundred", &format!("&x={client}-{n}"));
-        self.rate("health of 100 instances, built anew", hundred, uncached).await
+        self.rate("health of 100 instances, uncached", hundred, uncached).await
     }
 
     async fn health_beside_many(&self) -> Result<(), Failure> {

@@ -42,7 +42,7 @@ impl Ttls {
     /// At a host's start, restored checks have at most their full TTL.
     pub(super) fn begin(&mut self, node: &Node, now: Time) {
         for check in node.checks() {
-            self.register(&check.spec, now);
+            self.register(check.spec, now);
         }
         self.checks.values_mut().for_each(|ttl| ttl.restored = true);
     }

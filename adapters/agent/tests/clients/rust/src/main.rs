@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[tokio::main]
 async fn main() {
     let addresses: Vec<String> = std::env::args().skip(1).collect();
-    let [alpha, bravo] = addresses.as_slice() else { panic!("two addresses are wanted: {addresses:?}") };
+    let [alpha, bravo] = addresses.as_slice() else { panic!("two addresses are required: {addresses:?}") };
     let both = async {
         at_agents(&client(alpha), &client(bravo)).await;
         in_the_catalog(&other(alpha), &other(bravo)).await;
