@@ -103,7 +103,7 @@ fn a_violation_is_reported_with_everything_needed_to_see_it_again() {
     // Suspects get more time to defend themselves than there is.
     let path = file(
         "hopeless.toml",
-        "members = 4\ntime = '5s'\nquiet = '1s'\nconfig.suspicion_mult = 100.0\n[[fault]]\nat = '4s'\ndo.crash = { members = [2], return = 'never' }\n",
+        "members = 4\ntime = '5s'\nquiet = '1s'\nconfig.suspicion_mult = 100.0\n[[fault]]\nat = '4s'\ndo.power-loss = { members = [2], return = 'never' }\n",
     );
     let path = path.to_str().unwrap();
     let junit = file("hopeless.xml", "");
@@ -245,7 +245,7 @@ fn trace(args: &[&str]) -> Vec<String> {
 fn a_trace_covers_the_whole_run_and_ends_with_what_is_wrong() {
     let path = file(
         "traced.toml",
-        "members = 4\ntime = '5s'\nquiet = '8s'\nconfig.suspicion_mult = 100.0\n[[fault]]\nat = '2s'\ndo.crash = { members = [2], return = 'never' }\n",
+        "members = 4\ntime = '5s'\nquiet = '8s'\nconfig.suspicion_mult = 100.0\n[[fault]]\nat = '2s'\ndo.power-loss = { members = [2], return = 'never' }\n",
     );
     let lines = trace(&[path.to_str().unwrap()]);
     let last = lines.last().unwrap();
@@ -396,7 +396,7 @@ fn a_replay_stops_at_the_given_time_and_shows_who_holds_what() {
 fn two_configurations_are_compared_seed_by_seed() {
     let text = |mult: u32| {
         format!(
-            "members = 5\ntime = '40s'\nconfig.suspicion_mult = {mult}.0\n[[fault]]\nat = '5s'\ndo.crash = {{ members = [3] }}\n"
+            "members = 5\ntime = '40s'\nconfig.suspicion_mult = {mult}.0\n[[fault]]\nat = '5s'\ndo.power-loss = {{ members = [3] }}\n"
         )
     };
     let (a, b) = (file("quick.toml", &text(3)), file("patient.toml", &text(6)));

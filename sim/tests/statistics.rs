@@ -26,10 +26,9 @@ fn a_check_reports_how_long_things_took_and_how_sure_it_is() {
     let first = find("first detection of a crash");
     let mean = |figure: &serde_json::Value, key: &str| figure["mean"][key].as_f64().expect("a number");
     assert_eq!((first["samples"].as_u64(), first["unit"].as_str()), (Some(10), Some("s")));
-    // One period until the first probe, one until it has failed, and the shortest suspicion: 4 s
-    // among ten; and not the longest, 24 s.
+    // A probe that finds the port closed, and a second of suspicion.
     let value = mean(&first, "value");
-    assert!((4.0..15.0).contains(&value), "{value}");
+    assert!((1.5..3.0).contains(&value), "{value}");
     assert!(mean(&first, "low") < value && value < mean(&first, "high"));
     assert!(mean(&find("detection at all members"), "value") >= value);
     let event = find("an event at all members");
