@@ -13,7 +13,8 @@ use serde_json::Value;
 use crate::harness::{Agent, Tidings, all_alive, all_see, wait_until};
 use crate::loopback::own_ip;
 
-const NOT_REPLAYED: [(&str, &str); 12] = [
+const NOT_REPLAYED: [(&str, &str); 13] = [
+    ("agent-syslog-no-daemon", "Serf exits, we retry: containers.rs starts the daemon late"),
     (
         "agent-exit-after-rpc-leave",
         "the output follows a list of commands that was not kept; leave.rs leaves by RPC",

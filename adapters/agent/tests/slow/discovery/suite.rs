@@ -215,7 +215,11 @@ pub(crate) async fn the_oldest_comes_first(place: &impl Place) {
 
 async fn calls_are_shared_by_weight(place: &impl Place) {
     let discovery = place.discovery();
-    let _large = discovery.register(service("weighted", LONG).id("large").weights(3, 0)).unwrap();
+    let large = discovery.register(service("weighted", LONG).id("large").weights(3, 0));
+    if place.url().is_some_and(|url| url.contains("layout=curator")) {
+        return assert!(large.unwrap_err().to_string().contains("which layout=curator does not store"));
+    }
+    let _large = large.unwrap();
     let _small = discovery.register(service("weighted", LONG).id("small")).unwrap();
     let mut watch = place.discovery().watch("weighted");
     let weights = watch.wait_for_instances(2, TIMEOUT).await.unwrap().get("large").unwrap().weights;
