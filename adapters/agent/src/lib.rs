@@ -48,7 +48,7 @@
 //! |---|---|
 //! | follow a health check | the core schedules it; `checks/mod.rs` runs the probe, with one file per kind |
 //! | follow a user event or a query to its handler | `daemon/event_dispatch.rs`, then `handlers/` |
-//! | add a setting | a row in `config/table.rs` |
+//! | add a setting | a row in `config/settings.rs` |
 //! | add an HTTP endpoint | a row in `consul/routes.rs`, and its handler |
 //! | add a command for both RPC and HTTP | a row in `operations/mod.rs` |
 //! | add a command to the command line | a row in `cli/mod.rs` |

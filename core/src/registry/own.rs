@@ -17,10 +17,10 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::time::Time;
 
+mod check_scheduler;
 mod checks;
 mod downtime;
 mod external;
-mod health;
 mod register;
 mod self_writes;
 mod validate;

@@ -1,4 +1,5 @@
-//! Runs health probes. The node schedules them, and gets their results (`adapters/agent/docs/http.md#checks`).
+//! Runs health probes. The node schedules them and gets their results, in `core/src/registry/own/check_scheduler.rs`
+//! (`adapters/agent/docs/http.md#checks`).
 //!
 //! Each probe is a separate task. Concurrency is bounded: a probe that gets no permit within its time-out fails.
 

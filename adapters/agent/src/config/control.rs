@@ -4,8 +4,8 @@ use tidings_core::Encryption;
 
 use super::error::ConfigError;
 use super::keys::decode_key;
-use super::setting;
-use super::settings::Settings;
+use super::row;
+use super::values::Settings;
 use crate::listen::is_off;
 
 /// Access control settings as given; empty and `None` mean unset.
@@ -27,7 +27,7 @@ impl ControlSettings {
     /// # Errors
     /// The text is not an octal file mode.
     pub(super) fn rpc_socket_mode(&self) -> Result<u32, ConfigError> {
-        let text = setting::text("rpc_socket_mode", &self.rpc_socket_mode);
+        let text = row::text("rpc_socket_mode", &self.rpc_socket_mode);
         u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777).ok_or_else(|| ConfigError::Setting {
             key: "rpc_socket_mode",
             reason: format!(

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::error::ConfigError;
 use super::net;
-use super::setting;
-use super::settings::Settings;
+use super::row;
+use super::values::Settings;
 use crate::duration;
 
 const DNS_PORT: u16 = 8600;
@@ -143,7 +143,7 @@ impl DnsConfig {
             ),
         };
         let number = |key, given| {
-            setting::number(key, given).map_err(String::from).map_err(ConfigError::setting("dns_config"))
+            row::number(key, given).map_err(String::from).map_err(ConfigError::setting("dns_config"))
         };
         let a_record_limit = number("dns_config.a_record_limit", dns.a_record_limit)?;
         let udp_answer_limit = number("dns_config.udp_answer_limit", dns.udp_answer_limit)?;
@@ -152,7 +152,7 @@ impl DnsConfig {
             addr,
             alt_domain,
             recursors: recursors(&dns.recursors, addr).map_err(ConfigError::setting("recursors"))?,
-            recursor_timeout: setting::time("dns_config.recursor_timeout", dns.recursor_timeout),
+            recursor_timeout: row::time("dns_config.recursor_timeout", dns.recursor_timeout),
             node_ttl: seconds(dns.node_ttl)
                 .map_err(|what| format!("Invalid 'dns_config.node_ttl': {what}"))
                 .map_err(ConfigError::setting("dns_config.node_ttl"))?,

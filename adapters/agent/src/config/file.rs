@@ -12,9 +12,9 @@ use serde_json::Value;
 use super::definitions::{Definition, DefinitionKind};
 use super::error::ConfigError;
 use super::hcl;
-use super::setting::{self, Slot};
-use super::settings::Settings;
+use super::row::{self, Slot};
 use super::timings::TimingError;
+use super::values::Settings;
 use crate::duration;
 use crate::errors::FileError;
 use crate::handlers::EventScript;
@@ -182,7 +182,7 @@ fn keys_hint(error: &str) -> Option<String> {
     let object =
         |key: &str| key.rsplit_once('.').map_or(String::new(), |(object, _)| object.to_ascii_lowercase());
     let objects: Vec<String> = rest.lines().next()?.split(", ").map(object).collect();
-    let mut known: Vec<&str> = setting::keys().chain(setting::groups()).collect();
+    let mut known: Vec<&str> = row::keys().chain(row::groups()).collect();
     known.retain(|key| objects.contains(&object(key)));
     known.sort_unstable();
     known.dedup();

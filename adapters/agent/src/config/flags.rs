@@ -6,15 +6,15 @@ use std::path::PathBuf;
 
 use super::error::ConfigError;
 use super::file::{self, Source};
-use super::setting::{self, Setting, Slot};
-use super::settings::Settings;
+use super::row::{self, Setting, Slot};
 use super::tags::parse_tag;
+use super::values::Settings;
 use crate::duration;
 use crate::go;
 use crate::quote::Quoted;
 use crate::text;
 
-/// Name, value placeholder and help of the flags that are not settings. All others are in `table.rs`.
+/// Name, value placeholder and help of the flags that are not settings. All others are in `settings.rs`.
 const FILE_FLAGS: [(&str, &str, &str); 3] = [
     ("check-config", "", "Validate the configuration and exit"),
     ("config-dir", "dir", "Directory of *.json and *.hcl files to read in name order; repeatable"),
@@ -215,7 +215,7 @@ impl Flags {
     /// All flags, sorted by name.
     pub(crate) fn all() -> Vec<Flag> {
         let own = FILE_FLAGS.map(|(name, value, help)| Flag { name, value, help: help.to_owned(), key: "" });
-        let mut all: Vec<Flag> = setting::all().filter_map(Flag::of).chain(own).collect();
+        let mut all: Vec<Flag> = row::all().filter_map(Flag::of).chain(own).collect();
         all.sort_by_key(|flag| flag.name);
         all
     }

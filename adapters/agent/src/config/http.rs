@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::error::ConfigError;
-use super::setting;
+use super::row;
 use crate::web::{Limits, Rules};
 
 /// The settings in `http_config` and `limits`, as given.
@@ -45,7 +45,7 @@ impl HttpSettings {
     /// The first invalid setting.
     pub(super) fn limits(&self) -> Result<Limits, ConfigError> {
         let connections_per_client =
-            setting::number("limits.http_max_conns_per_client", self.connections_per_client)?;
+            row::number("limits.http_max_conns_per_client", self.connections_per_client)?;
         Ok(Limits { connections_per_client, ..Limits::default() })
     }
 }

@@ -1,7 +1,7 @@
 //! Settings for auto-discovery by multicast DNS (mDNS).
 
 use super::error::ConfigError;
-use super::settings::Settings;
+use super::values::Settings;
 
 /// mDNS settings as given; empty and `false` mean unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The agent's configuration: files and flags in, a checked [`AgentConfig`] out.
 //!
-//! Every setting is a row in `table.rs`: start there to add one.
+//! Every setting is a row in `settings.rs`: start there to add one.
 
 mod control;
 mod definitions;
@@ -19,12 +19,12 @@ mod net;
 mod reference;
 mod registry;
 mod resolve;
+mod row;
 mod salvage;
-mod setting;
 mod settings;
-mod table;
 mod tags;
 mod timings;
+mod values;
 
 pub use self::control::{ControlSettings, EncryptionConfig};
 pub use self::definitions::{Defined, Definition, DefinitionKind};
@@ -43,6 +43,6 @@ pub use self::registry::{HttpConfig, RegistryConfig, RestConfig, StoreConfig};
 #[allow(deprecated)]
 pub use self::resolve::Live;
 pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
-pub use self::settings::Settings;
 pub use self::tags::render_tags;
 pub use self::timings::TimingSettings;
+pub use self::values::Settings;

@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
-use super::setting::{Setting, Slot};
-use super::settings::Settings;
-use super::table::SECTIONS;
+use super::row::{Setting, Slot};
+use super::settings::SECTIONS;
+use super::values::Settings;
 use super::{resolve, timings};
 
 const MARKER: &str =
-    "<!-- Generated from src/config/table.rs and timings.rs. Do not edit below this line. -->\n";
+    "<!-- Generated from src/config/settings.rs and timings.rs. Do not edit below this line. -->\n";
 
 fn row(setting: &Setting) -> String {
     let Setting { key, help, .. } = setting;
@@ -39,7 +39,7 @@ fn tables() -> String {
         text += "| key | flag | value | default | reload | description |\n|---|---|---|---|---|---|\n";
         text.extend(rows.iter().map(row));
     }
-    text += "\n## Timings\n\n[Tuning gossip](timings.md) describes each key, with the defaults of all profiles. \
+    text += "\n## Timings\n\n[Tuning gossip](../docs/timings.md) describes each key, with the defaults of all profiles. \
         A change needs a restart.\n\n| key | value | default (`lan`) |\n|---|---|---|\n";
     let mut core = resolve(&Settings::default(), &mut |_| {}).unwrap().core;
     for key in timings::keys() {

@@ -12,8 +12,8 @@ use tidings_core::registry::node::NodeInfo;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
 use super::net;
-use super::setting;
-use super::settings::Settings;
+use super::row;
+use super::values::Settings;
 use crate::catalog::{Allowed, check_meta, pairs};
 use crate::go;
 use crate::store::EtcdConfig;
@@ -118,7 +118,7 @@ impl RegistryConfig {
             let reason = "-dev stores nothing on disk; leave out one of -dev and -data-dir".to_owned();
             return Err(ConfigError::Setting { key: "data_dir", reason });
         }
-        let datacenter = setting::text("datacenter", &settings.datacenter).to_lowercase();
+        let datacenter = row::text("datacenter", &settings.datacenter).to_lowercase();
         let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if datacenter.len() > DATACENTER_MAX || !datacenter.chars().all(fits) {
             let reason = format!(
@@ -126,7 +126,7 @@ impl RegistryConfig {
             );
             return Err(ConfigError::Setting { key: "datacenter", reason });
         }
-        let domain = domain_name(setting::text("domain", &settings.domain))
+        let domain = domain_name(row::text("domain", &settings.domain))
             .ok_or_else(|| format!("Invalid domain: '{}': it must be a DNS name", settings.domain))
             .map_err(ConfigError::setting("domain"))?;
         let meta: Vec<(String, String)> = settings.node_meta.clone().into_iter().collect();
@@ -204,7 +204,7 @@ fn is_reached_at(bound: IpAddr, addr: IpAddr) -> bool {
 }
 
 pub(super) fn allowed(settings: &Settings) -> Result<Allowed, ConfigError> {
-    let output_max = setting::number("check_output_max_size", settings.check_output_max_size)?;
+    let output_max = row::number("check_output_max_size", settings.check_output_max_size)?;
     Ok(Allowed { scripts: settings.enable_script_checks, output_max })
 }
 
@@ -282,7 +282,7 @@ fn http_socket(settings: &Settings, tls: bool) -> Result<Option<PathBuf>, String
 }
 
 fn rest(settings: &Settings) -> Result<Option<RestConfig>, ConfigError> {
-    let ttl = setting::number("service_ttl", settings.service_ttl)?;
+    let ttl = row::number("service_ttl", settings.service_ttl)?;
     if settings.rest_addr.is_empty() {
         return Ok(None);
     }

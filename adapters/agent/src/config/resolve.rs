@@ -16,8 +16,8 @@ use super::dns::DnsConfig;
 use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
-use super::settings::Settings;
-use super::{keys, net, setting, tags};
+use super::values::Settings;
+use super::{keys, net, row, tags};
 use crate::handlers::EventScript;
 use crate::hostname::hostname;
 use crate::log::{Facility, Level};
@@ -154,10 +154,10 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
         core,
         bind,
         advertise,
-        rpc_addr: setting::text("rpc_addr", &settings.rpc_addr).to_owned(),
+        rpc_addr: row::text("rpc_addr", &settings.rpc_addr).to_owned(),
         rpc_socket_mode: settings.control.rpc_socket_mode()?,
         rpc_auth: settings.rpc_auth.clone(),
-        profile: setting::text("profile", &settings.profile).to_owned(),
+        profile: row::text("profile", &settings.profile).to_owned(),
         keyring_file: path(&settings.keyring_file),
         tags_file: path(&settings.tags_file),
         snapshot: path(&settings.snapshot_path),
@@ -176,7 +176,7 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
 }
 
 fn syslog(settings: &Settings) -> Result<Option<Facility>, ConfigError> {
-    let name = setting::text("syslog_facility", &settings.syslog_facility);
+    let name = row::text("syslog_facility", &settings.syslog_facility);
     if !settings.enable_syslog {
         return Ok(None);
     }
@@ -213,7 +213,7 @@ impl ReloadableConfig {
         if !settings.role.is_empty() {
             tags.insert("role".into(), settings.role.clone());
         }
-        let level = setting::text("log_level", &settings.log_level);
+        let level = row::text("log_level", &settings.log_level);
         let mut allowed = registry::allowed(settings)?;
         allowed.scripts |= settings.enable_local_script_checks;
         Ok(ReloadableConfig {
@@ -244,7 +244,7 @@ impl Waits {
             notice("Deprecation warning: 'Role' has been replaced with 'Tags'");
         }
         let mut at_least = |key, given: Duration, name: &str| {
-            let value = setting::time(key, given);
+            let value = row::time(key, given);
             if value < SHORTEST_WAIT {
                 notice(&format!("Warning: '{name}' is too low. Setting to 1s"));
             }
@@ -291,7 +291,7 @@ fn profile(settings: &Settings, bind: SocketAddr) -> Result<Config, ConfigError>
         "" => hostname(),
         name => name.to_owned(),
     };
-    match setting::text("profile", &settings.profile) {
+    match row::text("profile", &settings.profile) {
         "lan" => Ok(Config::lan(name, bind)),
         "wan" => Ok(Config::wan(name, bind)),
         "local" => Ok(Config::local(name, bind)),
@@ -328,10 +328,10 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
     core.members.coalesce = None;
     core.events.coalesce = Some(Coalesce::default());
     core.events.order_within = EVENT_ORDER;
-    core.events.size_limit = setting::number("user_event_size_limit", settings.user_event_size_limit)?;
-    core.queries.size_limit = setting::number("query_size_limit", settings.query_size_limit)?;
+    core.events.size_limit = row::number("user_event_size_limit", settings.user_event_size_limit)?;
+    core.queries.size_limit = row::number("query_size_limit", settings.query_size_limit)?;
     core.queries.response_size_limit =
-        setting::number("query_response_size_limit", settings.query_response_size_limit)?;
+        row::number("query_response_size_limit", settings.query_response_size_limit)?;
     Ok(())
 }
 

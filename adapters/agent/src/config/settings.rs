@@ -1,324 +1,203 @@
-//! Settings from files and flags, and how they are merged (`adapters/agent/docs/process.md#configuration`). Their keys,
-//! flags and defaults are in `table.rs`.
+//! The table of all settings. File and flag parsing, merging, the restart warning of a reload, `agent -help`, manual
+//! pages, completions and `docs/configuration.md` are derived from it.
+//!
+//! To add a setting, give it a field in [`Settings`](super::Settings) and a row here, and use it. Then run
+//! `TIDINGS_PACKAGING=write cargo test -p tidings --lib packaging`. The keys below `timings` write straight to the
+//! core's configuration; their rows are in `timings.rs`.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::time::Duration;
+use tidings_core::wire::limits::LARGE_MAX;
 
-use tidings_core::ConfigError as CoreError;
+use super::row::{Setting, Slot};
+use crate::catalog::Allowed;
 
-use super::control::ControlSettings;
-use super::definitions::Definition;
-use super::dns_settings::DnsSettings;
-use super::error::ConfigError;
-use super::http::HttpSettings;
-use super::mdns::MdnsSettings;
-use super::setting::{self, Setting, Slot};
-use super::timings::{self, TimingSettings};
-use crate::store::EtcdSettings;
-
-/// Every setting as it was given; zero, empty and `false` mean "not given".
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings {
-    /// Name of this member, unique in the cluster; the host's name by default.
-    pub node_name: String,
-    /// Gossip address: `host`, `host:port` or `[v6]:port`; 0.0.0.0:7946 by default.
-    pub bind: String,
-    /// Network interface whose address gossip is bound to.
-    pub interface: String,
-    /// Address advertised to other members, if not the bind address.
-    pub advertise: String,
-    /// Base64 of the 16, 24 or 32 bytes that encrypt gossip.
-    pub encrypt_key: String,
-    /// File that persists the gossip keys.
-    pub keyring_file: String,
-    /// Event handlers: `[FILTER=]SCRIPT`, or a JSON object.
-    pub event_handlers: Vec<String>,
-    /// Members to join at the start.
-    pub start_join: Vec<String>,
-    /// Delivers user events from before the join as well.
-    pub replay_on_join: bool,
-    /// Lowest level of the log lines that are shown; `info` by default.
-    pub log_level: String,
-    /// Timing: `lan` (default), `wan` or `local`.
-    pub profile: String,
-    /// Version of Serf's protocol to speak, 2 to 5 (default).
-    pub protocol: i64,
-    /// Joins the members of the snapshot even after a leave.
-    pub rejoin_after_leave: bool,
-    /// Snapshot file, with known members and clocks.
-    pub snapshot_path: String,
-    /// Also logs to syslog.
-    pub enable_syslog: bool,
-    /// Syslog facility; `LOCAL0` by default.
-    pub syslog_facility: String,
-    /// `host:port` of a statsd server for metrics.
-    pub statsd_addr: String,
-    /// `host:port` of a statsite server for metrics.
-    pub statsite_addr: String,
-    /// Members to join in the background.
-    pub retry_join: Vec<String>,
-    /// Time between two such attempts; 30 s by default.
-    pub retry_interval: Duration,
-    /// Retries after which the agent exits; 0: no limit.
-    pub retry_max_attempts: i64,
-    /// Does not compress gossip.
-    pub disable_compression: bool,
-    /// `false` in a file does the same.
-    pub enable_compression: Option<bool>,
-    /// The tag `role`, as early versions of Serf set it.
-    pub role: String,
-    /// Address of the RPC server; 127.0.0.1:7373 by default.
-    pub rpc_addr: String,
-    /// Key that RPC clients have to send; empty: none.
-    pub rpc_auth: String,
-    /// Tags of this member.
-    pub tags: BTreeMap<String, String>,
-    /// File that persists the tags; excludes `tags`.
-    pub tags_file: String,
-    /// Time after which a broadcast that a command waits for has failed; 5 s by default.
-    pub broadcast_timeout: Duration,
-    /// SIGTERM leaves the cluster before the agent ends.
-    pub leave_on_terminate: bool,
-    /// SIGINT ends the agent without leaving.
-    pub skip_leave_on_interrupt: bool,
-    /// Time between attempts to reach a failed member.
-    pub reconnect_interval: Duration,
-    /// Time until a failed member is reaped.
-    pub reconnect_timeout: Duration,
-    /// Time until a member that left is reaped.
-    pub tombstone_timeout: Duration,
-    /// Holds no vote when two members have one name.
-    pub disable_name_resolution: bool,
-    /// Measures no network coordinates.
-    pub disable_coordinates: bool,
-    /// Allows only member names of up to 128 letters, digits, `-` and `.`.
-    pub validate_node_names: bool,
-    /// Maximum bytes of an encoded query response.
-    pub query_response_size_limit: i64,
-    /// Maximum bytes of an encoded query.
-    pub query_size_limit: i64,
-    /// Maximum bytes of a user event.
-    pub user_event_size_limit: i64,
-    /// Development mode: loopback only, HTTP and DNS on, nothing on disk.
-    pub dev: bool,
-    /// Address of Consul's API; the port is 8500 if none is given. Empty: off.
-    pub http_addr: String,
-    /// Token that requests over HTTP and REST need.
-    pub http_token: String,
-    /// PEM file with the certificate for HTTP over TLS.
-    pub http_cert_file: String,
-    /// PEM file with the key of that certificate.
-    pub http_key_file: String,
-    /// PEM file of CAs whose client certificates replace the token.
-    pub http_client_ca_file: String,
-    /// Serves the web page at `/ui/`.
-    pub ui: bool,
-    /// Accepts writes over HTTP from other hosts without a token or a certificate.
-    pub http_open: bool,
-    /// Rules and limits of HTTP.
-    pub http: HttpSettings,
-    /// Does not store the output of checks.
-    pub discard_check_output: bool,
-    /// Maximum stored bytes of a check's output; 4096 by default.
-    pub check_output_max_size: i64,
-    /// Address of Blued's interface for apps; the port is 8341 if none is given. Empty: off.
-    pub rest_addr: String,
-    /// Seconds without a heartbeat after which an app is removed; 60 by default.
-    pub service_ttl: i64,
-    /// Directory for persistent data; empty: registrations are lost at exit.
-    pub data_dir: String,
-    /// The key-value store: `true` for a local one, or an etcd URL. Empty: none, except with `dev`.
-    pub store: String,
-    /// Settings for etcd that the URL in `store` does not contain.
-    pub etcd: EtcdSettings,
-    /// Name of the data centre; `dc1` by default.
-    pub datacenter: String,
-    /// Domain of names in DNS; `consul` by default.
-    pub domain: String,
-    /// Settings of DNS.
-    pub dns: DnsSettings,
-    /// Access control.
-    pub control: ControlSettings,
-    /// Auto-discovery by multicast DNS.
-    pub mdns: MdnsSettings,
-    /// Intervals, time-outs and limits of gossip.
-    pub timings: TimingSettings,
-    /// Checks may run programs, also those that clients register.
-    pub enable_script_checks: bool,
-    /// Checks of configuration files may run programs.
-    pub enable_local_script_checks: bool,
-    /// Metadata of this node in the catalog.
-    pub node_meta: BTreeMap<String, String>,
-    /// Services and checks, in the order in which they were read.
-    pub definitions: Vec<Definition>,
-    /// Files in configuration directories that were skipped because of their names.
-    pub unread: Vec<PathBuf>,
-}
-
-impl Settings {
-    /// The field for `key`, or `None` if the key is unknown.
-    pub(super) fn slot(&mut self, key: &str) -> Option<Slot<'_>> {
-        if let Some(setting) = setting::find(key) {
-            return Some((setting.slot)(self));
-        }
-        match timings::find(key) {
-            Some(timing) => Some(Slot::Timing(&mut self.timings, timing)),
-            None => setting::groups().any(|group| group == key).then_some(Slot::Group),
-        }
-    }
-
-    /// Clears the setting that caused an error, so that further errors can be found. Returns whether it was set.
-    pub(crate) fn clear_cause_of(&mut self, error: &ConfigError) -> bool {
-        match error {
-            ConfigError::Setting { key, .. } => {
-                // Either of two conflicting settings may be wrong.
-                let had_larger = timings::upper_bound_key(key).is_some_and(|larger| self.clear(larger));
-                self.clear(key) || had_larger || self.clear(needed_by(key))
-            }
-            ConfigError::Interface { .. } => self.clear("interface"),
-            ConfigError::Core(error) => self.clear(&key_of(error)),
-            ConfigError::Definition { place, .. } => {
-                let before = self.definitions.len();
-                self.definitions.retain(|definition| definition.place() != *place);
-                self.definitions.len() < before
-            }
-            _ => false,
-        }
-    }
-
-    /// Clears a setting, or all of an object. Lists and maps lose one entry at a time: the others may be right.
-    fn clear(&mut self, key: &str) -> bool {
-        let is_meant =
-            |it: &&str| it.strip_prefix(key).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        let mut had_any = false;
-        for key in setting::keys().filter(is_meant) {
-            had_any |= match self.slot(key) {
-                Some(Slot::Text(field) | Slot::Choice(field)) => !std::mem::take(field).is_empty(),
-                Some(Slot::Bool(field)) => std::mem::take(field),
-                Some(Slot::Switch(field)) => field.take().is_some(),
-                Some(Slot::Int(field)) => std::mem::take(field) != 0,
-                Some(Slot::Duration(field)) => !std::mem::take(field).is_zero(),
-                Some(Slot::Texts(field) | Slot::Handlers(field)) if !field.is_empty() => {
-                    field.remove(0);
-                    true
-                }
-                Some(Slot::Map(field)) => field.pop_first().is_some(),
-                Some(Slot::Timing(field, timing)) => field.clear(timing),
-                _ => false,
-            };
-        }
-        had_any
-    }
-
-    /// The keys that differ in `later` and take effect only after a restart.
-    pub(crate) fn keys_needing_restart(&self, later: &Settings) -> Vec<&'static str> {
-        let (mut before, mut after) = (self.clone(), later.clone());
-        setting::all()
-            .filter(|row| !row.is_reloadable && row.effective(&mut before) != row.effective(&mut after))
-            .map(|row| row.key)
-            .chain((self.timings != later.timings).then_some("timings"))
-            .collect()
-    }
-
-    /// Warns of each skipped file in the configuration directories.
-    pub(crate) fn warn_of_unread(&self, notice: &mut dyn FnMut(&str)) {
-        for path in &self.unread {
-            notice(&format!(
-                "Warning: '{}' is not read: configuration files end in .json or .hcl",
-                path.display()
-            ));
-        }
-    }
-
-    /// Merges `later` into this: a zero, empty or `false` value never overrides, lists are appended, maps are merged
-    /// key by key.
-    pub fn merge(&mut self, mut later: Settings) {
-        self.timings.merge(&mut later.timings);
-        for Setting { slot, .. } in setting::all() {
-            match (slot(self), slot(&mut later)) {
-                (Slot::Text(ours), Slot::Text(theirs)) | (Slot::Choice(ours), Slot::Choice(theirs))
-                    if !theirs.is_empty() =>
-                {
-                    *ours = std::mem::take(theirs)
-                }
-                (Slot::Bool(ours), Slot::Bool(theirs)) => *ours |= *theirs,
-                (Slot::Switch(ours), Slot::Switch(theirs)) => *ours = theirs.or(*ours),
-                (Slot::Int(ours), Slot::Int(theirs)) if *theirs != 0 => *ours = *theirs,
-                (Slot::Duration(ours), Slot::Duration(theirs)) if !theirs.is_zero() => *ours = *theirs,
-                (Slot::Texts(ours), Slot::Texts(theirs)) => ours.append(theirs),
-                (Slot::Handlers(ours), Slot::Handlers(theirs)) => ours.append(theirs),
-                (Slot::Map(ours), Slot::Map(theirs)) => ours.append(theirs),
-                (Slot::Definitions(ours), Slot::Definitions(theirs)) => ours.append(theirs),
-                _ => {}
-            }
-        }
-    }
-}
-
-/// The setting that requires the missing `key`.
-fn needed_by(key: &str) -> &str {
-    match key {
-        "http_key_file" => "http_cert_file",
-        "http_cert_file" => "http_key_file",
-        _ => "",
-    }
-}
-
-/// The key that a validation error of the core refers to.
-fn key_of(error: &CoreError) -> String {
-    let key = match error {
-        CoreError::ProtocolTooLow(_) | CoreError::ProtocolTooHigh(_) => "protocol",
-        CoreError::TagsTooLarge => "tags",
-        CoreError::KeySize => "encrypt_key",
-        CoreError::Field { field: "name", .. } => "node_name",
-        CoreError::Field { field: "members.datacenter", .. } => "datacenter",
-        CoreError::Field { field: "queries.size_limit", .. } => "query_size_limit",
-        CoreError::Field { field: "queries.response_size_limit", .. } => "query_response_size_limit",
-        CoreError::Field { field, .. } => return format!("timings.{field}"),
-        _ => "",
+/// A row is `"key" => Type(field), "help", options;`. The types are the variants of [`Slot`], the options are methods
+/// of [`Setting`]. A key with dots lies in nested objects.
+macro_rules! table {
+    ($($title:literal {
+        $($key:literal => $type:ident $(($($field:ident).+))?, $help:expr $(, $option:ident $args:tt)*;)*
+    })*) => {
+        &[$(($title, &[
+            $(Setting::new($key, |_all| Slot::$type $((&mut _all$(.$field)+))?, $help)$(.$option $args)*),*
+        ])),*]
     };
-    key.to_owned()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+const SOA_MAX: usize = i32::MAX as usize;
+const CONSUL_ONLY: &str = "Accepted for Consul's files, and ignored: every agent has the complete catalog";
 
-    #[test]
-    fn changed_keys_that_need_a_restart_are_listed() {
-        let read = |json| crate::config::file::decode(json).unwrap();
-        let before = read(r#"{"http_addr": "127.0.0.1", "ui": true}"#);
-        let after = read(
-            r#"{"http_addr": "127.0.0.1:1", "ui": true, "datacenter": "dc2", "log_level": "debug",
-                "rpc_socket_mode": "0660", "http_config": {"block_endpoints": ["/v1/acl"]}}"#,
-        );
-        let expected = ["datacenter", "rpc_socket_mode", "http_addr", "http_config.block_endpoints"];
-        assert_eq!(before.keys_needing_restart(&after), expected);
+/// All settings, under the headings of the reference page.
+pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
+    "Node" {
+        "node_name" => Text(node_name), "Unique name of this member; the host name by default", flag("node", "name");
+        "tags" => Map(tags), "Tags of this member", flag("tag", "k=v"), reloadable();
+        "tags_file" => Text(tags_file), "JSON file that persists the tags; excludes -tag", flag("tags-file", "file");
+        "role" => Text(role), "Deprecated form of -tag role=NAME", flag("role", "name"), reloadable();
+        "datacenter" => Text(datacenter), "Name of the data centre", flag("datacenter", "name"), default("dc1");
+        "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir");
+        "dev" => Bool(dev), "Development mode: loopback only, HTTP and DNS on, nothing on disk", flag("dev", "");
     }
-
-    #[test]
-    fn a_later_source_wins_appends_and_merges_by_type() {
-        let mut base = Settings {
-            node_name: "a".into(),
-            protocol: 4,
-            replay_on_join: true,
-            retry_interval: Duration::from_secs(5),
-            start_join: vec!["one".into()],
-            tags: [("x".to_owned(), "a".to_owned()), ("z".to_owned(), "a".to_owned())].into(),
-            ..Settings::default()
-        };
-        base.merge(Settings {
-            node_name: "b".into(),
-            start_join: vec!["two".into()],
-            tags: [("x".to_owned(), "b".to_owned()), ("y".to_owned(), "b".to_owned())].into(),
-            ..Settings::default()
-        });
-        assert_eq!(base.node_name, "b");
-        assert_eq!(base.start_join, ["one", "two"]);
-        let tags: Vec<_> = base.tags.iter().map(|(k, v)| format!("{k}={v}")).collect();
-        assert_eq!(tags, ["x=b", "y=b", "z=a"]);
-        assert_eq!((base.protocol, base.replay_on_join), (4, true), "zero and false never override");
-        assert_eq!(base.retry_interval, Duration::from_secs(5));
+    "Gossip" {
+        "bind" => Text(bind), "Address to listen on for gossip", flag("bind", "addr"), default("0.0.0.0:7946");
+        "interface" => Text(interface), "Network interface to take the bind address from", flag("iface", "name");
+        "advertise" => Text(advertise), "Address advertised to other members, if not the bind address",
+            flag("advertise", "addr");
+        "profile" => Text(profile), "Timing profile: lan, wan or local", flag("profile", "name"), default("lan");
+        "protocol" => Int(protocol), "Serf protocol version, 2 to 5", flag("protocol", "n"), default("5");
+        "broadcast_timeout" => Duration(broadcast_timeout), "Time-out of a broadcast, at least 1s",
+            flag("broadcast-timeout", "time"), default("5s");
+        "disable_compression" => Bool(disable_compression), "Do not compress gossip", flag("disable-compression", "");
+        "enable_compression" => Switch(enable_compression), "The opposite of `disable_compression`", default("true");
+        "disable_coordinates" => Bool(disable_coordinates), "Do not compute network coordinates";
+        "disable_name_resolution" => Bool(disable_name_resolution), "Hold no vote when two members claim one name";
+        "validate_node_names" => Bool(validate_node_names),
+            "Allow only member names of up to 128 letters, digits, `-` and `.`";
     }
-}
+    "Encryption" {
+        "encrypt_key" => Text(encrypt_key), "Gossip encryption key: 16, 24 or 32 bytes in base64",
+            flag("encrypt", "key"), reloadable();
+        "keyring_file" => Text(keyring_file), "JSON list of gossip keys, rewritten when they change",
+            flag("keyring-file", "file");
+        "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming), "With a key, reject unencrypted gossip",
+            default("true"), reloadable();
+        "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing), "With a key, encrypt outgoing gossip",
+            default("true"), reloadable();
+    }
+    "Joining and leaving" {
+        "start_join" => Texts(start_join), "Members to join at start; exit if all fail", flag("join", "addr");
+        "retry_join" => Texts(retry_join), "Members to join in the background, with retries",
+            flag("retry-join", "addr");
+        "retry_interval" => Duration(retry_interval), "Time between join attempts, at least 1s",
+            flag("retry-interval", "time"), default("30s");
+        "retry_max_attempts" => Int(retry_max_attempts), "Join retries before the agent exits; unlimited by default",
+            flag("retry-max", "n");
+        "snapshot_path" => Text(snapshot_path), "Snapshot file, to rejoin the cluster after a restart",
+            flag("snapshot", "file");
+        "rejoin_after_leave" => Bool(rejoin_after_leave), "Join the members of the snapshot even after a leave",
+            flag("rejoin", "");
+        "discover" => Text(mdns.discover), "Cluster name for auto-discovery on the local network (mDNS)",
+            flag("discover", "name");
+        "mdns.interface" => Text(mdns.interface), "Network interface for mDNS", flag("mdns-iface", "name");
+        "mdns.disable_ipv4" => Bool(mdns.disable_ipv4), "Do not use IPv4 for mDNS", flag("mdns-disable-ipv4", "");
+        "mdns.disable_ipv6" => Bool(mdns.disable_ipv6), "Do not use IPv6 for mDNS", flag("mdns-disable-ipv6", "");
+        "leave_on_terminate" => Bool(leave_on_terminate), "Leave the cluster on SIGTERM", reloadable();
+        "skip_leave_on_interrupt" => Bool(skip_leave_on_interrupt), "Exit on SIGINT without leaving", reloadable();
+        "reconnect_interval" => Duration(reconnect_interval), "Time between attempts to reach a failed member",
+            default("30s");
+        "reconnect_timeout" => Duration(reconnect_timeout), "Time until a failed member is reaped", default("24h");
+        "tombstone_timeout" => Duration(tombstone_timeout), "Time until a member that left is reaped", default("24h");
+    }
+    "Events and queries" {
+        "event_handlers" => Handlers(event_handlers), "Scripts or webhook URLs for events, as [FILTER=]SCRIPT",
+            flag("event-handler", "spec"), reloadable();
+        "replay_on_join" => Bool(replay_on_join), "Deliver user events from before the join", flag("replay", "");
+        "user_event_size_limit" => Int(user_event_size_limit), "Maximum size of a user event",
+            default("65536"), range(1, LARGE_MAX), unit("bytes");
+        "query_size_limit" => Int(query_size_limit), "Maximum size of an encoded query",
+            default("65536"), range(1, LARGE_MAX), unit("bytes");
+        "query_response_size_limit" => Int(query_response_size_limit), "Maximum size of an encoded response",
+            default("65536"), range(1, LARGE_MAX), unit("bytes");
+    }
+    "Logging and metrics" {
+        "log_level" => Text(log_level), "Log level: trace, debug, info, warn or err",
+            flag("log-level", "level"), default("info"), reloadable();
+        "enable_syslog" => Bool(enable_syslog), "Also log to syslog", flag("syslog", "");
+        "syslog_facility" => Text(syslog_facility), "Syslog facility", default("LOCAL0");
+        "statsd_addr" => Text(statsd_addr), "`host:port` of a statsd server to send metrics to";
+        "statsite_addr" => Text(statsite_addr), "`host:port` of a statsite server to send metrics to";
+    }
+    "RPC" {
+        "rpc_addr" => Text(rpc_addr), "RPC address: host:port, unix:///PATH or off",
+            flag("rpc-addr", "addr"), default("127.0.0.1:7373");
+        "rpc_auth" => Text(rpc_auth), "Key that RPC clients must send";
+        "rpc_socket_mode" => Text(control.rpc_socket_mode), "Octal permissions of the RPC and HTTP socket files",
+            default("0600");
+    }
+    "HTTP" {
+        "http_addr" => Text(http_addr), "Serve the HTTP API at this address; port 8500 if omitted",
+            flag("http-addr", "addr");
+        "http_token" => Text(http_token), "Token that HTTP and REST clients must send", flag("http-token", "text");
+        "http_cert_file" => Text(http_cert_file), "Serve HTTP over TLS with the certificate in this PEM file",
+            flag("http-cert-file", "file");
+        "http_key_file" => Text(http_key_file), "PEM file with the private key for TLS", flag("http-key-file", "file");
+        "http_client_ca_file" => Text(http_client_ca_file),
+            "PEM file of CAs whose client certificates replace the token", flag("http-client-ca-file", "file");
+        "http_open" => Bool(http_open), "Accept writes over HTTP from other hosts without a token (insecure)",
+            flag("http-open", "");
+        "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
+        "ui" => Bool(ui), "Serve the web UI at /ui/ on the HTTP address", flag("ui", "");
+        "http_config.response_headers" => Map(http.response_headers), "Headers added to every response";
+        "http_config.block_endpoints" => Texts(http.block_endpoints), "Path prefixes to block";
+        "http_config.allow_write_http_from" => Texts(http.allow_write_from), "Accept writes only from these networks";
+        "http_config.unknown_check_status" => Int(http.unknown_check_status),
+            "Status for an update of an unknown check: 404, or 500 as in older Consul versions", default("404");
+        "limits.http_max_conns_per_client" => Int(http.connections_per_client), "Connections per client address",
+            default("200"), range(1, 65_536);
+    }
+    "Services and health checks" {
+        "service" => Definitions(definitions), "[Services](../docs/http.md#services) to register", reloadable();
+        "services" => Definitions(definitions), "The same as `service`", reloadable();
+        "check" => Definitions(definitions), "Health checks to register", reloadable();
+        "checks" => Definitions(definitions), "The same as `check`", reloadable();
+        "node_meta" => Map(node_meta), "Metadata of this node in the catalog", flag("node-meta", "k=v");
+        "enable_script_checks" => Bool(enable_script_checks),
+            "Checks, and handlers that clients add, may run programs on this host", flag("enable-script-checks", "");
+        "enable_local_script_checks" => Bool(enable_local_script_checks),
+            "Checks in configuration files may run programs on this host",
+            flag("enable-local-script-checks", ""), reloadable();
+        "discard_check_output" => Bool(discard_check_output), "Do not store the output of checks";
+        "check_output_max_size" => Int(check_output_max_size), "Maximum stored output of a check",
+            default("4096"), range(1, Allowed::OUTPUT_LIMIT), unit("bytes");
+        "rest_addr" => Text(rest_addr), "Serve Blued's REST API for apps at this address; port 8341 if omitted",
+            flag("rest-addr", "addr");
+        "service_ttl" => Int(service_ttl), "Seconds without a heartbeat after which an app is removed",
+            flag("service-ttl", "n"), default("60"), range(1, u32::MAX as usize), unit("seconds");
+    }
+    "DNS" {
+        "dns_addr" => Text(dns.addr), "Serve DNS at this address; port 8600 if omitted", flag("dns-addr", "addr");
+        "domain" => Text(domain), "DNS domain of services and nodes", flag("domain", "name"), default("consul");
+        "alt_domain" => Text(dns.alt_domain), "A second domain with the same names", reloadable();
+        "recursors" => Texts(dns.recursors), "Upstream DNS servers for names outside the domain",
+            flag("recursor", "addr"), reloadable();
+        "dns_config.recursor_timeout" => Duration(dns.recursor_timeout), "Time-out for each recursor",
+            default("2s"), reloadable();
+        "dns_config.node_ttl" => Duration(dns.node_ttl), "TTL of node records", reloadable();
+        "dns_config.service_ttl" => Map(dns.service_ttl), "TTLs of service records, by name or prefix (`db-*`)",
+            reloadable();
+        "dns_config.soa.refresh" => Int(dns.soa_refresh), "`REFRESH` of the SOA record, in seconds",
+            default("3600"), range(1, SOA_MAX), reloadable();
+        "dns_config.soa.retry" => Int(dns.soa_retry), "`RETRY` of the SOA record, in seconds",
+            default("600"), range(1, SOA_MAX), reloadable();
+        "dns_config.soa.expire" => Int(dns.soa_expire), "`EXPIRE` of the SOA record, in seconds",
+            default("86400"), range(1, SOA_MAX), reloadable();
+        "dns_config.soa.min_ttl" => Int(dns.soa_min_ttl), "TTL of negative answers, in seconds",
+            range(1, SOA_MAX), reloadable();
+        "dns_config.only_passing" => Bool(dns.only_passing), "Also omit instances with a warning", reloadable();
+        "dns_config.disable_compression" => Bool(dns.disable_compression), "Do not compress names", reloadable();
+        "dns_config.enable_truncate" => Switch(dns.enable_truncate),
+            "Set the `TC` bit whenever records are omitted, or never; by default if they did not fit", reloadable();
+        "dns_config.udp_answer_limit" => Int(dns.udp_answer_limit), "Maximum answers in a datagram of 512 bytes",
+            default("3"), range(1, 65_535), reloadable();
+        "dns_config.a_record_limit" => Int(dns.a_record_limit), "Maximum addresses per answer; unlimited by default",
+            range(1, 65_535), reloadable();
+        "dns_config.max_udp_size" => Int(dns.max_udp_size),
+            "Maximum bytes per datagram; by default 1232 to other hosts, and the client's limit on this host",
+            range(512, 65_507), reloadable();
+        "dns_config.enable_additional_node_meta_txt" => Switch(dns.node_meta_txt), "Add node metadata as TXT records",
+            default("true"), reloadable();
+        "dns_config.allow_stale" => Ignored, CONSUL_ONLY;
+        "dns_config.max_stale" => Ignored, CONSUL_ONLY;
+        "dns_config.use_cache" => Ignored, CONSUL_ONLY;
+        "dns_config.cache_max_age" => Ignored, CONSUL_ONLY;
+    }
+    "Key-value store" {
+        "store" => Choice(store), "Store keys, sessions and locks in the data directory, or at etcd://HOST:2379",
+            flag("store", "");
+        "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
+        "store.user" => Text(etcd.user), "User name for etcd";
+        "store.password" => Text(etcd.password), "Password for etcd";
+        "store.ca_file" => Text(etcd.ca_file), "PEM file of the CAs that sign etcd's certificates";
+        "store.cert_file" => Text(etcd.cert_file), "PEM file with the client certificate for etcd";
+        "store.key_file" => Text(etcd.key_file), "PEM file with the private key of that certificate";
+        "store.prefix" => Text(etcd.prefix), "Prefix of all keys [in etcd](../docs/store.md)";
+    }
+};

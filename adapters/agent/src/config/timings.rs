@@ -122,7 +122,7 @@ const RETENTION: [Duration; 2] = [Duration::ZERO, Duration::from_secs(365 * 24 *
 const MANY: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// In the order of the core's fields. Timings that Serf also has are top-level keys, in `table.rs`.
+/// In the order of the core's fields. Timings that Serf also has are top-level keys, in `settings.rs`.
 const TIMINGS: &[Timing] = &[
     time("timings.probe.interval", INTERVAL, |core| &mut core.probe.interval),
     time("timings.probe.timeout", TIMEOUT, |core| &mut core.probe.timeout),

@@ -6,7 +6,7 @@ use tidings_tokio::MemberRequest;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
-use super::{ConsulApi, router, routes};
+use super::{ConsulApi, dispatch, routes};
 use crate::log::ConditionLog;
 use crate::store::StoreError;
 use crate::store::forward::{read_request, waiting_max, write_answer};
@@ -56,7 +56,7 @@ async fn answer(api: Arc<ConsulApi>, waiting: Arc<Waiting>, request: MemberReque
         return reply.answer(write_answer(StoreError::Busy(reason).into()));
     }
     tokio::select! {
-        answer = router::answer(&api, request) => reply.answer(write_answer(answer)),
+        answer = dispatch::answer(&api, request) => reply.answer(write_answer(answer)),
         // The client has hung up, or its agent is unavailable.
         () = reply.withdrawn() => {}
     }

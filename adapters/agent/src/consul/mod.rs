@@ -1,12 +1,12 @@
 //! Consul's API over HTTP (`adapters/agent/docs/http.md`): registrations in, the catalog out.
 //!
-//! A request goes from `web` to `router`, which finds its row in `routes` and calls the handler there. A new
+//! A request goes from `web` to `dispatch`, which finds its row in `routes` and calls the handler there. A new
 //! endpoint is a row and a function.
 //!
 //! | file | purpose |
 //! |---|---|
 //! | `routes` | the table: method, path, handler, and what of the catalog a look-up depends on |
-//! | `router` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
+//! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
 //! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `control` | the operations that RPC offers too |
 //! | `forwarded` | store requests that other agents forward |
@@ -24,6 +24,7 @@ mod catalog_read;
 mod catalog_write;
 mod control;
 mod coordinates;
+mod dispatch;
 mod entry_cache;
 mod event_log;
 mod events;
@@ -38,7 +39,6 @@ mod near;
 mod overview;
 mod query;
 mod query_store;
-mod router;
 mod routes;
 mod server;
 mod session;

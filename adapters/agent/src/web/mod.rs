@@ -1,4 +1,5 @@
-//! The generic HTTP server that Consul's and Blued's APIs share: connections, requests and responses.
+//! The generic HTTP server that Consul's and Blued's APIs share: connections, requests and responses. The endpoints
+//! are in `consul/routes.rs`.
 
 pub(crate) mod access;
 mod admission;

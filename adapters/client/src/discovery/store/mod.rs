@@ -1,7 +1,7 @@
 //! Storage back ends for registrations and elections.
 //!
 //! A store performs one operation and returns its result. Timers, retries and comparisons are implemented once, above it,
-//! so that all stores behave alike.
+//! so that all stores behave alike. The backends of the agent's key-value store are in the agent's own module `store`.
 
 pub(super) mod agent;
 pub(super) mod etcd;

@@ -1,13 +1,13 @@
-//! One row of the table in `table.rs`, and the look-ups that apply its default and range.
+//! One row of the table in `settings.rs`, and the look-ups that apply its default and range.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::definitions::Definition;
 use super::error::ConfigError;
-use super::settings::Settings;
-use super::table::SECTIONS;
+use super::settings::SECTIONS;
 use super::timings::{self, Timing, TimingSettings};
+use super::values::Settings;
 use crate::duration;
 
 #[derive(Clone, Copy)]
