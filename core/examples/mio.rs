@@ -12,7 +12,7 @@ use tidings_core::{Command, Config, Input, Node, Output, StreamAction, StreamEve
 const UDP: Key = Key(0);
 const TCP: Key = Key(1);
 
-/// The node and its sockets. What it tells its application waits in `told`.
+/// The node and its sockets. Output for the application is queued in `told`.
 pub(crate) struct Agent {
     pub(crate) node: Node,
     pub(crate) poll: Poll,
@@ -90,7 +90,7 @@ impl Agent {
                     }
                     self.flush(id);
                 }
-                // Blocks the loop; who has slow names asks a thread.
+                // Blocks the loop; use a thread if name resolution is slow.
                 Output::Resolve { id, host, port } => {
                     let found = (host, port).to_socket_addrs();
                     let result = found.map(Iterator::collect).map_err(|error| error.to_string());
@@ -113,7 +113,7 @@ impl Agent {
         self.input(Input::Stream { id, event: StreamEvent::Failed(&error.to_string()) });
     }
 
-    /// Moves all that can be moved: mio tells of each change once.
+    /// Moves all that can be moved: mio reports each change once.
     fn pump(&mut self, id: StreamId, buffer: &mut [u8]) -> io::Result<()> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if !link.connected {

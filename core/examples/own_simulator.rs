@@ -1,6 +1,6 @@
 //! A node inside a simulator of one's own: virtual time, losses from a seed, and a crash that is found.
 //!
-//! `cargo run -p tidings-core --example own_simulator`. It ends in a moment and says the same each time.
+//! `cargo run -p tidings-core --example own_simulator`. It ends in a moment and prints the same each time.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -39,7 +39,7 @@ struct World {
     luck: u64,
     datagrams: u64,
     lost: u64,
-    /// Who said when that a member has failed.
+    /// Which node reported a member as failed, and when.
     found: Vec<(Time, usize, String)>,
 }
 
@@ -210,7 +210,7 @@ pub(crate) fn main() {
         assert_eq!(world.status(host, "n4"), Some(Status::Failed));
         assert!((0..4).all(|other| world.status(host, &format!("n{other}")) == Some(Status::Alive)));
     }
-    // The same seed tells the same story, to the nanosecond.
+    // The same RNG seed gives the same run, to the nanosecond.
     let again = story(7);
     assert_eq!((again.found, again.datagrams, again.lost), (world.found, world.datagrams, world.lost));
 }

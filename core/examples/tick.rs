@@ -9,7 +9,7 @@ use tidings_core::{
     Command, Config, Event, Input, Node, Output, Status, StreamAction, StreamEvent, StreamId, Time, Token,
 };
 
-/// How often the loop comes round. A node is told the time late by this much at most.
+/// How often the loop comes round. A node's clock lags by this much at most.
 const TICK: Duration = Duration::from_millis(10);
 /// Frames that wait at the end of the link; more are lost, as on a real one.
 const FRAMES_MAX: usize = 32;
@@ -18,8 +18,8 @@ const INPUTS_PER_TICK: usize = 8;
 /// Connections of one device at the same time.
 const STREAMS_MAX: usize = 4;
 
-/// What travels over the link. A connection has the same number at both ends, but for the bit that says
-/// who opened it.
+/// What travels over the link. A connection has the same number at both ends, but for the bit that marks
+/// which end opened it.
 enum Frame {
     Datagram(Vec<u8>),
     Open(u64),

@@ -272,7 +272,7 @@ mod tests {
                 assert_eq!(history(&[write.clone(), read]).is_ok(), good);
             }
         }
-        // Once it was read, it is there for all who read later.
+        // Once it was read, it is visible to all later reads.
         let reads = |first: &Answer, second: &Answer| {
             let first = (2, 3, request.clone(), first.clone());
             history(&[(1, 9, swap(0, 1), Answer::Done(1)), first, (4, 5, request.clone(), second.clone())])

@@ -189,7 +189,7 @@ fn a_name_is_taken_over_once_by_a_low_incarnation() {
     let mut listener = Listener::after(&[A(3), L(3), E(1), L(3)]);
     listener.sleep(Duration::from_secs(29));
     listener.receive(A(3), "");
-    assert_eq!(listener.held(), Some((State::Left, 3)), "what was said before may still be under way");
+    assert_eq!(listener.held(), Some((State::Left, 3)), "earlier updates may still be in flight");
     listener.sleep(Duration::from_secs(2));
     listener.receive(A(2), "");
     assert_eq!(listener.held(), Some((State::Alive, 2)));
@@ -360,6 +360,6 @@ fn on_rings_any_member_resends_a_missed_refutation() {
         let expected = if rings { vec![("b".to_owned(), 5), ("c".to_owned(), 6)] } else { vec![] };
         assert_eq!(emitted, expected, "rings {rings}");
         let passed_on = corrections(&mut node, ("a", "10.0.0.8:7946"), &accused);
-        assert_eq!(passed_on, [], "the accuser hears it from somebody");
+        assert_eq!(passed_on, [], "the accuser receives it from another member");
     }
 }

@@ -84,7 +84,7 @@ fn run(mut agent: example::Agent, requests: &Receiver<Request>, events: &Events)
             match told {
                 Output::Event(event) => events.push(event),
                 Output::Reply { token, result } => {
-                    let reply: Sender<_> = waiting.remove(&token).expect("somebody waits");
+                    let reply: Sender<_> = waiting.remove(&token).expect("a caller waits");
                     reply.send(result).unwrap();
                 }
                 other => panic!("not expected here: {other:?}"),

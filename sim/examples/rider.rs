@@ -1,4 +1,4 @@
-//! An application's own state machine on each simulated node: who of them leads?
+//! An application's own state machine on each simulated node: which of them leads?
 //!
 //! The naive one takes the first name it holds alive for the leader. The careful one asks for a
 //! lease that most members must grant. An invariant, asked whenever a node has handled something,
@@ -26,9 +26,9 @@ const GRANT: u8 = b'!';
 /// How a leader is found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
-    /// Whoever holds itself first among the living.
+    /// Any node that sees itself as the first live member.
     Naive,
-    /// Who is first, and to whom most members grant it for a while.
+    /// The first member, while a majority grants it a lease.
     Careful,
 }
 
@@ -40,7 +40,7 @@ struct Leader {
     until: Time,
     /// To whom it has granted the lead, and up to when.
     granted: Option<(SocketAddr, Time)>,
-    /// Its present request: number, when it was made, who has granted it.
+    /// Its present request: number, when it was made, which members have granted it.
     round: u8,
     asked: Time,
     votes: BTreeSet<SocketAddr>,

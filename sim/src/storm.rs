@@ -37,7 +37,7 @@ impl<R: Rider> Cluster<R> {
 }
 
 impl<R: Rider> World<R> {
-    /// How many running hosts are unknown to others, summed over all who should know them.
+    /// How many running hosts are unknown to others, summed over all nodes that should know them.
     #[must_use]
     pub fn missing(&self) -> usize {
         let living = self.living();

@@ -116,7 +116,7 @@ fn a_violation_is_reported_with_everything_needed_to_see_it_again() {
     }
     let xml = std::fs::read_to_string(junit).unwrap();
     assert!(xml.contains("failures=\"1\"") && xml.contains("type=\"L1 completeness\""), "{xml}");
-    // The packets are those that the one who is wrong sent to the dead, in all three forms.
+    // The packets are those that the mistaken node sent to the dead member, in all three forms.
     let packet = "n0 > n2 (not arrived): ping ";
     assert!(out.contains(packet) && xml.contains("n0 &gt; n2 (not arrived): ping "), "{out}{xml}");
     let again = sim(&["run", path, "--seed", "4", "--json", "-"]);

@@ -110,7 +110,7 @@ fn a_false_suspicion_is_explained_by_the_slow_member_that_raised_it() {
             }
         }
     }
-    assert!(found > 0, "it suspects somebody");
+    assert!(found > 0, "it suspects a member");
 }
 
 #[test]

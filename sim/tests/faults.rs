@@ -47,8 +47,8 @@ fn a_process_can_end_between_the_two_words_of_its_leave() {
     cluster.run(secs(1));
     cluster.leave(3);
     cluster.run(ms(200));
-    assert_eq!(cluster.living(), [0, 1, 2, 4, 5], "nobody else leaves");
-    assert_eq!(cluster.status(0, 3), Some(Status::Leaving), "it has said that it will, not that it has");
+    assert_eq!(cluster.living(), [0, 1, 2, 4, 5], "no other member leaves");
+    assert_eq!(cluster.status(0, 3), Some(Status::Leaving), "it has only sent its leave intent");
     cluster.eventually(secs(60), |c| c.all_hold(3, Some(Status::Left)));
 }
 

@@ -103,7 +103,7 @@ fn all_agree_about_departed_members_that_some_never_knew() {
     let mut cluster = Cluster::lan(5).seed(4).start();
     cluster.crash(4).crash(0).run(secs(120));
     cluster.restart(0).run(secs(20));
-    assert_eq!(cluster.status(0, 4), None, "newcomers are not told of those who are gone");
+    assert_eq!(cluster.status(0, 4), None, "newcomers do not learn of former members");
     cluster.assert(|c| c.converged());
     // One host misses that the others take the lost member for one that left.
     cluster.partition(&[2]);

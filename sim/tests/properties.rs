@@ -68,7 +68,7 @@ fn line(points: &[(f64, f64)]) -> (f64, f64, f64) {
 /// approximation of Wilson and Hilferty.
 fn is_uniform(counts: &[u32]) -> Result<(), String> {
     let expected = f64::from(counts.iter().sum::<u32>()) / counts.len() as f64;
-    assert!(expected >= 500.0, "{expected} in a cell are too few to tell");
+    assert!(expected >= 500.0, "{expected} in a cell are too few for the test");
     let chi: f64 = counts.iter().map(|count| (f64::from(*count) - expected).powi(2) / expected).sum();
     let free = counts.len() as f64 - 1.0;
     let part = 2.0 / (9.0 * free);
@@ -262,7 +262,10 @@ fn detection(members: usize, seed: u64, name: impl Fn(HostId) -> String) -> (f64
     // A probe that was under way may be the first to fail.
     while first(true).is_none() || first(false).is_none() {
         cluster.run(Duration::from_millis(500));
-        assert!(cluster.now().since(crashed) < secs(60), "nobody missed {victim}, seed {seed}");
+        assert!(
+            cluster.now().since(crashed) < secs(60),
+            "no member detected the crash of {victim}, seed {seed}"
+        );
     }
     (first(false).expect("it is probed"), first(true).expect("it is suspected"))
 }

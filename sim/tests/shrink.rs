@@ -116,7 +116,7 @@ fn the_time_allowed_for_agreement_is_not_what_is_shrunk() {
         for = '2s'
         do.loss = { rate = 0.1 }";
     let script = Script::parse(text).unwrap();
-    let found = shrink(&script, 4, 1000).expect("nobody can be declared dead so soon");
+    let found = shrink(&script, 4, 1000).expect("no member can be declared dead so soon");
     assert_eq!((found.invariant.as_str(), found.script.quiet), ("L1 completeness", script.quiet));
     assert_eq!((found.script.members, found.script.fault.len()), (3, 1), "{}", found.script.to_text());
     let again = run::run(&found.script, 4).violation.expect("it still breaks");

@@ -24,7 +24,7 @@ fn a_warm_cluster_is_converged_and_stays_so() {
     let mut cluster = Cluster::lan(50).seed(3).start();
     cluster.assert(|c| c.converged());
     cluster.run(secs(60)).assert(|c| c.converged());
-    assert!(cluster.hosts().iter().all(|host| host.events().is_empty()), "nothing is news");
+    assert!(cluster.hosts().iter().all(|host| host.events().is_empty()), "there are no events");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn every_trouble_ends_in_peace() {
 #[test]
 fn work_is_done_and_delivered() {
     let mut cluster = Cluster::lan(6).seed(1).start();
-    // One that stays: who has left sends no events.
+    // One that stays: a member that has left sends no events.
     let what = Task::Event { members: Pick::These(vec![1]), name: "tick".into(), bytes: 100 };
     cluster.work(Work { at: secs(1), every: Some(secs(1)), times: 5, stream: None, what });
     let what = Task::Tags { members: Pick::These(vec![2]), key: "turn".into() };
@@ -228,7 +228,7 @@ fn an_invariant_of_ones_own_is_checked_at_every_event() {
     cluster.partition(&[0]).run(secs(60));
 }
 
-/// Passes a token from host to host by name, as long as the one who has it lives: a state machine
+/// Passes a token from host to host by name, as long as its holder lives: a state machine
 /// of an application's own.
 #[derive(Default)]
 struct Leader {
@@ -345,7 +345,7 @@ fn a_confirmed_write_of_a_state_machine_outlives_a_loss_of_power() {
         assert!((safe..=written).contains(&(found.len() as u8)), "{safe} {written} {found:?}");
         torn += usize::from(found.len() < written.into());
     }
-    assert!(torn > 0, "what nobody said to be safe may be lost");
+    assert!(torn > 0, "data not marked as durable may be lost");
 }
 
 /// Counts to a hundred over a stream, and echoes what it receives over another.

@@ -1,6 +1,6 @@
 //! An append-only file: the snapshot, the registration log and the store's log.
 //!
-//! A failed write, as on a full disk, is truncated away, because records that follow a partial one could not be read.
+//! A failed write, as on a full disk, is truncated, because records that follow a partial one could not be read.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};

@@ -228,7 +228,7 @@ mod tests {
 
         let first = open().unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(refused(), format!("{at}address already in use"), "somebody listens");
+        assert_eq!(refused(), format!("{at}address already in use"), "the address has a listener");
         let Some(RpcListener::Unix(listener, file)) = first else { panic!("no socket") };
         drop(listener);
         // As a killed process leaves it.

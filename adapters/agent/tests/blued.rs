@@ -146,7 +146,10 @@ async fn apps_and_services_are_one_catalog() {
 
     let id = service["ID"].as_str().unwrap();
     assert_eq!(put(alpha, &format!("/v1/agent/service/deregister/{id}"), "").await.status, 200);
-    assert!(!heartbeat(rest(&cluster, 0), app).await.0, "who was removed otherwise has to register again");
+    assert!(
+        !heartbeat(rest(&cluster, 0), app).await.0,
+        "an instance removed otherwise has to register again"
+    );
     register(rest(&cluster, 0), app, &["x.c"], &[]).await;
     assert!(heartbeat(rest(&cluster, 0), app).await.0);
 }

@@ -145,7 +145,7 @@ fn words_without_effect_are_refused_or_named() {
     message(&["elect", "-store=etcd://127.0.0.1:1", "-token=x", "job", "y"], "put all into its URL");
     message(&["elect", "-store=etcd://127.0.0.1:1", "a/b", "y"], "the name of an election is \"a/b\"");
     message(&["watch", "-store=nope://h", "web"], "Error: there is no store nope://");
-    assert_eq!(run(&["services", "web"], &[]).1, "", "commands of our own tell errors on stderr");
+    assert_eq!(run(&["services", "web"], &[]).1, "", "commands of our own print errors on stderr");
 
     message(&["event", "-wait", "5s", "deploy"], "-wait takes its time after an equals sign: -wait=5s");
 
@@ -256,7 +256,7 @@ fn interrupted_after(line: &str, args: &[&str]) -> (Option<i32>, String) {
     let mut printed = String::new();
     while printed.trim_end() != line {
         printed.clear();
-        assert_ne!(stdout.read_line(&mut printed).unwrap(), 0, "it ended before it said {line:?}");
+        assert_ne!(stdout.read_line(&mut printed).unwrap(), 0, "it ended before it printed {line:?}");
     }
     let pid = program.id().to_string();
     assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());

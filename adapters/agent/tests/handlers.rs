@@ -140,7 +140,7 @@ async fn a_hanging_script_holds_up_neither_other_scripts_nor_the_node() {
     };
     let start = Instant::now();
     while !is_logged() {
-        assert!(start.elapsed() < TIMEOUT, "nobody is told that it is slow");
+        assert!(start.elapsed() < TIMEOUT, "it is not reported as slow");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     std::fs::write(&release, "").unwrap();

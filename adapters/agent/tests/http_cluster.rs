@@ -282,7 +282,7 @@ async fn bad_registrations_are_refused_and_leave_nothing_behind() {
     ] {
         let answer = put(alpha, "/v1/agent/service/register", body).await;
         assert_eq!(answer.status, status, "{:.80}: {:.200}", body, answer.text());
-        assert!(!answer.body.is_empty(), "it says why");
+        assert!(!answer.body.is_empty(), "the body gives the reason");
     }
     assert_eq!(get(alpha, "/v1/agent/services").await.json(), json!({}));
     assert_eq!(get(alpha, "/v1/agent/checks").await.json(), json!({}));

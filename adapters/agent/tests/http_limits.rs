@@ -121,7 +121,7 @@ async fn an_idle_connection_gives_way_to_a_new_one() {
     assert!(refused.text().contains("limits.http_max_conns_per_client"), "{}", refused.text());
     tokio::time::sleep(Duration::from_millis(1100)).await;
     assert_eq!(get(addr, "/v1/agent/services").await.status, 200);
-    assert!(idle[0].read_some().await.is_empty(), "who is idle longest gives way");
+    assert!(idle[0].read_some().await.is_empty(), "the longest idle connection is closed");
     idle[1].write_all(b"GET /v1/agent/services HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
     assert_eq!(parse(&idle[1].read_some().await).status, 200);
 }

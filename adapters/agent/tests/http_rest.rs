@@ -83,7 +83,7 @@ async fn prepared_queries_are_kept_changed_and_carried_out() {
     let path = format!("/v1/query?index={}&wait=60s", listed.headers["x-consul-index"]);
     let waiting = tokio::spawn(async move { get(addr, &path).await });
     put(addr, &one, json!({"Name": "renamed", "Service": {"Service": "none"}})).await;
-    assert_eq!(waiting.await.unwrap().status, 200, "who waits is woken");
+    assert_eq!(waiting.await.unwrap().status, 200, "the blocking query returns");
     assert_eq!(get(addr, &one).await.json()[0]["Name"], json!("renamed"));
     assert_eq!(get(addr, "/v1/query/renamed/explain").await.json()["Query"]["ID"], json!(ids[0]));
     assert_eq!(get(addr, "/v1/query/all/execute").await.status, 404);

@@ -79,7 +79,7 @@ async fn idle_clients_block_no_others() {
         // Every other one does not even shake hands.
         idle.push(client(if nth % 2 == 0 { vec![handshake()] } else { vec![] }).await);
     }
-    assert_eq!(idle[0].read(&mut [0]).await.unwrap(), 0, "who is idle longest gives way");
+    assert_eq!(idle[0].read(&mut [0]).await.unwrap(), 0, "the longest idle connection is closed");
     let event = Event { coalesce: false, name: "e".into(), payload: vec![].into() };
     client(vec![handshake(), Request::Event(event)]).await;
     waiting.read_exact(&mut [0; 13]).await.unwrap();

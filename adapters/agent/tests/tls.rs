@@ -1,4 +1,4 @@
-//! HTTP over TLS: the server's certificate, its reload, and who connects to it.
+//! HTTP over TLS: the server's certificate, its reload, and its clients.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -179,5 +179,5 @@ fn a_client_certificate_stands_for_the_token() {
     assert_eq!(status(&["-H", "X-Consul-Token: s3cret"]), "200");
     assert_eq!(status(&["--cert", "known.pem"]), "200");
     assert_eq!(status(&["--cert", "own.pem"]), "200");
-    assert_eq!(status(&["--cert", "unknown.pem"]), "000", "nobody vouches for it");
+    assert_eq!(status(&["--cert", "unknown.pem"]), "000", "no trusted CA signed it");
 }

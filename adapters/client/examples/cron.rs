@@ -31,7 +31,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
                 }
             }
         };
-        // The work is dropped where it stands as soon as somebody else might lead.
+        // The work is dropped where it stands as soon as another candidate might lead.
         match leadership.run(work).await {
             Ok(()) => return Ok(leadership.resign().await?),
             Err(lost) => println!("{name} stops: {lost}"),

@@ -51,7 +51,7 @@ async fn serve(discovery: &Discovery) -> Result<(), Box<dyn Error>> {
     };
     tokio::select! {
         done = accept => done,
-        // Nobody calls it any more once it has left.
+        // No client calls it any more once it has left.
         _ = ctrl_c() => Ok(registered.leave().await?),
     }
 }

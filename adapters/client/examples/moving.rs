@@ -6,8 +6,8 @@
 //! cargo run --example moving -- etcd://127.0.0.1:2379 tidings://127.0.0.1:8500
 //! ```
 //!
-//! 1. Give programs both URLs, in any order and as slowly as you like: whoever has one is still found by all others.
-//! 2. Once all have both, take the old URL away from them, again one by one.
+//! 1. Give programs both URLs, in any order and as slowly as you like: a program with one is still found by all others.
+//! 2. Once all have both, remove the old URL from them, again one by one.
 //! 3. Stop the old store.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (mut in_old, mut in_new) = (old.watch("web"), new.watch("web"));
     let mut last = String::new();
     loop {
-        // An error is the end of one watch only: the other one still has everybody.
+        // An error is the end of one watch only: the other one still has all instances.
         tokio::select! {
             Some(event) = in_old.next() => drop(event.inspect_err(|error| println!("the old store: {error}"))),
             Some(event) = in_new.next() => drop(event.inspect_err(|error| println!("the new store: {error}"))),
@@ -46,7 +46,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Everybody who is in one of the stores at least.
+/// All instances that are in at least one store.
 fn known(watches: &[&Watch]) -> String {
     let mut places = BTreeMap::new();
     for watch in watches {

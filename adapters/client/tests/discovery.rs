@@ -227,7 +227,7 @@ async fn one_leads_and_the_next_one_follows() {
     let second = second.await.unwrap();
     assert!(second.token() > token);
     assert_eq!(leaders.next().await.unwrap().unwrap().unwrap().proposal, b"b");
-    // Cut off, it stops before anybody else can lead.
+    // Cut off, it stops before another candidate can lead.
     store.cut();
     let cut = Instant::now();
     let work = second.run(std::future::pending::<()>());

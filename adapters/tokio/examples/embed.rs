@@ -1,4 +1,4 @@
-//! A program that is a member of a cluster, and says what happens there. Ctrl-C: it leaves.
+//! A program that is a member of a cluster, and prints its events. Ctrl-C: it leaves.
 //!
 //! ```text
 //! cargo run --example embed -- a 127.0.0.1:7946
@@ -40,7 +40,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
                 }
                 Event::User(event) => println!("event {}: {:?}", event.name, event.payload),
                 Event::Query(query) => {
-                    // Too late, perhaps: how long a query lasts is up to who asks.
+                    // Too late, perhaps: the originator sets the time-out of a query.
                     if let Err(error) = node.respond(query.id, "here I am").await {
                         println!("query {} has no answer: {error}", query.name);
                     }

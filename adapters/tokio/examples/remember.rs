@@ -1,4 +1,4 @@
-//! A member that finds its way back: whom it knew, which events it has heard and what was registered at it
+//! A member that rejoins after a restart: known members, received events and what was registered at it
 //! lie in two files of a directory. Ctrl-C stops it at once, as a crash would.
 //!
 //! ```text
@@ -49,7 +49,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     } else if !known.is_empty()
         && let Err(nobody) = node.rejoin(known).await
     {
-        // Perhaps all were stopped. Whoever starts later finds us; an agent would try again.
+        // Perhaps all were stopped. A member that starts later finds us; an agent would try again.
         println!("alone for now: {nobody}");
     }
     println!(
@@ -67,7 +67,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Waits until the others have decided that the name is another member's. A node that hears it has to stop.
+/// Waits until the others have decided that the name is another member's. The node then has to stop.
 async fn name_lost(mut events: Events) {
     while let Some(notice) = events.next().await {
         if matches!(&notice, Notice::Event(event) if matches!(**event, Event::NameLost { .. })) {
@@ -132,7 +132,7 @@ impl Kept {
         })
     }
 
-    /// Whoever reads finds the old content or the new one, whenever the power fails.
+    /// A reader finds the old content or the new one, whenever the power fails.
     fn replace(&mut self, bytes: &[u8]) -> io::Result<()> {
         let new = self.path.with_extension("new");
         let mut file = File::create(&new)?;

@@ -3,7 +3,7 @@
 //! Ours is that of Serf, MessagePack with a name at each field. memberlist's is a binary one of its own
 //! with numbered fields; of that crate only this part can be used without a runtime and a transport.
 //! foca's is postcard, the smaller and faster of its two, without names or numbers. Its members have no
-//! tags and no versions, and there is no message of theirs: they are told of in a packet's tail.
+//! tags and no versions, and updates have no message of their own: they are piggybacked.
 //!
 //! What is decoded borrows from the bytes, except at foca, which copies.
 

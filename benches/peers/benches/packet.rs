@@ -23,10 +23,10 @@ use tidings_peers::packets::{self, sender};
 
 const SIZES: [usize; 4] = [100, 1_000, 5_000, 10_000];
 const PACKETS: usize = 1_024;
-/// Updates that are news, until all have been told on and the next ones come.
+/// New updates per batch. All are gossiped before the next batch.
 const AT_ONCE: usize = 64;
 
-/// A node of foca that knows many others and has nothing to tell.
+/// A node of foca that knows many others and has no pending broadcasts.
 struct Peer<T: Identity> {
     foca: Foca<T, PostcardCodec, StdRng, NoCustomBroadcast>,
     runtime: AccumulatingRuntime<T>,
@@ -121,7 +121,7 @@ where
     });
 }
 
-/// A packet with one update that is news, until the node has queued it for others. Ours sends it on at
+/// A packet with one new update, until the node has queued it for others. Ours sends it on at
 /// once, too, and has the tags and versions of the member to compare.
 fn news(c: &mut Criterion) {
     let mut group = c.benchmark_group("an update that is news");
@@ -161,7 +161,7 @@ fn news(c: &mut Criterion) {
                         peer.datagram(black_box(update));
                     }
                     let spent = start.elapsed();
-                    assert_eq!(peer.foca.updates_backlog(), some, "all are news");
+                    assert_eq!(peer.foca.updates_backlog(), some, "all are new");
                     peer.hush();
                     spent
                 })

@@ -1,4 +1,4 @@
-//! What it costs a member to be told a full state: by push/pull with us, by the digests and deltas of
+//! What it costs a member to receive a full state: by push/pull with us, by the digests and deltas of
 //! Scuttlebutt with chitchat.
 //!
 //! chitchat's state machine can only be reached through its server, so that one answers on a socket of
@@ -7,7 +7,7 @@
 //! and send ours. Both know a name, an address and two tags of each.
 //!
 //! chitchat packs each message into one datagram of 64 KiB. The digest of 10,000 members fits only because
-//! it is compressed and they are so alike: names that count up, and everybody's versions the same. What a
+//! it is compressed and they are so alike: names that count up, and all versions the same. What a
 //! newcomer lacks of so many does not fit beside it, and would take several exchanges.
 
 use std::hint::black_box;
@@ -62,7 +62,7 @@ impl Chat {
         let tags = TAGS.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let handle = self.runtime.block_on(async {
             let handle = spawn_chitchat(config, tags.into(), &UdpTransport).await.expect("it starts");
-            // Its first round of gossip goes by while it knows nobody to send to.
+            // Its first round of gossip goes by while it knows no member to send to.
             tokio::task::yield_now().await;
             handle.with_chitchat(|chat| (1..members).for_each(|i| learn(chat, i))).await;
             handle
@@ -70,14 +70,14 @@ impl Chat {
         (handle, listen_addr)
     }
 
-    /// What a member says when it begins an exchange.
+    /// What a member sends when it begins an exchange.
     fn opening(&mut self, member: &ChitchatHandle) -> Vec<u8> {
         member.gossip(self.socket.local_addr().expect("it is bound")).expect("it runs");
         let len = self.runtime.block_on(self.socket.recv(&mut self.buffer)).expect("a datagram");
         self.buffer[..len].to_vec()
     }
 
-    /// Says something to a member; its answer is in the buffer.
+    /// Sends a message to a member; its answer is in the buffer.
     fn ask(&mut self, to: SocketAddr, payload: &[u8]) -> usize {
         let Chat { runtime, socket, buffer } = self;
         runtime.block_on(async {
@@ -87,7 +87,7 @@ impl Chat {
     }
 }
 
-/// The `i`-th member, as if heard of long ago.
+/// The `i`-th member, as if discovered long ago.
 fn learn(chat: &mut chitchat::Chitchat, i: usize) {
     let value = |version, value: &str| VersionedValue {
         value: value.to_owned(),
@@ -159,7 +159,7 @@ fn chat_newcomer(chat: &mut Chat, members: usize, answer: &[u8]) -> Duration {
     chat.ask(at, black_box(answer));
     let spent = start.elapsed();
     let known = chat.runtime.block_on(newcomer.with_chitchat(|chat| chat.node_states().len()));
-    // Itself, everybody that the other knew, and the newcomer to whom that answer was first given.
+    // Itself, all members that the other knew, and the newcomer to which that answer was first given.
     assert_eq!(known, members + 2, "all fit one datagram");
     spent
 }

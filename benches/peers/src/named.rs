@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::{address, name};
 
-/// Who a member is.
+/// The identity of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Named {
     addr: SocketAddr,

@@ -85,7 +85,7 @@ impl Scenario {
         self
     }
 
-    /// What is found: the trouble, who has it, and `!` if it is over.
+    /// What is found: the trouble, the affected member, and `!` if it is over.
     #[track_caller]
     fn assert_findings(&self, expected: &[(&str, &str)]) {
         let diagnosis = diagnose(&self.evidence);

@@ -224,7 +224,7 @@ impl Record {
         body: Body,
         registered_at: Option<NonZeroU64>,
     ) -> Self {
-        debug_assert_eq!(key.kind, body.kind(), "a body is decoded, and registered, as its key's kind says");
+        debug_assert_eq!(key.kind, body.kind(), "a body is decoded, and registered, by its key's kind");
         let digest = key.lent().digest(stamp, content);
         let hash = key.hash(seed);
         Record { hash, entry: Arc::new(Entry { key, stamp, digest, registered_at, body }) }

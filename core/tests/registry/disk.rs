@@ -71,7 +71,7 @@ fn registrations_survive_a_crash_with_the_state_of_their_checks() {
 
     let mut again = Agent::start_with(Some(&agent.disk), 0);
     assert_eq!(picture(&again), before);
-    assert_eq!(again.node.registry().records().digest(), digest, "nothing needs to be told");
+    assert_eq!(again.node.registry().records().digest(), digest, "nothing needs to be sent");
     assert!(again.catalog.node("db").is_some());
     // New writes are of a new generation, and the TTL restarts.
     again.register("4", vec![]);

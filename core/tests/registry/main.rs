@@ -176,7 +176,7 @@ fn what_is_registered_is_seen_at_once_and_goes_with_its_checks() {
     let unknown = agent.report("c1", Health::Passing);
     assert_eq!(unknown, refused(RegistryError::UnknownCheck("c1".into())));
     assert!(unknown.unwrap_err().to_string().ends_with("CheckID \"c1\" does not have associated TTL"));
-    assert_eq!(agent.execute(RegistryCommand::Deregister("1".into())), Ok(Reply::Done), "gone already");
+    assert_eq!(agent.execute(RegistryCommand::Deregister("1".into())), Ok(Reply::Done), "already removed");
     assert!(agent.node.registry().records().iter().all(|record| record.stamp().generation == 7));
 }
 
@@ -383,7 +383,7 @@ fn what_is_written_about_the_agent_itself_is_registered_there() {
     assert_ne!(
         agent.catalog.node("a").unwrap().info().unwrap().address,
         "192.0.2.1".into(),
-        "that it says itself"
+        "as it reports itself"
     );
     // Nothing is written by half.
     for (checks, error) in [
@@ -436,7 +436,7 @@ fn too_much_is_refused_and_nothing_of_it_is_kept() {
     ] {
         let error = RegistryError::TooLarge { what: field, size: 1025, max };
         assert_eq!(agent.execute(command), refused(error));
-        assert_eq!(agent.node.registry().records().iter().count(), 1, "only what it says of itself");
+        assert_eq!(agent.node.registry().records().iter().count(), 1, "only its record of itself");
     }
 }
 

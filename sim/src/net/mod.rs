@@ -89,7 +89,7 @@ pub type Copy = Arrival;
 pub enum Damage {
     /// Nothing.
     None,
-    /// A bit is flipped; the number says which.
+    /// A bit is flipped; the number selects it.
     Flip(u64),
     /// Cut off after this many bytes.
     Cut(usize),

@@ -105,7 +105,7 @@ impl Setup {
     }
 }
 
-/// One run: who is blocked, for how long, how often.
+/// One run: which members are blocked, for how long, how often.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Anomaly {
     /// Members concerned, all at the same time.

@@ -117,7 +117,7 @@ mod tests {
         for (samples, value, low, high) in table {
             assert!(close(mean(&samples), value, low, high), "{samples:?}: {:?}", mean(&samples));
         }
-        assert_eq!(mean(&[7.0]).high, f64::INFINITY, "one sample says nothing of the next");
+        assert_eq!(mean(&[7.0]).high, f64::INFINITY, "one sample does not predict the next");
         assert!(mean(&[]).value.is_nan());
     }
 

@@ -180,7 +180,7 @@ impl Chart {
             escape(self.title),
             self.about,
         );
-        // Axes around nothing would say less than the text.
+        // Empty axes would be less useful than the text.
         if self.series.iter().any(Series::shows) {
             self.picture(&mut html);
         }

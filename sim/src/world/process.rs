@@ -250,7 +250,7 @@ impl<R: Rider> World<R> {
                 self.deliver_later(Duration::ZERO, host, HostInput::Clock(FIRST_DAY + time));
             }
             Output::Request { id, news } => self.notify_rider(host, RiderInput::Request { id, news: &news }),
-            // Decisions are for watchers, who have seen them.
+            // Decisions are for watchers, which have seen them.
             _ => {}
         }
     }

@@ -98,7 +98,7 @@ fn a_name_goes_to_another_address_only_when_it_is_free() {
         look(&mut history),
         &["M3 precedence", "held Alive at 10.0.0.3:7946, its name goes to 10.0.0.9:7946"],
     );
-    // Who has left may come back anywhere, at any incarnation; but not again and again.
+    // A member that has left may come back anywhere, at any incarnation; but not again and again.
     let mut history = History::of(there(2));
     assert_eq!(history.state(Cause::Timer, Some(State::Left), State::Alive), None);
     history.cluster = there(8);

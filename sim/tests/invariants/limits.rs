@@ -140,7 +140,7 @@ fn direct_and_indirect_pings_notify_a_suspect() {
     assert_eq!(sent(&mut History::new(), 2, ping()), None);
     let mut history = History::of(doubting());
     assert_eq!(history.suspicion("n1", 0, 10), None);
-    assert_eq!(sent(&mut history, 1, ping()), None, "somebody else is no suspect");
+    assert_eq!(sent(&mut history, 1, ping()), None, "another member is no suspect");
     assert_finds(sent(&mut history, 2, ping()), &["M13 buddy", "n0, n2", "lacks the suspicion"]);
 }
 

@@ -46,7 +46,7 @@ fn a_node_that_is_no_agent_is_written_to_through_any_member() {
     write(&mut cluster, 1, printer(Some("a")));
     cluster.eventually(secs(3), |c| (0..6).all(|host| knows(c, host, "n1", "a", "v1")));
     write(&mut cluster, 4, printer(Some("b")));
-    assert!(knows(&cluster, 1, "n1", "b", "v1"), "it is in force when the client is told so");
+    assert!(knows(&cluster, 1, "n1", "b", "v1"), "it is in force once it is confirmed");
     cluster.eventually(secs(3), |c| {
         (0..6).all(|host| speakers(c, host) == ["n1"] && instances(c, host).len() == 2)
     });
@@ -95,7 +95,7 @@ fn a_catalog_write_about_another_agent_is_that_agents_to_decide() {
     let mut cluster = cluster(5);
     cluster.run(secs(10));
     write(&mut cluster, 1, about("n3", Some("s"), Some("c")));
-    assert!(knows(&cluster, 3, "n3", "s", "written"), "it is in force when the client is told so");
+    assert!(knows(&cluster, 3, "n3", "s", "written"), "it is in force once it is confirmed");
     assert_eq!(node(&cluster, 3).check("c").unwrap().status, Health::Critical);
     cluster.eventually(secs(3), |c| (0..5).all(|host| knows(c, host, "n3", "s", "written")));
     let error = refusal(&mut cluster, 1, about("n3", None, Some("serfHealth")));

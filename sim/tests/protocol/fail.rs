@@ -9,7 +9,7 @@ use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick, each_seed
 
 use crate::{assert_never_reported, assert_reported_once, cut_datagrams, ms, node, reported_members, secs};
 
-/// What nodes decide from now on: when, who, and what.
+/// What nodes decide from now on: time, node and decision.
 pub(crate) fn decisions(cluster: &mut Cluster) -> Rc<RefCell<Vec<(Time, HostId, Decision)>>> {
     cluster.collect(|at, host, output| match output {
         Output::Trace(trace) => Some((at, host, trace.decision.clone())),
@@ -93,7 +93,7 @@ fn suspicion_shrinks_with_each_confirmation() {
         let mut started = None;
         for (at, _, decision) in decisions.borrow().iter().filter(|(_, by, _)| *by == host) {
             let Decision::Suspicion { member, confirmations, remaining, .. } = decision else { continue };
-            assert_eq!(&**member, "n4", "nobody else is suspected");
+            assert_eq!(&**member, "n4", "no other member is suspected");
             let started = *started.get_or_insert(*at);
             if *confirmations == 0 {
                 assert_eq!(started, *at, "it starts once");
@@ -108,8 +108,8 @@ fn suspicion_shrinks_with_each_confirmation() {
             seen[*confirmations as usize] += 1;
         }
     }
-    assert!(seen[0] >= 1, "somebody suspected it: {seen:?}");
-    assert!(seen[1] + seen[2] >= 1, "somebody confirmed it: {seen:?}");
+    assert!(seen[0] >= 1, "a member suspected it: {seen:?}");
+    assert!(seen[1] + seen[2] >= 1, "a member confirmed it: {seen:?}");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn helpers_reach_around_a_broken_link() {
     cluster.run(secs(60));
     cluster.assert(|c| c.converged());
     assert_never_reported(&cluster, MemberEventKind::Failed);
-    assert_eq!(node(&cluster, 1).metrics().refutations, 0, "nobody even suspected it");
+    assert_eq!(node(&cluster, 1).metrics().refutations, 0, "no member even suspected it");
     let failed = node(&cluster, 0).metrics().probes_failed;
     assert_eq!(failed, 0, "the helpers' acks count");
 }

@@ -170,7 +170,7 @@ fn gossip_alone_spreads_a_failure() {
     let first = cluster.heard(0, MemberEventKind::Failed, 5)[0];
     for host in 1..5 {
         let received = cluster.heard(host, MemberEventKind::Failed, 5);
-        assert!(received[0].since(first) < secs(1) || received[0] < first, "n{host} heard at {received:?}");
+        assert!(received[0].since(first) < secs(1) || received[0] < first, "n{host} got it at {received:?}");
     }
 }
 

@@ -365,7 +365,7 @@ fn a_replayed_conversation_changes_nothing() {
     }
     cluster.assert(|c| c.converged());
     for host in 0..3 {
-        assert!(cluster.user_events(host, "once").is_empty(), "n{host} heard it before");
+        assert!(cluster.user_events(host, "once").is_empty(), "n{host} received it before");
         for kind in [MemberEventKind::Failed, MemberEventKind::Leave, MemberEventKind::Join] {
             assert!(reported_members(&cluster, host, kind).is_empty(), "n{host} {kind}");
         }

@@ -96,7 +96,7 @@ fn a_leave_of_a_living_node_is_contradicted() {
     cluster.inject(address(1), 0, &wire::leave_intent("n0", claimed.0, true));
     cluster.run(secs(5));
     for host in 0..3 {
-        assert!(cluster.member(host, 0).unwrap().status_ltime() > claimed, "host {host} has not heard it");
+        assert!(cluster.member(host, 0).unwrap().status_ltime() > claimed, "host {host} has not received it");
     }
 }
 
@@ -232,7 +232,7 @@ fn member_events_are_coalesced_if_configured() {
     assert_eq!(names, expected);
     let changes = cluster.host(0).events().iter().filter(|(_, e)| matches!(e, Event::Members(_)));
     assert!(changes.count() <= 2, "one event lists them all");
-    assert_eq!(reported_members(&cluster, 1, MemberEventKind::Join).len(), 8, "others are told at once");
+    assert_eq!(reported_members(&cluster, 1, MemberEventKind::Join).len(), 8, "others report at once");
 }
 
 #[test]

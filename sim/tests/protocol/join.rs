@@ -21,7 +21,7 @@ fn a_lone_node_is_its_own_member() {
     cluster.run(secs(5));
     cluster.assert(|c| c.converged());
     assert_eq!(reported_members(&cluster, 0, MemberEventKind::Join), ["n0"]);
-    assert_eq!(cluster.net().datagrams, 0, "there is nobody to talk to");
+    assert_eq!(cluster.net().datagrams, 0, "there is no other member");
 }
 
 #[test]

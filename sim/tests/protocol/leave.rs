@@ -26,7 +26,7 @@ fn the_time_of_a_departure_settles() {
     let times = |cluster: &Cluster| (0..4).map(|host| node(cluster, host).stats().member_time).collect();
     let before: Vec<_> = times(&cluster);
     cluster.run(secs(600));
-    assert_eq!(before, times(&cluster), "who agrees has nothing to tell another");
+    assert_eq!(before, times(&cluster), "members that agree send no updates");
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn assert_reported_once(cluster: &Cluster, hosts: &[HostId], kind: MemberEventKi
     for host in hosts {
         let times =
             reported_members(cluster, *host, kind).iter().filter(|received| *received == name).count();
-        assert_eq!(times, 1, "n{host} heard {kind} of {name} {times} times");
+        assert_eq!(times, 1, "n{host} reported {kind} of {name} {times} times");
     }
 }
 
@@ -81,7 +81,7 @@ fn assert_reported_once(cluster: &Cluster, hosts: &[HostId], kind: MemberEventKi
 fn assert_never_reported(cluster: &Cluster, kind: MemberEventKind) {
     for host in 0..cluster.hosts().len() {
         let names = reported_members(cluster, host, kind);
-        assert!(names.is_empty(), "n{host} heard {kind} of {names:?}");
+        assert!(names.is_empty(), "n{host} reported {kind} of {names:?}");
     }
 }
 

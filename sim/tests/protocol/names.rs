@@ -137,7 +137,7 @@ fn clusters_of_two_data_centres_stay_two_when_an_address_changes_hands() {
             _ => false,
         })
     };
-    assert!(warned(0, "ams", "fra") || warned(1, "ams", "fra") || warned(5, "fra", "ams"), "nobody was told");
+    assert!(warned(0, "ams", "fra") || warned(1, "ams", "fra") || warned(5, "fra", "ams"), "no node warned");
 }
 
 #[test]

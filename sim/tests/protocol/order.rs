@@ -57,7 +57,7 @@ fn events_of_one_moment_are_delivered_in_one_order() {
     });
     // Of a thousand packets' worth of gossip, one reaches a member only with the next push/pull. That an event is
     // missing does not show where another one has its time.
-    assert!(late <= 10, "{late} of 100 members were told something late");
+    assert!(late <= 10, "{late} of 100 members delivered an event late");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn loss_hardly_changes_the_order() {
         }
     });
     // All copies that a sender made may be lost; then no member can forward the event in time.
-    assert!(late <= 8, "{late} of 80 members were told something late");
+    assert!(late <= 8, "{late} of 80 members delivered an event late");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn none_is_delivered_twice_and_none_that_others_remember_is_missed() {
                 .iter()
                 .map(|delivered| delivered.iter().filter(|(_, it)| it == name).count())
                 .collect();
-            assert!(times.iter().all(|times| *times <= 1), "{name} was told {times:?} times");
+            assert!(times.iter().all(|times| *times <= 1), "{name} was delivered {times:?} times");
             // An event that few members received may be lost with them.
             let missed = (0..N).filter(|host| times[*host] == 0 && !noted.contains(&(*host, name.clone())));
             let missed: Vec<HostId> = missed.collect();

@@ -46,11 +46,11 @@ fn every_member_acknowledges_and_answers_once() {
         let who: Vec<String> = answers.responses.iter().map(|(from, _)| from.clone()).collect();
         assert_eq!(who, all_members);
         assert!(answers.responses.iter().all(|(from, payload)| from.as_bytes() == payload));
-        assert!(answers.done.is_some_and(|done| done < secs(1)), "nobody else could answer: {answers:?}");
+        assert!(answers.done.is_some_and(|done| done < secs(1)), "no other member could answer: {answers:?}");
     }
 }
 
-/// What a query waits for, by what is requested, who is dead, and how long it is to last.
+/// What a query waits for, by what is requested, which members are dead, and how long it is to last.
 #[test]
 fn a_query_is_done_when_all_who_live_have_answered() {
     let ping = || QueryParams { ack: true, ..named("_serf_ping") };

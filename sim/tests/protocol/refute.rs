@@ -173,7 +173,7 @@ fn the_dead_get_gossip_for_a_while() {
         let packets = packets.take();
         let to_it = packets.iter().filter(|p| p.to == address(3));
         let mut changes = to_it.flat_map(|p| wire::read_packet(&p.payload)).filter(|m| m.serf == Some(3));
-        assert_eq!(changes.next().is_some(), receives, "told for {reported:?}");
+        assert_eq!(changes.next().is_some(), receives, "sent for {reported:?}");
     }
 }
 
@@ -217,7 +217,7 @@ fn one_that_returns_with_nothing_learns_at_what_incarnation_it_left() {
     assert_eq!((returned(true), returned(false)), (4, 0));
 }
 
-/// Two hosts that have received different claims about n2, of which n2 knows nothing, and who now meet. There is neither
+/// Two hosts that have received different claims about n2, of which n2 knows nothing, and that now meet. There is neither
 /// gossip nor a push/pull with it. Returns n2's incarnation afterwards.
 fn after_they_compare(reported: [&[Vec<u8>]; 2]) -> u32 {
     let mut cluster = Cluster::lan(3)

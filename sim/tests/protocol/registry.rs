@@ -9,7 +9,7 @@ use tidings_sim::{Cluster, FaultKind, LinkPick, Pick, Plan};
 
 use crate::{assert_no_open_streams, force_leave, ms, node, outsider, secs};
 
-/// Members that all keep a registry. They join, since who starts among friends knows no records of theirs.
+/// Members that all keep a registry. They join, since a preset member list brings no records.
 pub(crate) fn cluster(n: usize) -> Cluster {
     joined(Cluster::lan(n))
 }
@@ -93,7 +93,7 @@ fn a_change_reaches_all_by_gossip() {
         }
         deregister(&mut cluster, n - 1, "a");
         cluster.eventually(secs(2), |c| (0..n).all(|host| instances(c, host).len() == 1));
-        assert_eq!(syncs(&cluster), before, "nobody had to ask");
+        assert_eq!(syncs(&cluster), before, "no sync was needed");
     }
 }
 
@@ -124,7 +124,7 @@ fn members_without_a_registry_receive_nothing_of_it() {
         cluster.run(secs(60));
         for i in 0..n {
             let metrics = node(&cluster, i).metrics();
-            assert_eq!(metrics.refused, 0, "n{i} was told what it does not understand");
+            assert_eq!(metrics.refused, 0, "n{i} received what it does not understand");
             assert_eq!(node(&cluster, i).registry().records().is_empty(), !marked(i));
         }
         cluster.assert(|c| c.converged());
@@ -186,7 +186,7 @@ fn what_is_too_large_for_a_datagram_is_fetched() {
             cluster.eventually(secs(3), |c| (0..12).all(|host| knows(c, host, "n4", &id, &"x".repeat(size))));
         println!("{size} bytes: {took:?}");
     }
-    assert_eq!(syncs(&cluster), before, "nobody had to ask");
+    assert_eq!(syncs(&cluster), before, "no sync was needed");
     // A change and the end of it travel as well.
     register(&mut cluster, 4, "of 20000 bytes", web(&"y".repeat(20_000)));
     deregister(&mut cluster, 4, "of 100000 bytes");
@@ -224,7 +224,7 @@ fn after_a_partition_both_sides_know_what_happened_on_the_other() {
 
 #[test]
 fn a_member_that_was_briefly_cut_off_requests_what_it_missed() {
-    // In a large cluster, the next exchange of states is minutes away.
+    // In a large cluster, the next push/pull comes minutes later.
     let mut cluster = joined(Cluster::lan(40).configure(|_, config| config.push_pull.interval = None));
     cluster.run(secs(30));
     assert!(agree(&cluster, &all(&cluster)));
@@ -233,7 +233,7 @@ fn a_member_that_was_briefly_cut_off_requests_what_it_missed() {
     register(&mut cluster, 9, "b", web("many"));
     cluster.run(secs(4));
     let alive = |host: &usize| node(&cluster, *host).members().iter().all(|it| it.status() == Status::Alive);
-    assert!(all(&cluster).iter().all(alive), "nobody is held failed yet");
+    assert!(all(&cluster).iter().all(alive), "no member is marked failed yet");
     assert!(!agree(&cluster, &[0, 9]));
     cluster.heal();
     cluster.run(secs(10));
@@ -289,7 +289,7 @@ fn records_of_departed_members_are_not_sent_to_newcomers_again_and_again() {
     assert!((0..6).filter(|host| *host != 2).all(|host| knows(&cluster, host, "n5", "b", "v1")));
     let before = syncs(&cluster);
     cluster.run(secs(600));
-    assert_eq!(syncs(&cluster), before, "there is nothing to tell");
+    assert_eq!(syncs(&cluster), before, "there is nothing to sync");
     cluster.restart(2);
     register(&mut cluster, 2, "c", web("v1"));
     cluster.eventually(secs(60), |c| agree(c, &all(c)) && (0..6).all(|host| knows(c, host, "n2", "c", "v1")));

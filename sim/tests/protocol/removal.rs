@@ -248,7 +248,7 @@ fn whatever_happens_all_members_agree_after_the_last_removal() {
             (STAY..STAY + GO).all(|of| {
                 let held = held(c, of);
                 let is_same = if lives[of] { held.contains("alive") } else { !held.contains("alive") };
-                // A member that joined later does not know of those who had left.
+                // A member that joined later does not know of members that had left.
                 let others = !held.contains("leaving") && !held.contains("failed");
                 is_same && others && (held.len() == 1 || !lives[of] && !prune)
             })

@@ -200,12 +200,12 @@ fn the_caller_learns_soon_that_its_peer_failed_and_what_that_means() {
     let id = send_request(&mut cluster, 0, "n1", "wait 600");
     cluster.run(secs(30));
     cluster.crash(1);
-    assert!(lost(ended(&mut cluster, secs(1), 0, id)), "its host says that nobody is there any more");
+    assert!(lost(ended(&mut cluster, secs(1), 0, id)), "its host reports the connection as closed");
     let id = send_request(&mut cluster, 0, "n1", "give 1");
-    assert!(not_reached(ended(&mut cluster, secs(1), 0, id)), "nobody listens");
+    assert!(not_reached(ended(&mut cluster, secs(1), 0, id)), "the port is closed");
     cluster.restart(1).run(secs(1));
     let id = send_request(&mut cluster, 0, "n1", "give 1");
-    assert_eq!(ended(&mut cluster, secs(1), 0, id), Ok(()), "it is back, whatever gossip says");
+    assert_eq!(ended(&mut cluster, secs(1), 0, id), Ok(()), "it is back, regardless of gossip");
 
     let waits = send_request(&mut cluster, 0, "n2", "wait 600");
     cluster.run(secs(30));
@@ -256,7 +256,7 @@ fn the_peer_learns_that_a_request_was_cancelled() {
     cluster.eventually(ms(100), |c| c.host(2).rider().withdrawn == 1);
     cluster.crash(0);
     cluster.eventually(ms(100), |c| c.host(2).rider().withdrawn == 2);
-    assert_eq!(end(&cluster, 1, id), None, "who has given up hears no more of it");
+    assert_eq!(end(&cluster, 1, id), None, "an abandoned request gets no result");
     assert_at_rest(&cluster);
 }
 

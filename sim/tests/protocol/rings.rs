@@ -101,7 +101,7 @@ fn an_upgrade_member_by_member_loses_no_event_and_accuses_no_member() {
             let name = format!("during{nth}");
             let there = (0..MEMBERS).filter(|host| Some(*host) != absent);
             let missed: Vec<_> = there.filter(|host| cluster.user_events(*host, &name).is_empty()).collect();
-            assert!(missed.is_empty(), "{name} missed {missed:?} while {absent:?} was away");
+            assert!(missed.is_empty(), "{name} missed {missed:?} while {absent:?} was absent");
         }
     };
     for host in 0..MEMBERS {

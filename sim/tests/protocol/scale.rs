@@ -46,7 +46,7 @@ fn a_large_cluster_finds_a_crash() {
     cluster.eventually(secs(60), |_| announced.get() >= n - 3);
     // Push/pull reaches the members that gossip missed.
     cluster.run(secs(600)).assert(|c| c.converged());
-    assert_eq!(announced.get(), n - 1, "one failure each, and nobody else");
+    assert_eq!(announced.get(), n - 1, "one failure each, and no others");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Encryption, keys, labels, and who is let in.
+//! Encryption, keys, labels, and admission of members.
 
 use std::collections::HashSet;
 

@@ -80,7 +80,7 @@ fn the_figures_are_those_of_the_run() {
     assert!(first > 1.5 && first <= full && full < 3.0, "{first} {full}");
 
     let failures = table(&report, "failures.csv");
-    assert_eq!(failures.len() - 1, 7, "each of the others is told once");
+    assert_eq!(failures.len() - 1, 7, "each of the others is notified once");
     let (at, since) = (numbers(&failures, "seconds"), numbers(&failures, "since_seconds"));
     assert!(at.iter().all(|at| (5.0 + first - 1e-6..=5.0 + full + 1e-6).contains(at)), "{at:?}");
     assert!(since.iter().all(|since| (4.0..5.0 + first).contains(since)), "{since:?}");
@@ -196,7 +196,7 @@ fn a_violation_stands_at_the_top_with_the_command_that_shows_it_again() {
          do.power-loss = { members = [2], return = 'never' }\n",
         4,
     );
-    let violation = outcome.violation.expect("nobody finds out in time");
+    let violation = outcome.violation.expect("no member detects it in time");
     let html = report.html();
     let page = page::Page::parse(&html).expect("well-formed");
     assert!(page.text.contains(&format!("Violation: {}", violation.invariant)));

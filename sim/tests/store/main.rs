@@ -107,7 +107,7 @@ fn story(seed: u64, mistake: Option<Mistake>) -> Result<Paper, String> {
 
 #[test]
 fn every_answer_is_true() {
-    // Refused writes of those who had lost the lock, acquisitions, and calls that were lost.
+    // Refused writes of clients that had lost the lock, acquisitions, and calls that were lost.
     let (late, got, lost) = (Cell::new(0), Cell::new(0), Cell::new(0));
     let mut stories = 0;
     let add = |to: &Cell<usize>, more| to.set(to.get() + more);

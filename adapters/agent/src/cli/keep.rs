@@ -247,7 +247,7 @@ mod tests {
                 assert_eq!(port().await, Some(81));
                 std::fs::remove_file(dir.path().join("old")).unwrap();
                 sleep(TTL).await;
-                assert_eq!(port().await, Some(81), "who ends leaves it alone");
+                assert_eq!(port().await, Some(81), "exiting does not remove it");
                 std::fs::remove_file(dir.path().join("new")).unwrap();
             };
             tokio::join!(keep(&store, 81, &new_script), new).0

@@ -25,7 +25,7 @@ pub(crate) fn limited(limits: Limits, recursors: &[SocketAddr]) -> (Handle, Serv
     let config = resolve(&settings, &mut |_| {}).unwrap().registry;
     let directory = LiveCatalog::new(node.clone());
     let mut dns = config.dns.unwrap();
-    // Who waits for others waits for as long as the test takes.
+    // Forwarded queries stay pending for the whole test.
     dns.recursor_timeout = 2 * TIMEOUT;
     let sockets = Sockets::bind(dns.addr).unwrap();
     let counts = std::sync::Arc::default();

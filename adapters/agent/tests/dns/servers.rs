@@ -1,4 +1,4 @@
-//! Who is named as a server of the zone.
+//! The name servers of the zone.
 
 use std::collections::BTreeSet;
 

@@ -43,7 +43,7 @@ fn events_of_any_member_reach_all_once() {
     }
 }
 
-/// Who acknowledged and who responded with what, in one query by each program to each agent.
+/// The members' acks and responses in one query by each program to each agent.
 fn answers(
     agent: &Agent,
     program: crate::harness::Program,
@@ -57,7 +57,7 @@ fn answers(
     let acks: Vec<String> =
         json["Acks"].as_array().into_iter().flatten().map(|ack| ack.as_str().unwrap().to_owned()).collect();
     let names: BTreeSet<String> = acks.iter().cloned().collect();
-    assert_eq!(names.len(), acks.len(), "somebody acknowledged twice: {printed}");
+    assert_eq!(names.len(), acks.len(), "a member acknowledged twice: {printed}");
     let responses = json["Responses"].as_object().unwrap();
     let responses = responses.iter().map(|(from, text)| {
         let text = text.as_str().unwrap();
@@ -73,7 +73,7 @@ fn queries_of_any_member_are_answered_by_their_targets() {
         return;
     }
     let all = four(Agent::start, &[GREET]);
-    /// Flags, and who acknowledges and answers.
+    /// Flags, and the members that acknowledge and respond.
     type Case = (&'static [&'static str], &'static [&'static str]);
     let cases: [Case; 5] = [
         (&[], &["s1", "s2", "t1", "t2"]),

@@ -53,7 +53,7 @@ fn a_removal_holds_for_both_programs_and_the_command_reports_it() {
         four_see(&all, None);
         // A Serf agent gets the request that Serf's command sends.
         let outcome = all[0].run_command(Tidings, &["force-leave", "goes"]);
-        assert_eq!(outcome.status, Some(1), "nobody knows it: {outcome:?}");
+        assert_eq!(outcome.status, Some(1), "no member knows it: {outcome:?}");
         let outcome = all[3].run_command(Tidings, &["force-leave", "goes"]);
         assert_eq!(outcome.stdout, "Error force leaving: No node found with name 'goes'\n");
     }

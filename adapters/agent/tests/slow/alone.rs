@@ -157,7 +157,7 @@ async fn nothing_that_was_answered_is_lost_by_a_kill() {
     }
     let size = std::fs::metadata(dir.path().join("alpha/store.log")).unwrap().len();
     // Some 25 MB were written.
-    assert!(size < 12 << 20, "the log is never written afresh: {size} bytes");
+    assert!(size < 12 << 20, "the log is never compacted: {size} bytes");
 }
 
 /// Lets a process write files up to this size.

@@ -1,5 +1,5 @@
 //! Ten agents as processes: services are registered while agents are killed and started again. What was
-//! confirmed is there in the end, and who is dead is not served as passing for ever.
+//! confirmed is there in the end, and a dead node is not served as passing for ever.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -92,7 +92,7 @@ async fn until(addr: SocketAddr, what: &str, condition: impl Fn(&BTreeSet<String
     }
 }
 
-/// Registers instances at all who live; returns those that were confirmed.
+/// Registers instances at all live agents; returns those that were confirmed.
 async fn register(agents: &[Agent], round: usize) -> BTreeSet<String> {
     let mut confirmed = BTreeSet::new();
     for agent in agents.iter().filter(|agent| agent.is_up()) {

@@ -1,4 +1,4 @@
-//! What has to be there before the recordings of the store, and who takes part in them.
+//! What has to be there before the recordings of the store, and their participants.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -64,7 +64,7 @@ pub(crate) async fn send_bytes(
 async fn sent(addr: SocketAddr, request: &[u8]) -> Vec<u8> {
     let (mut reader, mut writer) = TcpStream::connect(addr).await.unwrap().into_split();
     let mut bytes = Vec::new();
-    // Who sends too much is answered, and the connection closed, before all is sent.
+    // An oversized request is answered, and the connection closed, before all is sent.
     let (sent, read) = tokio::join!(writer.write_all(request), reader.read_to_end(&mut bytes));
     assert!(!bytes.is_empty(), "no answer: {sent:?}, {read:?}");
     bytes

@@ -24,7 +24,7 @@ struct Text {
     text: String,
 }
 
-/// Greets whoever calls.
+/// Greets the caller.
 pub(crate) async fn serve(listener: TcpListener, name: String) -> Result<(), tonic::transport::Error> {
     let greet = service_fn(move |request: Request<Text>| {
         let text = format!("{name} greets {}", request.get_ref().text);

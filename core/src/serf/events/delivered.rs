@@ -225,10 +225,10 @@ mod tests {
         ] {
             let read = DeliveredEvents::read(file.as_bytes(), rejoin);
             for (ltime, name) in delivered {
-                assert!(is_delivered(&read, *ltime, name), "{name} at {ltime} is told by {file:?}");
+                assert!(is_delivered(&read, *ltime, name), "{name} at {ltime} is delivered in {file:?}");
             }
             for (ltime, name) in undelivered {
-                assert!(!is_delivered(&read, *ltime, name), "{name} at {ltime} is not told by {file:?}");
+                assert!(!is_delivered(&read, *ltime, name), "{name} at {ltime} is not delivered in {file:?}");
             }
         }
     }

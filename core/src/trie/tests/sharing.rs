@@ -148,7 +148,7 @@ fn a_pool_forgets_what_no_trie_uses() {
 fn a_pool_does_not_mistake_depths() {
     let items = || (0..40).map(|key| Hashing::Deep.item(key, 0, true));
     let mut pool = Pool::new();
-    // With a record far away, the others lie below the root as they lie at the root without it.
+    // With a distant record, the others lie below the root as they lie at the root without it.
     let mut more = Trie::new();
     more.upsert(Item { hash: 0, ..Hashing::Deep.item(1000, 0, true) }, Some(&mut pool));
     let mut just = Trie::new();

@@ -1,4 +1,4 @@
-//! What has happened in a run: who was at work when, and with which token. It is judged as it happens.
+//! What has happened in a run: which leader worked when, and with which token. It is judged as it happens.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -40,7 +40,7 @@ pub(super) struct History {
     /// How many may be at work at a time.
     pub(super) holders: usize,
     terms: Vec<Term>,
-    /// Who began the last term.
+    /// The leader that began the last term.
     pub(super) last_holder: usize,
     /// Renewals by holders that have come to each stage.
     renewals: [usize; 3],
@@ -81,7 +81,7 @@ impl History {
         if others >= self.holders {
             self.wrong.get_or_insert(format!("at work: {who} begins at {now} beside {others}"));
         }
-        // Where several hold a lock, those who do so at the same time have no order.
+        // Where several hold a lock, concurrent holders have no order.
         let is_earlier = |term: &&Term| self.holders == 1 || term.end() < stood;
         let newest = self.terms.iter().filter(is_earlier).map(|term| term.token).max().unwrap_or(0);
         if token <= newest {

@@ -20,7 +20,7 @@ pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool)
     }
 }
 
-/// Until an agent knows who has the store.
+/// Until an agent knows which member has the store.
 pub(crate) async fn finds_the_store(agent: &Agent) {
     eventually("the store is found", async || get(agent.http, "/v1/kv/?keys").await.status != 501).await;
 }

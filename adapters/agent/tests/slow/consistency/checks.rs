@@ -15,7 +15,7 @@ const CAUSE: u64 = 25_000_000_000;
 /// Checks that never more than so many have worked at a time, unless the machine stood still shortly before.
 ///
 /// # Errors
-/// Those who have.
+/// Names the offending holders.
 pub(crate) fn check_holders(works: &[Work], holders: usize, stalls: &Stalls) -> Result<(), String> {
     let spans = works.iter().flat_map(|work| work.spans.iter().map(move |span| (work, *span)));
     let spans: Vec<(&Work, (u64, u64))> = spans.collect();
@@ -96,7 +96,7 @@ pub(crate) fn check_delay(calls: &[Call], delay: u64) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    /// Those who have worked, with their tokens.
+    /// The holders that have worked, with their tokens.
     fn works(all: &[(u64, &[(u64, u64)])]) -> Vec<Work> {
         let work = |(token, spans): &(u64, &[(u64, u64)])| Work {
             token: *token,

@@ -55,7 +55,7 @@ struct Contender {
 pub(crate) struct Commands {
     pub(crate) jobs: Vec<Job>,
     contenders: Vec<Contender>,
-    /// For the notes of those who work.
+    /// For the lock holders' work logs.
     dir: PathBuf,
     /// How often a command has ended so: its job and its exit status.
     pub(crate) ends: BTreeMap<(&'static str, Option<i32>), usize>,
@@ -93,7 +93,7 @@ impl Commands {
         }
     }
 
-    /// Those who work now or did so a moment ago.
+    /// The contenders that work now or did so a moment ago.
     fn holders(&self, job: &str) -> Vec<Work> {
         let mut works = worker::notes(&self.dir);
         let running = self.contenders.iter().filter_map(|it| it.process.as_ref());

@@ -46,7 +46,7 @@ async fn wait_for_event(watch: &mut Watch, condition: impl Fn(&Event) -> bool) -
             }
         }
     };
-    timeout(TIMEOUT, found).await.expect("it is told")
+    timeout(TIMEOUT, found).await.expect("it is reported")
 }
 
 /// An etcd on its own, without secrets.

@@ -106,7 +106,7 @@ async fn patiently<T>(mut send: impl AsyncFnMut() -> Result<T, Error>) -> T {
 
 /// The next event of a watch: `+ID`, `-ID`, `current` or `stale`.
 async fn next(watch: &mut Watch) -> String {
-    let event = timeout(TIMEOUT, watch.next()).await.expect("there is news");
+    let event = timeout(TIMEOUT, watch.next()).await.expect("an event arrives");
     match event.expect("it goes on").unwrap() {
         Event::Up(instance) => format!("+{}", instance.id),
         Event::Down(instance) => format!("-{}", instance.id),
@@ -165,7 +165,7 @@ pub(crate) async fn the_data_of_a_service_arrives(place: &impl Place) {
 
 pub(crate) async fn a_change_is_one_event_and_leaving_is_another(place: &impl Place) {
     let mut watch = place.discovery().watch("changing");
-    assert_eq!(next(&mut watch).await, "current", "whoever watches may be first");
+    assert_eq!(next(&mut watch).await, "current", "a watch may start first");
     let changing = place.discovery().register(service("changing", LONG)).unwrap();
     assert_eq!(next(&mut watch).await, "+changing");
     changing.replace(service("changing", LONG).attribute("version", "2")).unwrap();
@@ -264,7 +264,7 @@ pub(crate) async fn the_last_registration_has_the_id(place: &impl Place) {
     // Even if its own data changes, it does not take the ID back.
     first.replace(web(1).attribute("version", "2")).unwrap();
     assert!(timeout(ttl * 2, next_up(&mut watch)).await.is_err(), "they take the ID from each other");
-    // Who ends leaves the newer one alone, in one program, too.
+    // Ending a registration does not remove the newer one, even within one program.
     let third = next.register(web(3)).unwrap();
     assert_eq!(next_up(&mut watch).await, 3);
     second.leave().await.unwrap();

@@ -15,7 +15,7 @@ pub(crate) struct Certificates {
     pub(crate) key: String,
     /// Where the etcd has to be for which one of them is.
     pub(crate) ip: Ipv4Addr,
-    /// What etcd has to be started with to show its own certificate, and to let only those in who show theirs.
+    /// Flags that make etcd present its certificate and require client certificates.
     pub(crate) flags: [String; 4],
 }
 

@@ -87,7 +87,7 @@ async fn a_session_lives_on_if_its_agent_comes_back_soon_and_ends_if_not() {
     process.signal("KILL");
     process.end();
     let took = until_ended(witness, &session).await;
-    assert!(took > Duration::from_secs(5), "nobody knew yet that it was dead, after {took:?}");
+    assert!(took > Duration::from_secs(5), "its failure was not yet detected, after {took:?}");
 }
 
 #[tokio::test]

@@ -139,6 +139,6 @@ pub(crate) fn leader(members: &[Etcd]) -> usize {
         if let Some(leader) = members.iter().position(leads) {
             return leader;
         }
-        assert!(begun.elapsed() < Duration::from_secs(60), "nobody leads");
+        assert!(begun.elapsed() < Duration::from_secs(60), "no leader");
     }
 }

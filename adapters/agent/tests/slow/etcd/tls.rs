@@ -1,4 +1,4 @@
-//! An etcd that speaks TLS with those alone who show a certificate.
+//! An etcd that requires TLS with client certificates.
 
 use serde_json::json;
 

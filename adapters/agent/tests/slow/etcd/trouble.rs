@@ -60,7 +60,7 @@ async fn a_pause_fails_requests_but_not_blocking_queries() {
     assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
     etcd.signal("CONT");
     assert_eq!(put(addr, "/v1/kv/a", "2").await.text(), "true");
-    // Who waited has slept through all that.
+    // The blocking query stayed pending throughout.
     assert_eq!(waiting.await.unwrap().json()[0]["Value"], "Mg==");
 }
 

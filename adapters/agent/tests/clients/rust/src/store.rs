@@ -17,7 +17,7 @@ pub async fn at_agents(alpha: &Client, bravo: &Client) {
     assert!(other.get("nothing", None).await.unwrap().0.is_none());
     assert_eq!(other.keys("app", Some("/"), None).await.unwrap().0, ["app/"]);
 
-    // A write wakes who waits at the other agent.
+    // A write wakes a blocking query at the other agent.
     let options = since(found.modify_index);
     let (woken, written) =
         tokio::join!(other.get("app/db", Some(&options)), mine.put_string("app/db", "two", None));

@@ -23,12 +23,12 @@ fn stand(election: Election) -> JoinHandle<Leadership> {
     tokio::spawn(async move { election.lead().await.unwrap() })
 }
 
-/// Waits for the one who leads at last.
+/// Waits for the eventual leader.
 async fn won(candidate: JoinHandle<Leadership>, within: Duration) -> Leadership {
     timeout(within, candidate).await.expect("it is its turn").unwrap()
 }
 
-/// Waits until others see who leads. States in between may be left out.
+/// Waits until others see the leader. States in between may be left out.
 async fn leads(leaders: &mut Leaders, who: Option<&str>) {
     let seen = async {
         loop {
