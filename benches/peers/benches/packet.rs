@@ -132,7 +132,7 @@ fn news(c: &mut Criterion) {
             b.iter_custom(|rounds| {
                 in_batches(rounds, |some| {
                     incarnation += 1;
-                    let updates = packets::fresh_updates(some, incarnation);
+                    let updates = packets::new_updates(some, incarnation);
                     let start = Instant::now();
                     for (from, update) in &updates {
                         bench.datagram(*from, black_box(update));

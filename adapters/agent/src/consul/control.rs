@@ -8,8 +8,8 @@ use super::ConsulApi;
 use crate::operations::{self, Done, OperationError, Operator, Outcome};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{Params, argument};
+use crate::web::paths::not_allowed;
 use crate::web::request::Request;
-use crate::web::routing::not_allowed;
 
 const PATH: &str = "/v1/control";
 

@@ -12,8 +12,8 @@ use crate::store::forward::ForwardResult;
 use crate::web::access::{Access, is_cross_origin};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, BlockingQuery, Params, Since};
+use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Api, Head, Request};
-use crate::web::routing::{cleaned, moved, not_allowed};
 
 /// Earlier versions registered services with such characters.
 const UNPRINTABLE: &str = "a path must not have control characters; a service that has one in its ID \

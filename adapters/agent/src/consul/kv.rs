@@ -16,8 +16,8 @@ use crate::quote::Quoted;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
+use crate::web::paths::{cleaned, moved, not_allowed};
 use crate::web::request::{Head, Request};
-use crate::web::routing::{cleaned, moved, not_allowed};
 use crate::web::{EncodedJson, Limits};
 
 /// The path prefix of all keys.

@@ -18,8 +18,8 @@ use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
 use crate::web::answer::{self, Answer};
 use crate::web::params::Params;
+use crate::web::paths::not_allowed;
 use crate::web::request::Request;
-use crate::web::routing::not_allowed;
 
 /// `/v1/query`: lists queries, or creates one.
 pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {

@@ -20,8 +20,8 @@ use crate::store::ReadTarget;
 use crate::store::session_invalidation::{SERF_HEALTH, health};
 use crate::uuid;
 use crate::web::answer::Answer;
+use crate::web::paths::not_allowed;
 use crate::web::request::Request;
-use crate::web::routing::not_allowed;
 
 const TTL_MIN: Duration = Duration::from_secs(10);
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);

@@ -15,8 +15,8 @@ use crate::quote::Quoted;
 use crate::store::INDEX_MAX;
 use crate::store::forward::ForwardResult;
 use crate::web::answer::{Answer, Body};
+use crate::web::paths::not_allowed;
 use crate::web::request::Request;
-use crate::web::routing::not_allowed;
 
 const OPERATIONS_MAX: usize = 64;
 

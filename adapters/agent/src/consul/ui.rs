@@ -4,7 +4,7 @@
 use http::StatusCode;
 
 use crate::web::answer::{Answer, Body};
-use crate::web::routing::redirect;
+use crate::web::paths::redirect;
 
 const HOME: &str = "/ui/";
 /// Path below [`HOME`], content type and content of each file.

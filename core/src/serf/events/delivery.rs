@@ -1,5 +1,5 @@
 //! Delivery of user events: a received event is put in Lamport order, coalesced, and recorded in the snapshot before
-//! the application gets it (`core/docs/serf.md#ordered-delivery-at-most-once`).
+//! the application gets it, each as configured (`core/docs/serf.md#ordered-delivery-at-most-once`).
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
