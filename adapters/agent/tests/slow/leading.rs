@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use super::commands::{Store, until};
 use crate::support::Process;
 
-/// Beats for as long as it runs, and ends by force only.
-const BEATS: &str = "trap '' TERM; while :; do echo >> beats; sleep 0.02; done";
+/// Beats for as long as it runs, and ends by force only. Its group gets the signal of a password prompt.
+const BEATS: &str = "trap '' TERM TTIN; kill -TTIN 0; while :; do echo >> beats; sleep 0.02; done";
 /// A busy machine may need so much longer.
 const SLACK: Duration = Duration::from_secs(10);
 
