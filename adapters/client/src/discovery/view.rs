@@ -127,7 +127,8 @@ impl View {
         }))
     }
 
-    /// The oldest one, which is the same for all clients that see the same instances.
+    /// The oldest one, which is the same for all clients that see the same instances. Agents may disagree about
+    /// instances that were registered while the cluster had an agent of an earlier version.
     ///
     /// That is a hint, never a lock: each side of a partition has one. An [election](super::Discovery::election)
     /// guarantees a single leader.
