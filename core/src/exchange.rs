@@ -15,7 +15,7 @@ use crate::node::Node;
 use crate::output::StreamAction;
 use crate::requests::is_request;
 use crate::state_cache::{CacheKey, Counts, SentState};
-use crate::swim::claims::merge::foreign;
+use crate::swim::claims::merge::datacenter_refusal;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::table::member::{Member, State};
 use crate::trace::Cause;
@@ -376,7 +376,7 @@ impl Node {
             return None;
         }
         let mut alive = state.nodes.clone().filter_map(Result::ok).filter(|node| node.state == State::Alive);
-        alive.find_map(|node| foreign(&self.cx, node.name, node.meta))
+        alive.find_map(|node| datacenter_refusal(&self.cx, node.name, node.meta))
     }
 
     /// Merges a peer's members, then its Serf state. Returns its registry digest, empty if it has no registry.

@@ -70,7 +70,7 @@ pub(crate) fn read(bytes: &[u8], seed: u64, texts: &mut Interner) -> Recovered {
         if key == RUN {
             recovered.generation = reader.u64().unwrap_or(0);
         } else if key == AWAKE {
-            recovered.awake = reader.u64().ok();
+            recovered.last_running = reader.u64().ok();
         } else if let Ok(record) = read_record(&mut reader, seed, texts) {
             recovered.records.push(record);
         }

@@ -56,7 +56,7 @@ pub(crate) struct Recovered {
     /// The generation of that run.
     pub(crate) generation: u64,
     /// When it was last known to run, by the time of day in milliseconds.
-    pub(crate) awake: Option<u64>,
+    pub(crate) last_running: Option<u64>,
     /// Its records, and of its checks the definitions.
     pub(crate) records: Vec<(Update, Option<CheckSpec>)>,
 }
@@ -122,13 +122,13 @@ impl LocalRecords {
             }
         }
         for (spec, output) in checks {
-            let (id, left) = (spec.id.clone(), self.time_left(cx, &spec, recovered.awake));
+            let (id, left) = (spec.id.clone(), self.time_left(cx, &spec, recovered.last_running));
             self.start_check(cx, spec, None, output);
             if let Some(left) = left {
                 self.wait_for_report(cx, &id, left);
             }
         }
-        self.last_running = recovered.awake.unwrap_or(0);
+        self.last_running = recovered.last_running.unwrap_or(0);
         if let Some(before) = renamed {
             cx.event(Event::Renamed { before, registrations: self.records });
         }

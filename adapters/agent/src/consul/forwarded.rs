@@ -12,7 +12,7 @@ use crate::store::StoreError;
 use crate::store::forward::{read_request, waiting_max, write_answer};
 
 /// Forwarded blocking queries. Their limit always leaves room for non-blocking requests.
-struct Waiting {
+struct WaitLimit {
     max: usize,
     permits: Semaphore,
     conditions: ConditionLog,
@@ -22,12 +22,12 @@ struct Waiting {
 pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver<MemberRequest>) {
     let max = waiting_max(api.catalog.node().config().requests.open_max);
     let conditions = ConditionLog::new(api.control.log().clone(), "store");
-    let waiting = Arc::new(Waiting { max, permits: Semaphore::new(max), conditions });
+    let limit = Arc::new(WaitLimit { max, permits: Semaphore::new(max), conditions });
     let mut under_way = JoinSet::new();
     loop {
         tokio::select! {
             request = requests.recv() => match request {
-                Some(request) => drop(under_way.spawn(answer(Arc::clone(&api), Arc::clone(&waiting), request))),
+                Some(request) => drop(under_way.spawn(answer(Arc::clone(&api), Arc::clone(&limit), request))),
                 None => return,
             },
             Some(_) = under_way.join_next() => {}
@@ -35,7 +35,7 @@ pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver
     }
 }
 
-async fn answer(api: Arc<ConsulApi>, waiting: Arc<Waiting>, request: MemberRequest) {
+async fn answer(api: Arc<ConsulApi>, limit: Arc<WaitLimit>, request: MemberRequest) {
     let MemberRequest { from, body, mut reply, .. } = request;
     let request = match read_request(&body, &from) {
         Ok(request) => request,
@@ -45,14 +45,14 @@ async fn answer(api: Arc<ConsulApi>, waiting: Arc<Waiting>, request: MemberReque
         return reply.refuse("it has no store for that");
     }
     let waits = matches!(request.params.waiting(), Ok(Some(_)));
-    let permit = if waits { waiting.permits.try_acquire().ok() } else { None };
+    let permit = if waits { limit.permits.try_acquire().ok() } else { None };
     if waits && permit.is_none() {
         let reason = format!(
             "{} requests of other agents wait for changes at the agent with the store, which takes no more \
              (timings.requests.open_max)",
-            waiting.max
+            limit.max
         );
-        waiting.conditions.on_refusal(&reason);
+        limit.conditions.on_refusal(&reason);
         return reply.answer(write_answer(StoreError::Busy(reason).into()));
     }
     tokio::select! {

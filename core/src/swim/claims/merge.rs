@@ -41,7 +41,7 @@ impl Swim {
         if let Err(reason) = self.admit(cx, claim) {
             return cx.refuse(source, reason);
         }
-        let Some(incarnation) = self.believed(cx, claim.name, claim.incarnation) else { return };
+        let Some(incarnation) = self.admit_incarnation(cx, claim.name, claim.incarnation) else { return };
         let claim = &AliveClaim { incarnation, ..*claim };
         let known = self.members.known(claim.name).cloned();
         let mut moved = false;
@@ -124,7 +124,7 @@ impl Swim {
         if cx.config.members.validate_names && !valid_name(claim.name) {
             return Err(Refusal::Other("a member's name holds characters that are not allowed"));
         }
-        foreign(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
+        datacenter_refusal(cx, claim.name, claim.meta).map_or(Ok(()), Err)?;
         if !allowed(cx, claim.addr) {
             return Err(Refusal::NotAllowed(claim.addr.ip()));
         }
@@ -135,14 +135,14 @@ impl Swim {
     }
 
     /// The incarnation at which a claim is accepted; refuses the claim if there is none.
-    fn believed(&self, cx: &mut Context, name: &str, claimed: Incarnation) -> Option<Incarnation> {
+    fn admit_incarnation(&self, cx: &mut Context, name: &str, claimed: Incarnation) -> Option<Incarnation> {
         let held = || self.members.get(name).map_or(0, |member| member.incarnation);
-        let believed = incarnation_limit::accepted_incarnation(held, claimed);
-        if let (None, Cause::Packet(source) | Cause::Stream(source)) = (believed, &cx.cause) {
+        let accepted = incarnation_limit::accepted_incarnation(held, claimed);
+        if let (None, Cause::Packet(source) | Cause::Stream(source)) = (accepted, &cx.cause) {
             let source = *source;
             cx.refuse(source, Refusal::Other("an incarnation that cannot be true"));
         }
-        believed
+        accepted
     }
 
     fn accept_alive(&mut self, cx: &mut Context, claim: &AliveClaim<'_>, known: Option<Member>) {
@@ -180,7 +180,9 @@ impl Swim {
     /// Applies a suspect message.
     pub(crate) fn apply_suspect(&mut self, cx: &mut Context, accusation: &Accusation<'_>) {
         cx.metrics.suspect_in += 1;
-        let Some(incarnation) = self.believed(cx, accusation.node, accusation.incarnation) else { return };
+        let Some(incarnation) = self.admit_incarnation(cx, accusation.node, accusation.incarnation) else {
+            return;
+        };
         let accusation = &Accusation { incarnation, ..*accusation };
         let Some(member) = self.members.known(accusation.node) else { return };
         if member.state == State::Suspect && accusation.incarnation >= member.incarnation {
@@ -256,7 +258,9 @@ impl Swim {
         waiter: Option<Waiter>,
     ) {
         cx.metrics.dead_in += 1;
-        let Some(incarnation) = self.believed(cx, accusation.node, accusation.incarnation) else { return };
+        let Some(incarnation) = self.admit_incarnation(cx, accusation.node, accusation.incarnation) else {
+            return;
+        };
         let accusation = &Accusation { incarnation, ..*accusation };
         let Some(member) = self.members.known(accusation.node) else { return };
         let before = member.state;
@@ -456,7 +460,7 @@ enum Accuse {
 }
 
 /// The refusal for a member whose meta names another data centre.
-pub(crate) fn foreign(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
+pub(crate) fn datacenter_refusal(cx: &Context, name: &str, meta: &[u8]) -> Option<Refusal> {
     let ours = &cx.config.members.datacenter;
     let theirs = foreign_datacenter(meta, ours)?;
     Some(Refusal::Datacenter { node: name.into(), theirs: theirs.into(), ours: ours.clone() })

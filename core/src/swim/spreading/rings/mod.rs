@@ -196,6 +196,6 @@ impl Rings {
     pub(crate) fn mark_seen(&mut self, cx: &mut Context, id: Id) {
         let state = self.state(cx);
         state.missing.settle(id);
-        state.store.see(cx.now, id);
+        state.store.mark_seen(cx.now, id);
     }
 }

@@ -188,7 +188,7 @@ impl RecentUpdates {
     }
 
     /// Records an update's ID without its content.
-    pub(super) fn see(&mut self, now: Time, id: Id) {
+    pub(super) fn mark_seen(&mut self, now: Time, id: Id) {
         self.expire(now);
         if !self.entries.contains_key(&id) {
             let origin = Origin { from: None, first: false, age: Age::default() };
@@ -351,7 +351,7 @@ mod tests {
         assert!(suspicions.iter().all(|id| store.has(*id) && store.get(*id).is_none()));
         assert!(store.get(alive).is_some());
         // Once a suspicion is settled, no accuser's message is requested.
-        store.see(at(2), id_of_member("n2", State::Suspect, 1));
+        store.mark_seen(at(2), id_of_member("n2", State::Suspect, 1));
         assert!(store.has(id_of_suspicion("n2", 1, "c")) && !store.has(id_of_suspicion("n2", 2, "c")));
     }
 
