@@ -36,7 +36,7 @@ refuse() { echo "the test of this page does not know: cargo $all" >&2; exit 2; }
 all=$*
 case $all in
   "test --workspace") exit ;; # That is how this test itself is run.
-  "install --path adapters/agent") exit ;; # `tidings` is in the path already.
+  "install --locked --path adapters/agent") exit ;; # `tidings` is in the path already.
   "run "*) shift ;;
   *) refuse ;;
 esac
