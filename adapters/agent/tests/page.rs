@@ -150,7 +150,7 @@ fn keys_are_shown_edited_and_never_overwritten_unseen() {
     browser.write("textarea", "mine");
     put("app/a%20b", "theirs");
     browser.press("Save");
-    browser.wait_for("Somebody else has written this key");
+    browser.wait_for("Another client has written this key");
     browser.wait_for("theirs");
     assert_eq!(entry("app/a%20b")["Value"], "dGhlaXJz");
     browser.press("Keep mine");

@@ -46,7 +46,7 @@ fn addresses(analysis: &mut Analysis<'_>) {
         if let [now, ..] = there[..] {
             for former in departed {
                 let (name, now) = (analysis.name(former), analysis.name(now));
-                let seen = format!("{name} is held failed, and {now} lives at its address, {addr}.");
+                let seen = format!("{name} is marked failed, and {now} is alive at its address, {addr}.");
                 // From here a renamed host looks the same as a living one whose address leads to another.
                 let advice = format!(
                     "If {name} still runs, give it an address of its own (-advertise). If {now} is its new name, \

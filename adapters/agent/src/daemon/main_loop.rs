@@ -192,7 +192,7 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
         );
     }
     if was_encrypted && before.key != now.key {
-        let how = "a running agent keeps its keys; `tidings keys -rotate` changes them in the whole cluster";
+        let how = "a reload does not change keys; `tidings keys -rotate` changes them on all members";
         log.warn("agent", format_args!("'encrypt_key' has changed without effect: {how}"));
     }
     let changed = match now.checked() {

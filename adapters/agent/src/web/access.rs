@@ -18,7 +18,7 @@ pub(crate) struct Access<'a> {
 }
 
 const LOCAL_ONLY: &str = "Permission denied: without a token or a client certificate, changes are taken from this host \
-                          only (set -http-token or -http-client-ca-file, or -http-open if anybody may make them)";
+                          only (set -http-token or -http-client-ca-file, or -http-open to accept them from any host)";
 
 /// Whether a method changes nothing.
 pub(super) const fn reads(method: &Method) -> bool {

@@ -303,8 +303,7 @@ async fn within<T>(request: store::Boxed<'_, T>) -> Result<T, Error> {
 }
 
 fn runtime() -> Result<(), Error> {
-    let missing =
-        |_| Error::Invalid("there is no tokio runtime here, which keeps registrations alive".to_owned());
+    let missing = |_| Error::Invalid("a tokio runtime is required, to renew registrations".to_owned());
     tokio::runtime::Handle::try_current().map(drop).map_err(missing)
 }
 

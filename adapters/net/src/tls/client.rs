@@ -132,7 +132,7 @@ fn failure(error: &io::Error) -> String {
 fn distrust(error: &CertificateError) -> Option<&'static str> {
     match error {
         CertificateError::UnknownIssuer => {
-            Some("who signed it is not trusted here; add that one to the trusted authorities")
+            Some("its issuer is not trusted here; add the issuer to the trusted authorities")
         }
         CertificateError::BadSignature => {
             Some("a signature is wrong, or made with an RSA key of less than 2048 bits")

@@ -124,7 +124,7 @@ async function node(name) {
     get(`/v1/catalog/node-services/${path}`), get(`/v1/health/node/${path}`),
   ]);
   if (!told) {
-    return { title: name, facts: "nobody knows this node", head: [], rows: [] };
+    return { title: name, facts: "this node is not in the catalog", head: [], rows: [] };
   }
   const about = meta(told.Node.Meta);
   const failed = worst(checks) === "failed" && "this node has failed";

@@ -158,7 +158,7 @@ function editor(key, entry, look) {
 async function conflict(state, key, look) {
   const now = await read(key);
   state.seen = now?.ModifyIndex ?? 0;
-  const words = now ? "Somebody else has written this key. Now its value is:" : "Somebody else has deleted this key.";
+  const words = now ? "Another client has written this key. Now its value is:" : "Another client has deleted this key.";
   state.told.replaceChildren(
     make("p", words, { class: "critical" }),
     now ? make("pre", editable(decode(now.Value ?? "")).text) : "",

@@ -195,7 +195,7 @@ async fn errors_are_reported() {
     }
     let tagged = Registration::new("web", 1).tag("blue");
     let error = Discovery::open("etcd://a?layout=discoverd").unwrap().register(tagged).unwrap_err();
-    assert!(error.to_string().contains("has tags, which layout=discoverd does not keep"), "{error}");
+    assert!(error.to_string().contains("has tags, which layout=discoverd does not store"), "{error}");
     if !is_installed() {
         return;
     }

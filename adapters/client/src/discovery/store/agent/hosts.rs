@@ -238,7 +238,7 @@ impl AgentPool {
         match status.as_u16() {
             // An agent with a store may still be starting.
             501 => {
-                let reason = "no agent of the cluster keeps keys, which elections need: start one with `tidings agent \
+                let reason = "no agent of the cluster has a store, which elections need: start one with `tidings agent \
                               -store`, or hold them at an etcd://";
                 Error::unreachable(store, reason)
             }

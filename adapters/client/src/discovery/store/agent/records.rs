@@ -34,7 +34,7 @@ pub(super) fn check(instance: &Instance) -> Result<(), Error> {
         } else if key.len() > KEY_MAX {
             format!("has a name of {} bytes, at most {KEY_MAX} are allowed", key.len())
         } else if key.starts_with("consul-") {
-            "has a name that begins as those which Consul keeps for itself".to_owned()
+            "has a name with the prefix consul-, which is reserved".to_owned()
         } else if value.len() > VALUE_MAX {
             format!("has {} bytes, at most {VALUE_MAX} are allowed", value.len())
         } else {
@@ -250,7 +250,7 @@ mod tests {
             ("a b", "", r#""a b": it has other characters"#),
             ("größe", "", "other characters"),
             (&*long, "", "a name of 129 bytes"),
-            ("consul-x", "", "keeps for itself"),
+            ("consul-x", "", "is reserved"),
             ("key", &*longer, r#""key": it has 513 bytes"#),
         ] {
             let attributes = BTreeMap::from([(key.to_owned(), value.to_owned())]);

@@ -73,7 +73,7 @@ impl Layout {
         if self.form == Form::Attributes && !instance.tags.is_empty() {
             let id = &instance.id;
             return Err(Error::Invalid(format!(
-                "{id:?} has tags, which layout=discoverd does not keep: use attributes"
+                "{id:?} has tags, which layout=discoverd does not store: use attributes"
             )));
         }
         if self.form == Form::Attributes {
