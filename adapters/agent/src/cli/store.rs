@@ -183,6 +183,13 @@ impl Store {
         Ok(page)
     }
 
+    /// The index of the last change to any key, which is what a missing key reports. That one is below this prefix, since the
+    /// client may be allowed to read nothing else.
+    pub(super) async fn last_index(&self, prefix: &str) -> Result<u64, RequestError> {
+        let path = in_path(prefix).unwrap_or_default();
+        Ok(self.read(&format!("{path}.no-such-key?")).await?.index)
+    }
+
     /// Makes all later indexes exceed this one. Returns the store's index, or 0 if it does not support the request.
     pub(super) async fn raise(&self, index: u64) -> Result<u64, RequestError> {
         let path = format!("/v1/txn?above={index}");

@@ -78,6 +78,26 @@ fn tokens_grow_over_an_export_and_in_a_new_store() {
     assert!(lock(new, "last") < last + 1000);
 }
 
+#[test]
+fn an_export_carries_the_tokens_of_other_keys_or_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_old, old) = start(dir.path(), "old", &["-store"]);
+    // `tidings lock` leaves no key behind.
+    lock(old, "job");
+    request(old, "DELETE", "/v1/kv/job", "");
+    let (export, warning) = run(old, &["kv", "export"]);
+    assert!(export == "[]\n" && warning.contains("fencing tokens may be smaller"), "{export} {warning}");
+
+    request(old, "PUT", "/v1/kv/app/a", "1");
+    ahead(old);
+    let last = lock(old, "job");
+    let (export, warning) = run(old, &["kv", "export", "app/"]);
+    assert_eq!(warning, "");
+    let (_new, new) = start(dir.path(), "new", &["-store"]);
+    run(new, &["kv", "import", &export]);
+    assert!(lock(new, "job") > last, "{export} after {last}");
+}
+
 fn copy(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap() {

@@ -30,6 +30,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         _ => return Err(Failure::Usage(Some("One prefix can be given; put one with spaces in quotes."))),
     };
     let store = Store::new(flags.web.client(terminal)?);
+    // A page has the index of its prefix, and locks elsewhere may have greater tokens.
+    let last_index =
+        if prefix.is_empty() { 0 } else { store.wait(terminal, store.last_index(prefix)).await? };
     let mut page = store.wait(terminal, store.page(prefix, "")).await?;
     let (first_index, mut is_empty, mut is_lossy) = (page.index, true, false);
     loop {
@@ -38,7 +41,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
             is_lossy |= entry.key.contains('\u{fffd}');
             text.push(if is_empty { b'[' } else { b',' });
             is_empty = false;
-            write_entry(&mut text, entry, page.index)?;
+            write_entry(&mut text, entry, page.index.max(last_index))?;
         }
         terminal.stdout.write_all(&text)?;
         let Some(cursor) = page.next else { break };
@@ -46,6 +49,12 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         page = store.wait(terminal, store.page(prefix, &cursor)).await?;
     }
     terminal.line(if is_empty { "[]" } else { "\n]" })?;
+    if is_empty && prefix.is_empty() {
+        terminal.warn(
+            "the store has no keys, so the export lacks its index, and fencing tokens may be smaller after an import; \
+             if locks or elections were used, write any key and export again",
+        );
+    }
     if is_lossy {
         terminal.warn(
             "some keys are no UTF-8; only `tidings kv import` restores them, from their field key_base64",
