@@ -2,6 +2,7 @@
 //! follows in time.
 
 use std::fs;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::commands::{Store, until};
@@ -51,6 +52,24 @@ fn a_lock_passes_on_after_its_command_has_ended_though_no_process_could_stop_it(
         first.signal("CONT");
         assert_eq!(first.end().0, Some(4));
     }
+}
+
+#[test]
+fn ctrl_z_suspends_a_command_with_its_lock() {
+    let store = Store::start();
+    // Builtins only: a shell that waits for a stopped child to start does not show as stopped itself.
+    let script = "echo $$ > id; read x < go; echo done";
+    assert!(Command::new("mkfifo").arg(store.dir.path().join("go")).status().unwrap().success());
+    let lock = Process::spawn(&mut store.command(&["lock", "-shell=false", "job", "sh", "-c", script]));
+    until("it runs", || store.file("id").ends_with('\n'));
+    let ids = [lock.id(), store.file("id").trim().parse().unwrap()];
+    let is_stopped = |id| fs::read_to_string(format!("/proc/{id}/stat")).unwrap().contains(") T ");
+    lock.signal("TSTP");
+    until("both are stopped", || ids.into_iter().all(is_stopped));
+    lock.signal("CONT");
+    until("both run again", || !ids.into_iter().any(is_stopped));
+    fs::write(store.dir.path().join("go"), "\n").unwrap();
+    assert_eq!(lock.end(), (Some(0), "done\n".into()));
 }
 
 #[test]
