@@ -126,6 +126,26 @@ fn an_idle_agent_restores_files_that_were_removed() {
 }
 
 #[test]
+fn no_confirmed_key_is_lost_with_a_store_log_that_was_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = ["-data-dir=data", "-http-addr=127.0.0.1:0", "-store"];
+    let (a, data) = (agent(dir.path(), "a", "127.0.0.1:0", &flags), dir.path().join("data"));
+    let put = |key: &str| request(a.shown("HTTP addr"), "PUT", &format!("/v1/kv/{key}"), "x").status;
+    assert_eq!(put("before"), 200);
+    fs::remove_file(data.join("store.log")).unwrap();
+    a.wait_for("store.log was removed", 1);
+    fs::rename(&data, dir.path().join("away")).unwrap();
+    assert_eq!(put("refused"), 500);
+    fs::remove_file(dir.path().join("away/store.log")).unwrap();
+    fs::rename(dir.path().join("away"), &data).unwrap();
+    assert_eq!(put("after"), 200);
+    killed(a);
+    let a = agent(dir.path(), "a", "127.0.0.1:0", &flags);
+    let keys = request(a.shown("HTTP addr"), "GET", "/v1/kv/?keys", "").json();
+    assert_eq!(keys, serde_json::json!(["after", "before"]));
+}
+
+#[test]
 fn an_agent_that_left_rejoins_only_if_configured() {
     let dir = tempfile::tempdir().unwrap();
     let a = agent(dir.path(), "a", "127.0.0.1:0", &[]);

@@ -48,6 +48,8 @@ pub enum LogError {
 pub(super) struct Disk {
     path: PathBuf,
     file: AppendFile,
+    /// `path` no longer names `file`.
+    is_unlinked: bool,
     /// Bytes that are on disk and can be read back.
     len: u64,
     /// The length after the last compaction.
@@ -99,7 +101,7 @@ impl Disk {
             files::replace_now(&path, &header)?;
         }
         let open = || -> io::Result<(File, u64)> {
-            let file = OpenOptions::new().append(true).open(&path)?;
+            let file = OpenOptions::new().read(true).append(true).open(&path)?;
             if good_len != 0 && good_len < bytes.len() {
                 file.set_len(good_len as u64)?;
                 file.sync_all()?;
@@ -110,10 +112,35 @@ impl Disk {
         let (file, len) = open().map_err(|error| FileError::new("write", &path, error))?;
         let compacted_len = length_of(&store);
         Ok(OpenedLog {
-            disk: Disk { path, file: AppendFile::new(file), len, compacted_len, _lock: lock },
+            disk: Disk {
+                path,
+                file: AppendFile::new(file),
+                is_unlinked: false,
+                len,
+                compacted_len,
+                _lock: lock,
+            },
             store,
             damage,
         })
+    }
+
+    /// Writes the log again if its file was removed, and returns whether it was.
+    ///
+    /// # Errors
+    /// It was removed and cannot be written: appended commits would not survive a restart.
+    pub(super) fn restore(&mut self) -> Result<bool, FileError> {
+        if self.path.exists() && !self.is_unlinked {
+            return Ok(false);
+        }
+        // The path may be there even if a later step fails.
+        self.is_unlinked = true;
+        let mut bytes = self.file.read().map_err(|error| FileError::new("read", &self.path, error))?;
+        // Drops the remains of a failed write.
+        bytes.truncate(usize::try_from(self.len).unwrap_or(usize::MAX));
+        files::replace_now(&self.path, &bytes)?;
+        (self.file, self.is_unlinked) = (AppendFile::open(&self.path)?, false);
+        Ok(true)
     }
 
     /// Appends, and waits until it is on disk.
@@ -206,7 +233,8 @@ impl Compaction {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
-            let mut file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(&self.path)?;
+            let mut file =
+                OpenOptions::new().read(true).append(true).create_new(true).mode(0o600).open(&self.path)?;
             let Commit { index, changes } = contents;
             let mut bytes = Vec::new();
             log::start(&mut bytes, &Commit { index, changes: Vec::new() });

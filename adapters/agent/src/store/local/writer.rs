@@ -1,6 +1,7 @@
 //! The writer task. Commits that arrive during one write are grouped into the next.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -9,10 +10,12 @@ use super::pending::Batch;
 use crate::errors::FileError;
 use crate::log::Log;
 use crate::store::StoreError;
-use crate::store::disk::{Compaction, Disk, WriteError};
+use crate::store::disk::{Compaction, Disk, LOG, WriteError};
 
 /// Bytes that may be copied to a compacted log while writes are blocked.
 const COPY_MAX: u64 = 1 << 20;
+/// Time between two checks whether the log of an idle store is still there.
+const RECHECK: Duration = Duration::from_secs(3);
 
 type CompactionTask = JoinHandle<Result<Compaction, FileError>>;
 
@@ -40,6 +43,16 @@ pub(super) async fn run(shared: Arc<Shared>, mut disk: Disk, log: Log) {
                 }
                 compacting = next.unwrap_or_default();
             }
+            () = tokio::time::sleep(RECHECK) => {
+                let log = log.clone();
+                let task = spawn_blocking(move || {
+                    // The next write reports a failure.
+                    let _ = restore(&mut disk, &log);
+                    disk
+                });
+                let Ok(returned) = task.await else { return };
+                disk = returned;
+            }
         }
         if shared.lock().pending.is_over() {
             return;
@@ -63,8 +76,9 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
         Ok(())
     } else {
         // A disk may be slow, and the agent must not wait for it.
+        let log = log.clone();
         let task = spawn_blocking(move || {
-            let written = disk.append(&bytes);
+            let written = restore(&mut disk, &log).and_then(|()| disk.append(&bytes));
             (disk, written)
         });
         let written;
@@ -77,6 +91,14 @@ async fn write(shared: &Shared, mut disk: Disk, log: &Log) -> Option<(Disk, bool
         Err(error) => roll_back(shared, batch, error, log),
     }
     Some((disk, is_written))
+}
+
+/// Writes the log again if it was removed. Blocks.
+fn restore(disk: &mut Disk, log: &Log) -> Result<(), WriteError> {
+    if disk.restore().map_err(|error| WriteError::Refused(error.to_string()))? {
+        log.warn("store", format_args!("{LOG} was removed, and is written again"));
+    }
+    Ok(())
 }
 
 /// Makes a written batch visible to readers.
