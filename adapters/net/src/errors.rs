@@ -45,8 +45,13 @@ pub fn not_started(program: &Path, error: &io::Error) -> String {
     let mut start = [0; 256];
     let read = std::fs::File::open(program).and_then(|mut file| file.read(&mut start)).unwrap_or(0);
     let line = String::from_utf8_lossy(&start[..read]);
-    let interpreter = line.strip_prefix("#!").and_then(|rest| rest.lines().next()?.split_whitespace().next());
-    match interpreter {
+    // For the kernel a carriage return is part of the name.
+    let name =
+        |rest: &str| rest.trim_start_matches([' ', '\t']).split([' ', '\t', '\n']).next().map(str::to_owned);
+    match line.strip_prefix("#!").and_then(name) {
+        Some(interpreter) if interpreter.ends_with('\r') => {
+            format!("its interpreter {interpreter:?} is not there: save the script with Unix line ends (LF)")
+        }
         Some(interpreter) => format!("its interpreter {interpreter} is not there"),
         None => "the file is there, but not what loads it: it was built for another system or C library"
             .to_owned(),
@@ -65,6 +70,9 @@ mod tests {
         std::fs::write(&script, "#!/no/such/shell -e\n").unwrap();
         let missing = io::Error::from_raw_os_error(2);
         assert_eq!(not_started(&script, &missing), "its interpreter /no/such/shell is not there");
+        std::fs::write(&script, "#! /bin/sh\r\ntrue\r\n").unwrap();
+        let text = not_started(&script, &missing);
+        assert!(text.contains(r#""/bin/sh\r""#) && text.contains("line ends"), "{text}");
         assert_eq!(not_started(&dir.join("none"), &missing), "no such file or directory");
         std::fs::remove_dir_all(&dir).unwrap();
     }

@@ -36,7 +36,7 @@ enum Saved {
 
 impl Saved {
     fn read(path: &Path) -> Result<Saved, PemError> {
-        let bytes = std::fs::read(path).map_err(|error| FileError::new("open", path, error))?;
+        let bytes = std::fs::read(path).map_err(|error| unreadable(path, error))?;
         let text = text::decode_lossy(&bytes);
         if is_pkcs12(&bytes) {
             let words = "it is a PKCS #12 file (.pfx, .p12); `openssl pkcs12 -in FILE -nodes` writes what is in it as PEM";
@@ -51,6 +51,18 @@ impl Saved {
         let lines = text.split(['\r', '\n']).map(text::trimmed).filter(|line| !line.is_empty());
         Ok(Saved::Pem(lines.flat_map(|line| [line, "\n"]).collect()))
     }
+}
+
+/// The error for a file that cannot be read. A key that was given in place of its path is not shown.
+fn unreadable(path: &Path, error: std::io::Error) -> PemError {
+    /// How PEM begins, also in base64 as Kubernetes stores it.
+    const STARTS: [&str; 2] = ["-----BEGIN", "LS0tLS1CRUdJT"];
+    let text = path.to_string_lossy();
+    if STARTS.iter().any(|start| text.contains(start)) {
+        let reason = "this is the content of a PEM file; save it, and give the file's path".to_owned();
+        return PemError::Content { path: "(not shown)".into(), reason };
+    }
+    FileError::new("open", path, error).into()
 }
 
 /// Whether a file is a sequence that begins with the version 3 and then has data of PKCS #7 (RFC 7292, 4).
@@ -170,6 +182,17 @@ mod tests {
         .unwrap();
         assert!(private_key(&path).unwrap_err().to_string().contains("PKCS #12"));
         std::fs::remove_dir_all(&dir).unwrap();
+    }
+
+    #[test]
+    fn a_key_in_place_of_its_path_is_not_shown() {
+        for given in
+            ["-----BEGIN PRIVATE KEY-----\nMIGHAgEA\n", "LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tCMIGHAgEA"]
+        {
+            let error = private_key(Path::new(given)).unwrap_err();
+            let shown = format!("{error} {error:?}");
+            assert!(shown.contains("give the file's path") && !shown.contains("MIGH"), "{shown}");
+        }
     }
 
     #[test]
