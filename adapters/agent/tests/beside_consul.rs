@@ -1,13 +1,14 @@
 //! The requests of tools that run beside Consul, and what they expect in the responses.
 
 use std::net::SocketAddr;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tidings::log::Level;
 
 use crate::support::web::{Answer, send};
-use crate::support::{Cluster, Process, Spec, cluster};
+use crate::support::{Cluster, Process, Spec, cluster, own_addr};
 
 /// An agent with a store.
 async fn agent() -> (Cluster, TempDir, SocketAddr) {
@@ -155,6 +156,34 @@ async fn a_node_lists_neither_the_store_nor_a_port_out_of_range() {
     assert_eq!(put(addr, "/v1/catalog/register", &body).await.status, 400);
     assert_eq!(get(addr, "/v1/catalog/node/alpha").await["Services"], json!({}));
     assert_eq!(get(addr, "/v1/health/services").await, json!({}));
+}
+
+#[test]
+fn no_command_lets_a_name_steer_the_terminal() {
+    const NAME: &str = "a\nforged\u{1b}[31m\u{202e}";
+    let (dir, rpc) = (tempfile::tempdir().unwrap(), format!("-rpc-addr={}", own_addr()));
+    let agent =
+        Process::alpha(dir.path(), &[&format!("-node={NAME}"), &rpc, "-event-handler=query:q=echo 1"]);
+    agent.wait_for("Log data will now stream", 1);
+    let commands: [&[&str]; 7] = [
+        &["members"],
+        &["info"],
+        &["event", NAME],
+        &["event", "-wait=1s", NAME],
+        &["query", "q"],
+        &["query", "-timeout=1s", NAME],
+        &["reachability", "-verbose"],
+    ];
+    let outputs = commands.map(|words| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
+        Process::spawn(command.args([words[0], &rpc]).args(&words[1..]).stderr(Stdio::piped())).end().1
+    });
+    for output in outputs.into_iter().chain([agent.printed()]) {
+        assert!(
+            output.contains(r"a\nforged\x1b[31m\u202e") && !output.contains(['\u{1b}', '\u{202e}']),
+            "{output:?}"
+        );
+    }
 }
 
 #[test]

@@ -14,6 +14,7 @@ use super::rpc::{RpcFlags, operate};
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::duration;
 use crate::operations::announce::{Answer, Request};
+use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -69,7 +70,10 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         }
         let answer: Answer = operate(&client, "announce", &request).await.context("Error sending event")?;
         if format == Format::Text {
-            terminal.line(format_args!("Event '{name}' dispatched! Coalescing enabled: {coalesce}"))?;
+            terminal.line(format_args!(
+                "Event '{}' dispatched! Coalescing enabled: {coalesce}",
+                EscapedText(&name)
+            ))?;
             // stdout is reserved for the result.
             let _ = writeln!(terminal.stderr, "{}", summary(&answer));
         } else {
@@ -82,7 +86,8 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     let event = Event { name: name.clone(), payload, coalesce };
     client.user_event(event).await.context("Error sending event")?;
-    terminal.line(format_args!("Event '{name}' dispatched! Coalescing enabled: {coalesce}"))?;
+    terminal
+        .line(format_args!("Event '{}' dispatched! Coalescing enabled: {coalesce}", EscapedText(&name)))?;
     Ok(0)
 }
 
@@ -92,7 +97,7 @@ fn summary(answer: &Answer) -> String {
     let mut text = format!("{have} of {members} members have it");
     for (what, names) in [("not yet", lack), ("no answer", silent)] {
         if !names.is_empty() {
-            text += &format!("; {what}: {}", names.join(", "));
+            text += &format!("; {what}: {}", EscapedText(&names.join(", ")));
         }
     }
     match cannot_say.len() {

@@ -17,6 +17,7 @@ use super::rpc::RpcFlags;
 use super::tag;
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::duration;
+use crate::quote::EscapedText;
 
 /// Larger queries need TCP, so they miss agents that accept no connections.
 const LARGE: usize = 1024;
@@ -118,7 +119,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
 /// A list of names for a note: the first of them, and how many more there are.
 fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
     let more = names.len().saturating_sub(NAMED_MAX);
-    let mut text = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    let mut text = EscapedText(&names.take(NAMED_MAX).collect::<Vec<_>>().join(", ")).to_string();
     if more > 0 {
         text.push_str(&format!(" and {more} more"));
     }
@@ -148,7 +149,7 @@ struct QueryJson {
 impl ResponsePrinter {
     fn start(&self, name: &str, terminal: &mut Terminal<'_>) -> Result<(), Failure> {
         match self.format {
-            Format::Text => terminal.line(format_args!("Query '{name}' dispatched")),
+            Format::Text => terminal.line(format_args!("Query '{}' dispatched", EscapedText(name))),
             Format::Json => Ok(()),
         }
     }
@@ -163,7 +164,7 @@ impl ResponsePrinter {
         match kind {
             QueryRecordKind::Ack => {
                 if is_text {
-                    terminal.line(format_args!("Ack from '{from}'"))?;
+                    terminal.line(format_args!("Ack from '{}'", EscapedText(&from)))?;
                 }
                 if !self.responses.contains_key(&from) {
                     self.silent.insert(from.clone());
@@ -173,7 +174,7 @@ impl ResponsePrinter {
             QueryRecordKind::Response => {
                 self.count += 1;
                 if is_text {
-                    write!(terminal.stdout, "Response from '{from}': ")?;
+                    write!(terminal.stdout, "Response from '{}': ", EscapedText(&from))?;
                     terminal.stdout.write_all(payload.strip_suffix(b"\n").unwrap_or(&payload))?;
                     terminal.line("")?;
                 }

@@ -129,12 +129,12 @@ async fn collect(
             continue;
         }
         if verbose {
-            terminal.line(format_args!("\tAck from '{}'", record.from))?;
+            terminal.line(format_args!("\tAck from '{}'", EscapedText(&record.from)))?;
         }
         acks.last = start.elapsed();
         if acks.from.contains(&record.from) {
             acks.has_duplicates = true;
-            terminal.line(format_args!("Duplicate response from '{}'", record.from))?;
+            terminal.line(format_args!("Duplicate response from '{}'", EscapedText(&record.from)))?;
         }
         acks.from.insert(record.from);
     }
@@ -165,7 +165,7 @@ fn judge(live: &BTreeSet<String>, acks: &Acks, terminal: &mut Terminal<'_>) -> R
     };
     terminal.line(headline)?;
     for name in names {
-        terminal.line(format_args!("\t{name}"))?;
+        terminal.line(format_args!("\t{}", EscapedText(name)))?;
     }
     terminal.line(meaning)?;
     terminal.line(TIPS)?;

@@ -16,6 +16,7 @@ use super::rpc::RpcFlags;
 use super::terminal::{Context as _, Failure, Terminal};
 use crate::config::decode_key;
 use crate::operations::KeyReport;
+use crate::quote::EscapedText;
 
 /// Attempts of a query before members are pinged. Gossip may miss a member.
 const TRIES: usize = 4;
@@ -224,7 +225,9 @@ impl std::fmt::Display for RotationError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const GOES_ON: &str =
             "Until then all members go on understanding each other; run this again, and it goes on from here";
-        let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
+        let list = |names: &BTreeSet<String>| {
+            names.iter().map(|name| EscapedText(name).to_string()).collect::<Vec<_>>().join(", ")
+        };
         match self {
             RotationError::Agent(error) => f.write_str(error),
             RotationError::Refused(messages)
@@ -235,7 +238,9 @@ impl std::fmt::Display for RotationError {
             }
             RotationError::Refused(messages) => {
                 f.write_str("members refuse:")?;
-                messages.iter().try_for_each(|(name, why)| write!(f, "\n    {name}: {why}"))?;
+                messages.iter().try_for_each(|(name, why)| {
+                    write!(f, "\n    {}: {}", EscapedText(name), EscapedText(why))
+                })?;
                 write!(f, "\n{GOES_ON}")
             }
             RotationError::Silent(names) if names.is_empty() => {

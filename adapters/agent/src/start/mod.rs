@@ -17,6 +17,7 @@ pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, S
 use crate::daemon::main_loop::{MainLoop, Outputs, report_error};
 use crate::daemon::signals::{AgentSignal, Signals};
 use crate::log::{Console, Level, Log, Syslog};
+use crate::quote::EscapedText;
 pub use crate::persist::DataError;
 
 /// Time for the last output to be read.
@@ -158,7 +159,7 @@ async fn termination(signals: &mut Signals) {
 fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
     let node = agent.control().node();
     let line = |label: &str, value: &str| console.detail(&format!("{label:>27}: {value}"));
-    line("Node name", &format!("'{}'", config.core.name));
+    line("Node name", &format!("'{}'", EscapedText(&config.core.name)));
     line("Bind addr", &format!("'{}'", node.local_addr()));
     if let Some(advertise) = config.advertise {
         console.detail(&format!("Advertise addr: '{advertise}'"));
