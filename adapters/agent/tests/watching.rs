@@ -112,7 +112,7 @@ fn top_fills_a_terminal_without_a_size_and_restores_it_however_it_ends() {
     if !is_here("tmux", "-V", "tmux") {
         return;
     }
-    for end in ["q", "-TERM", "-HUP"] {
+    for end in ["q", "-TERM", "-HUP", "-QUIT"] {
         let dir = tempfile::tempdir().unwrap();
         let (at, pid) = (rpc(dir.path()), dir.path().join("pid"));
         let a = agent(dir.path(), "a", &[&format!("-rpc-addr={at}")]);

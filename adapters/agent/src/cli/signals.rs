@@ -21,6 +21,11 @@ impl Signals {
         if ignores_hang_up() { Ok(ends) } else { ends.and(Signal::SIGHUP) }
     }
 
+    /// Also catches SIGQUIT, for a command that must restore the terminal.
+    pub(super) fn with_quit() -> Result<Signals, Failure> {
+        Signals::of_end()?.and(Signal::SIGQUIT)
+    }
+
     fn and(mut self, name: Signal) -> Result<Signals, Failure> {
         self.0.push((name, catch(name)?));
         Ok(self)
@@ -28,7 +33,7 @@ impl Signals {
 
     /// Also catches the signals whose meaning the child defines.
     pub(super) fn all() -> Result<Signals, Failure> {
-        let all = Signals::of_end()?.and(Signal::SIGQUIT)?.and(Signal::SIGUSR1)?.and(Signal::SIGUSR2)?;
+        let all = Signals::with_quit()?.and(Signal::SIGUSR1)?.and(Signal::SIGUSR2)?;
         // Ctrl-Z would suspend only this process, and the running child would lose its leadership or registration. The
         // handler stays installed after the drop.
         drop(catch(Signal::SIGTSTP)?);

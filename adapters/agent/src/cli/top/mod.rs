@@ -67,7 +67,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         return Ok(0);
     }
     // However this ends, the terminal is restored.
-    let mut signals = Signals::of_end()?;
+    let mut signals = Signals::with_quit()?;
     let screen = Screen::open()?;
     let (keys, quit) = screen::keys();
     // Both work while a request to the agent hangs.
