@@ -26,6 +26,7 @@ mod page;
 mod registry;
 mod released;
 mod rpc;
+mod scale;
 mod service_changes;
 mod snapshot;
 mod start;

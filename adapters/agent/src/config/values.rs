@@ -177,6 +177,11 @@ impl Settings {
                 self.clear(key) || had_larger || self.clear(needed_by(key))
             }
             ConfigError::Interface { .. } => self.clear("interface"),
+            // No single tag is at fault.
+            ConfigError::Core(CoreError::TagsTooLarge) if !self.tags.is_empty() => {
+                self.tags.clear();
+                true
+            }
             ConfigError::Core(error) => self.clear(&key_of(error)),
             ConfigError::Definition { place, .. } => {
                 let before = self.definitions.len();

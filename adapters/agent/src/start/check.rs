@@ -22,6 +22,8 @@ use crate::persist::snapshot::is_foreign;
 
 /// Bounds the work: the configuration is resolved again after each problem.
 const PROBLEMS_MAX: usize = 100;
+/// The same for a problem that recurs: a long list loses one entry a round until the wrong one is gone.
+const ROUNDS_MAX: usize = 2 * PROBLEMS_MAX;
 
 /// Prints the problems, and returns the exit status.
 pub(super) fn run(flags: &Flags, out: &Console, errors: &Console) -> u8 {
@@ -91,7 +93,7 @@ fn examine(flags: &Flags) -> Findings {
 
 /// Resolves the configuration without its invalid settings; `None`: one of them cannot be dropped.
 fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig> {
-    loop {
+    for _ in 0..ROUNDS_MAX {
         let resolved = resolve(&settings, &mut |warning| found.warn(warning));
         let error = match resolved.and_then(|config| config.check_core().map(|()| config)) {
             Ok(config) => return Some(config),
@@ -106,6 +108,8 @@ fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig>
             return None;
         }
     }
+    found.warn("Warning: the check ended early; run it again when these problems are fixed");
+    None
 }
 
 fn check_definitions(config: &AgentConfig, found: &mut Findings) {
