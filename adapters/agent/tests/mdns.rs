@@ -22,6 +22,27 @@ until grep -q "Log data will now stream" alpha.log; do sleep 0.1; done
 wait
 "#;
 
+/// A command on a host without networks. All that it starts ends with it.
+fn isolated(words: &[&str]) -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--pid", "--fork", "--kill-child"]).args(words).stderr(Stdio::null());
+    command
+}
+
+fn can_isolate() -> bool {
+    if !is_here("ip", "-V", "iproute2") {
+        return false;
+    }
+    let link = ["ip", "link", "add", "v0", "type", "veth", "peer", "name", "v1"];
+    let is_allowed = isolated(&link).status().is_ok_and(|status| status.success());
+    if !is_allowed {
+        // No package helps, so CI does not fail for it.
+        let why = b"SKIPPED multicast DNS: `unshare --net` and links of type veth are not allowed here\n";
+        std::io::stderr().write_all(why).unwrap();
+    }
+    is_allowed
+}
+
 #[test]
 fn agents_find_each_other_without_seed_addresses() {
     let dir = tempfile::tempdir().unwrap();
@@ -38,21 +59,30 @@ fn agents_find_each_other_without_seed_addresses() {
 }
 
 #[test]
-fn agents_of_serf_are_found_and_find_ours() {
-    if !is_here("serf", "version", "serf") || !is_here("ip", "-V", "iproute2") {
+fn an_agent_finds_others_though_another_program_has_the_port() {
+    /// The interface of `alpha` is in a network namespace of its own. On `beta`'s host, an agent's DNS has the port.
+    const SCRIPT: &str = r#"
+ip link set lo up && ip link add v0 type veth peer name v1 && ip addr add 10.1.0.2/24 dev v0 && ip link set v0 up
+unshare --net sh -c 'touch apart; until ip addr add 10.1.0.1/24 dev v1; do sleep 0.1; done; ip link set v1 up
+    exec "$0" agent -node=alpha -bind=10.1.0.1 -rpc-addr=off -discover=demo' "$1" > alpha.log &
+until [ -e apart ]; do sleep 0.1; done
+ip link set v1 netns $!
+"$1" agent -node=other -bind=127.0.0.1 -rpc-addr=off -dns-addr=0.0.0.0:5353 > other.log &
+for log in alpha.log other.log; do until grep -q "Log data will now stream" $log; do sleep 0.1; done; done
+exec "$1" agent -node=beta -bind=10.1.0.2 -rpc-addr=off -discover=demo
+"#;
+    if !can_isolate() {
         return;
     }
-    let isolated = |words: &[&str]| {
-        let mut command = Command::new("unshare");
-        command.args(["--net", "--pid", "--fork", "--kill-child"]).args(words).stderr(Stdio::null());
-        command
-    };
-    let link = ["ip", "link", "add", "v0", "type", "veth", "peer", "name", "v1"];
-    if !isolated(&link).status().is_ok_and(|status| status.success()) {
-        // No package helps, so CI does not fail for it.
-        let why =
-            b"SKIPPED multicast DNS with Serf: `unshare --net` and links of type veth are not allowed here\n";
-        return std::io::stderr().write_all(why).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = isolated(&["sh", "-c", SCRIPT, "sh", env!("CARGO_BIN_EXE_tidings")]);
+    Process::spawn(command.current_dir(dir.path())).wait_for("EventMemberJoin: alpha 10.1.0.1", 1);
+}
+
+#[test]
+fn agents_of_serf_are_found_and_find_ours() {
+    if !is_here("serf", "version", "serf") || !can_isolate() {
+        return;
     }
     let ours = env!("CARGO_BIN_EXE_tidings");
     for programs in [["serf", ours], [ours, "serf"]] {

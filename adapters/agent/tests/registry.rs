@@ -280,6 +280,37 @@ fn run(dir: &Path, addr: SocketAddr, words: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
+fn a_node_is_listed_with_the_worst_of_its_own_checks() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
+    let addr = agent.shown("HTTP addr");
+    for (kind, body, expected) in [
+        ("service", r#"{"Name":"web","Check":{"TTL":"1h","Status":"critical"}}"#, "passing"),
+        ("check", r#"{"Name":"load","TTL":"1h","Status":"warning"}"#, "warning"),
+        ("check", r#"{"Name":"disk","TTL":"1h","Status":"critical"}"#, "critical"),
+        ("check", r#"{"Name":"swap","TTL":"1h","Status":"passing"}"#, "critical"),
+    ] {
+        assert_eq!(request(addr, "PUT", &format!("/v1/agent/{kind}/register"), body).status, 200);
+        assert_eq!(run(dir.path(), addr, &["nodes"]).1, format!("alpha  127.0.0.1  dc1  {expected}\n"));
+    }
+}
+
+#[test]
+fn discoverd_selects_the_store_of_watch_and_the_help_of_other_commands_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);
+    let addr = agent.shown("HTTP addr");
+    assert_eq!(run(dir.path(), addr, &["register", "-name=web", "-port=80"]).0, Some(0));
+    let mut watch = Command::new(env!("CARGO_BIN_EXE_tidings"));
+    Process::spawn(watch.args(["watch", "web"]).env("DISCOVERD", addr.to_string()))
+        .wait_for(":80 passing", 1);
+    for command in ["service", "services"] {
+        let (_, help) = run(dir.path(), addr, &[command, "-help"]);
+        assert!(help.contains("$DISCOVERD"), "{help}");
+    }
+}
+
+#[test]
 fn services_are_registered_shown_and_removed_from_the_command_line() {
     let dir = tempfile::tempdir().unwrap();
     let agent = Process::alpha(dir.path(), &["-http-addr=127.0.0.1:0"]);

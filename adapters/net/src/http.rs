@@ -180,3 +180,59 @@ impl Client {
         error.to_string()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+    use tokio::time::{advance, pause, resume};
+
+    use super::*;
+
+    /// A client of a server that answers with the number of the connection, and not at all to `/silent`.
+    async fn client() -> Client {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = Client::new(listener.local_addr().unwrap().to_string(), None, 16);
+        tokio::spawn(async move {
+            for number in 1.. {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                tokio::spawn(async move {
+                    let mut request = Vec::new();
+                    while stream.read_buf(&mut request).await.unwrap_or(0) > 0 {
+                        if request.ends_with(b"\r\n\r\n") && !request.starts_with(b"GET /silent") {
+                            request.clear();
+                            let response = format!("HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{number}");
+                            stream.write_all(response.as_bytes()).await.unwrap();
+                        }
+                    }
+                });
+            }
+        });
+        client
+    }
+
+    async fn connection_used(client: &Client) -> Bytes {
+        client.ask(Method::GET, "/", "", Duration::from_secs(60)).await.unwrap().body
+    }
+
+    /// Firewalls and load balancers commonly forget a connection after an idle minute.
+    #[tokio::test]
+    async fn a_connection_is_reused_unless_it_was_idle_for_a_minute() {
+        let client = client().await;
+        for (idle, expected) in [(0, "1"), (5, "1"), (60, "2"), (400, "3")] {
+            pause();
+            advance(Duration::from_secs(idle)).await;
+            resume();
+            assert_eq!(connection_used(&client).await, expected, "after {idle} s");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_silent_connection_is_replaced() {
+        let client = client().await;
+        assert_eq!(connection_used(&client).await, "1");
+        let error = client.ask(Method::GET, "/silent", "", Duration::from_millis(50)).await.unwrap_err();
+        assert!(error.ends_with("does not answer"), "{error}");
+        assert_eq!(connection_used(&client).await, "2");
+    }
+}

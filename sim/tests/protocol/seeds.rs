@@ -77,6 +77,16 @@ fn hosts_that_start_one_after_another_become_one_cluster() {
 }
 
 #[test]
+fn the_pause_between_retries_doubles_up_to_the_interval() {
+    let mut cluster = Cluster::lan(2).alone().start();
+    cluster.crash(1);
+    cluster.ask(0, Command::Seek(Seeds::new(addresses(&[1]), secs(30)))).unwrap();
+    cluster.run(secs(200));
+    let pauses: Vec<Duration> = rounds(&cluster, 0).iter().take(7).map(|round| round.next).collect();
+    assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30].map(secs));
+}
+
+#[test]
 fn parts_that_have_company_find_each_other() {
     let mut cluster = Cluster::lan(6).alone().start();
     cluster.partition(&[0, 1, 2]);
