@@ -318,6 +318,23 @@ fn a_semaphore_has_as_many_holders_as_its_limit_consuls_among_them() {
     assert!(store.entries().is_empty());
 }
 
+#[test]
+fn what_dead_holders_have_left_keeps_no_contender_out() {
+    let store = Store::start();
+    let list = json!({ "Limit": 3, "Holders": { "85361630-1627-1c98-9f3f-7f0374f365ed": true } });
+    for limit in ["-n=1", "-n=2"] {
+        let lock = || run(store.command(&["lock", limit, "-timeout=30s", "job", "echo ours"]));
+        store.send("PUT", &format!("/v1/kv/job/.lock?flags={}", FLAGS[1]), &list.to_string());
+        assert_eq!(lock().stdout, b"ours\n", "{limit} after -n=3");
+
+        // A note that was written to the key of a lock has cleared its flags.
+        let session = consul_session(&store, true);
+        store.send("PUT", &format!("/v1/kv/job/.lock?acquire={session}&flags={}", FLAGS[0]), "");
+        store.send("PUT", &format!("/v1/kv/job/.lock?release={session}"), "a note");
+        assert_eq!(lock().stdout, b"ours\n", "{limit} after a note");
+    }
+}
+
 fn run(mut command: Command) -> Output {
     command.output().unwrap()
 }

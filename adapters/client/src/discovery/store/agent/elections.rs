@@ -179,6 +179,8 @@ impl Agent {
         if let Some(entry) = self.read_entry(&key, None).await?.0
             && self.lock.holders == 1
             && !entry.is_lock()
+            // The list of a semaphore is taken over once its holders have ended.
+            && entry.flags != semaphore::FLAGS
         {
             return Err(self.no_lock(&key));
         }
