@@ -46,7 +46,7 @@ pub(crate) fn page_size(entry: &Entry) -> usize {
 
 /// A store's first index: the Unix time in milliseconds, as in the catalog. Indexes are fencing tokens, and must never
 /// decrease. This one exceeds those of a lost or restored predecessor, unless that averaged over 1000 changes a second.
-fn first_index() -> u64 {
+pub(crate) fn first_index() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.as_millis()).unwrap_or(INDEX_MAX).clamp(1, INDEX_MAX)
 }

@@ -81,12 +81,16 @@ fn tokens_grow_over_an_export_and_in_a_new_store() {
 #[test]
 fn an_export_carries_the_tokens_of_other_keys_or_warns() {
     let dir = tempfile::tempdir().unwrap();
+    // It has started first, so its indexes are behind.
+    let (_idle, idle) = start(dir.path(), "idle", &["-store"]);
     let (_old, old) = start(dir.path(), "old", &["-store"]);
     // `tidings lock` leaves no key behind.
-    lock(old, "job");
+    let first = lock(old, "job");
     request(old, "DELETE", "/v1/kv/job", "");
     let (export, warning) = run(old, &["kv", "export"]);
     assert!(export == "[]\n" && warning.contains("fencing tokens may be smaller"), "{export} {warning}");
+    run(idle, &["kv", "import", &export]);
+    assert!(lock(idle, "job") > first, "an import without keys continues from the clock");
 
     request(old, "PUT", "/v1/kv/app/a", "1");
     ahead(old);

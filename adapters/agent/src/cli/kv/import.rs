@@ -12,6 +12,7 @@ use super::super::terminal::{Failure, Terminal};
 use super::super::web::{HttpFlags, RequestError};
 use super::{key, put};
 use crate::quote::EscapedText;
+use crate::store::first_index;
 use crate::text;
 
 /// Maximum operations per transaction.
@@ -68,7 +69,9 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let Export { entries: given, index } = export;
     let all = given.len();
     let store = Store::new(flags.web.client(terminal)?);
-    if index > 0 && store.wait(terminal, store.raise(index)).await? < index {
+    // Only entries carry an index. Without any the clock bounds it, as it does that of a lost store.
+    let floor = if all == 0 { first_index() } else { index };
+    if floor > 0 && store.wait(terminal, store.raise(floor)).await? < index {
         terminal.warn(format_args!(
             "this store does not go on from index {index}, which the exported one had reached: fencing tokens may be \
              smaller than before, and storage that refuses smaller ones has to forget those that it has seen"
