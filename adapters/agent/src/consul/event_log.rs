@@ -49,7 +49,7 @@ impl Fired {
     }
 
     /// Decodes another agent's event; `None` if it is not a Consul event.
-    fn decode(event: &UserEvent) -> Option<Fired> {
+    pub(super) fn decode(event: &UserEvent) -> Option<Fired> {
         event.name.strip_prefix(PREFIX)?;
         let mut fired = Fired { ltime: event.ltime.0, ..Fired::default() };
         let read = Reader::new(&event.payload).fields(&NAMES, |field, reader| {

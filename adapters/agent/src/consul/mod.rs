@@ -7,13 +7,13 @@
 //! |---|---|
 //! | `routes` | the table: method, path, handler, and what of the catalog a look-up depends on |
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
-//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
+//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `control` | the operations that RPC offers too |
 //! | `forwarded` | store requests that other agents forward |
 //! | `unsupported` | Consul endpoints that this agent lacks |
 //! | `ui` | the web UI under `/ui/` |
 //! | `catalog_read`, `near`, `json` | shared by handlers: filters, sorting by distance, the JSON of nodes, services and checks |
-//! | `event_log`, `query_store`, `external_coordinates` | state that only this API has |
+//! | `event_log`, `history`, `query_store`, `external_coordinates` | state that only this API has |
 //! | `template` | prepared query templates |
 
 mod agent;
@@ -31,12 +31,14 @@ mod events;
 mod external_coordinates;
 mod forwarded;
 pub(crate) mod fuzz;
+mod history;
 mod host;
 pub(crate) mod json;
 mod kv;
 mod metrics;
 mod near;
 mod overview;
+mod overview_feed;
 mod query;
 mod query_store;
 mod routes;
@@ -55,6 +57,8 @@ use self::cache::Cache;
 use self::entry_cache::EntryCache;
 use self::event_log::EventLog;
 use self::external_coordinates::ExternalCoordinates;
+use self::history::History;
+use self::overview_feed::LatestResponse;
 use self::query_store::Queries;
 pub(crate) use self::server::{Bound, load_certificates};
 pub use self::server::{Server, Setup};
@@ -77,6 +81,8 @@ pub(crate) struct ConsulApi {
     dns_port: Option<u16>,
     dns_counts: Arc<Counts>,
     events: EventLog,
+    history: History,
+    latest_overview: LatestResponse,
     cache: Cache,
     entry_cache: EntryCache,
     queries: Queries,

@@ -7,7 +7,7 @@ use http::Method;
 
 use super::{
     ConsulApi, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
-    overview, query, session, status, txn, unsupported,
+    overview, overview_feed, query, session, status, txn, unsupported,
 };
 use crate::catalog::Watch;
 use crate::web::answer::Answer;
@@ -53,6 +53,7 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/agent/version", agent::version),
     route!(GET "/v1/agent/host", host::host),
     route!(GET "/v1/agent/members", agent::members),
+    route!(GET "/v1/agent/overview", overview_feed::overview),
     route!(PUT "/v1/agent/join/*", agent::join),
     route!(PUT "/v1/agent/leave", agent::leave),
     route!(PUT "/v1/agent/force-leave/*", agent::force_leave),

@@ -15,6 +15,8 @@ use super::entry_cache::EntryCache;
 use super::event_log::EventLog;
 use super::external_coordinates::ExternalCoordinates;
 use super::forwarded;
+use super::history::{self, History};
+use super::overview_feed::LatestResponse;
 use super::query_store::Queries;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
@@ -157,6 +159,11 @@ impl Server {
         let process = operator.as_ref().map_or_else(|| Process::new(reload), |it| it.process.clone());
         let events = EventLog::new();
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
+        let history = History::new(history::now());
+        // Without a socket no client can read it.
+        if listener.is_some() {
+            tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
+        }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
         let forwarder = Forwarder::new(directory.clone(), control.log().clone());
         let api = Arc::new(ConsulApi {
@@ -167,6 +174,8 @@ impl Server {
             dns_port,
             dns_counts,
             events,
+            history,
+            latest_overview: LatestResponse::default(),
             cache: Cache::default(),
             entry_cache: EntryCache::default(),
             queries: Queries::new(queries),

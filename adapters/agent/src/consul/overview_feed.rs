@@ -1,0 +1,282 @@
+//! `/v1/agent/overview`: all nodes, instances and checks with the history, and then only what changes
+//! (`adapters/agent/docs/http.md#overview`). The web UI follows the cluster with it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use http::StatusCode;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tidings_core::registry::catalog::{Catalog, CatalogEntry, Node};
+use tidings_core::registry::record::Kind;
+use tidings_core::registry::service::Meta;
+use tidings_core::{Member, View};
+
+use super::ConsulApi;
+use super::catalog::is_shown;
+use super::history::{self, Change, DatedEntry, check_state, member_state, prefix};
+use crate::config::StoreConfig;
+use crate::mutex::lock;
+use crate::store::announce;
+use crate::web::EncodedJson;
+use crate::web::answer::{self, Answer, Body};
+use crate::web::request::Request;
+
+/// Blocking queries return together at this interval, however often checks flap. They then have the same index, and
+/// share the next response.
+const INTERVAL_MS: u64 = 500;
+/// Bytes of a check's output, and of its notes.
+const OUTPUT_MAX: usize = 512;
+
+/// The latest response, by the client's index and the current one.
+#[derive(Default)]
+pub(super) struct LatestResponse(Mutex<Option<(u64, u64, Arc<EncodedJson>)>>);
+
+pub(super) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let waiting = request.params.waiting().map_err(Answer::bad)?;
+    let known = waiting.as_ref().and_then(|waiting| waiting.index()).unwrap_or(0);
+    api.catalog.synced().await;
+    if let Some(waiting) = waiting {
+        let changed = async {
+            api.history.changed_from(known).await;
+            let rest = Duration::from_millis(INTERVAL_MS - history::now() % INTERVAL_MS);
+            tokio::time::sleep(rest).await;
+        };
+        let _ = tokio::time::timeout_at(waiting.end(), changed).await;
+    }
+    let mut latest = lock(&api.latest_overview.0);
+    let current = api.history.index();
+    let (_, index, body) = match &*latest {
+        Some(response) if (response.0, response.1) == (known, current) => response,
+        _ => {
+            let (index, body) = encode(api, known);
+            &*latest.insert((known, index, body))
+        }
+    };
+    Ok(Answer::new(StatusCode::OK, Body::Written(Arc::clone(body)))
+        .with("x-consul-index", index)
+        .with("x-tidings-time", history::now()))
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Overview<'a> {
+    /// It replaces all that the client knows.
+    complete: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    agent: Option<Value>,
+    /// `None`: removed.
+    nodes: BTreeMap<&'a str, Option<NodeJson<'a>>>,
+    history: &'a [DatedEntry],
+    history_since: &'a BTreeMap<&'static str, u64>,
+}
+
+/// The current index, and the response for a client at `known`.
+fn encode(api: &ConsulApi, known: u64) -> (u64, Arc<EncodedJson>) {
+    let update = api.history.read(history::now(), known);
+    // After reading the history, so that the catalog has every change up to that index.
+    api.catalog.refresh();
+    let (catalog, view) = (api.catalog.catalog(), api.catalog.node().view());
+    let registry = api.catalog.node().registry();
+    let selections = match &update.changes {
+        Some(changes) => {
+            let mut selections = changed(changes);
+            // External nodes are shown only as long as their owner is, without a change of their records.
+            if selections.values().any(|it| it.complete) {
+                let is_complete = |owner: &str| selections.get(owner).is_some_and(|it| it.complete);
+                let keys = registry.records().iter().map(|record| record.key());
+                let external = keys.filter(|key| key.kind == Kind::Node && is_complete(&key.owner));
+                let names: Vec<&str> = external.map(|key| &*key.node).collect();
+                selections.extend(names.into_iter().map(|name| (name, Selection::ALL)));
+            }
+            selections
+        }
+        None => {
+            let names = catalog.nodes().map(|node| &**node.name()).chain(view.iter().map(Member::name));
+            names.map(|name| (name, Selection::ALL)).collect()
+        }
+    };
+    let complete = update.changes.is_none();
+    let overview = Overview {
+        complete,
+        agent: complete.then(|| agent(api)),
+        nodes: selections
+            .iter()
+            .map(|(name, it)| (*name, NodeJson::new(&catalog, &view, name, it)))
+            .collect(),
+        history: &update.entries,
+        history_since: &update.since,
+    };
+    (update.index, EncodedJson::new(answer::written(&overview)))
+}
+
+fn agent(api: &ConsulApi) -> Value {
+    let store = api.registry.store.as_ref().map(|store| match store {
+        StoreConfig::Memory => "memory",
+        StoreConfig::Disk => "disk",
+        StoreConfig::Etcd(_) => "etcd",
+    });
+    json!({
+        "Name": api.name(),
+        "Datacenter": api.registry.datacenter,
+        "Version": env!("CARGO_PKG_VERSION"),
+        "Domain": api.registry.domain,
+        "DNSPort": api.dns_port,
+        "Store": store,
+    })
+}
+
+/// The instances and checks of a node that a response has.
+#[derive(Default)]
+struct Selection<'a> {
+    complete: bool,
+    services: BTreeSet<&'a str>,
+    checks: BTreeSet<&'a str>,
+}
+
+impl Selection<'_> {
+    const ALL: Self = Selection { complete: true, services: BTreeSet::new(), checks: BTreeSet::new() };
+}
+
+fn changed(changes: &[Change]) -> BTreeMap<&str, Selection<'_>> {
+    let mut selections = BTreeMap::<&str, Selection<'_>>::new();
+    for change in changes {
+        let selection = selections.entry(&change.node).or_default();
+        match change.kind {
+            Kind::Node => selection.complete = true,
+            Kind::Service => _ = selection.services.insert(&change.id),
+            Kind::Check => _ = selection.checks.insert(&change.id),
+        }
+    }
+    selections
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct NodeJson<'a> {
+    /// `services` and `checks` replace those that the client knows.
+    complete: bool,
+    state: &'static str,
+    address: String,
+    meta: BTreeMap<&'a str, &'a str>,
+    hosts_store: bool,
+    #[serde(flatten)]
+    member: Option<MemberJson>,
+    services: BTreeMap<&'a str, Option<ServiceJson<'a>>>,
+    checks: BTreeMap<&'a str, Option<CheckJson<'a>>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct MemberJson {
+    port: u16,
+    tags: BTreeMap<String, String>,
+    protocol: u8,
+    /// It announces an extension of the protocol that only Tidings has.
+    tidings: bool,
+}
+
+impl<'a> NodeJson<'a> {
+    /// A member that has left is in the view only, an external node in the catalog only.
+    fn new(catalog: &'a Catalog, view: &View, name: &str, selection: &Selection<'a>) -> Option<Self> {
+        let (node, member) = (catalog.node(name), view.get(name));
+        let info = node.and_then(Node::info);
+        let address = match member {
+            Some(member) => member.addr().ip().to_string(),
+            None => info?.address.to_string(),
+        };
+        let Selection { complete, services, checks } = selection;
+        Some(NodeJson {
+            complete: *complete,
+            state: member.and_then(member_state).unwrap_or("external"),
+            address,
+            meta: info.map(|info| pairs(&info.meta)).unwrap_or_default(),
+            hosts_store: node.is_some_and(|node| node.service(announce::SERVICE).is_some()),
+            member: member.map(|member| MemberJson {
+                port: member.addr().port(),
+                tags: member.tags().iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+                protocol: member.identity().versions.delegate_cur,
+                tidings: member.identity().on_rings() || member.identity().keeps_registry(),
+            }),
+            services: select(
+                node.into_iter().flat_map(Node::services),
+                *complete,
+                services,
+                ServiceJson::new,
+            ),
+            checks: select(node.into_iter().flat_map(Node::checks), *complete, checks, CheckJson::new),
+        })
+    }
+}
+
+/// All entries, or those with these IDs. An ID without an entry maps to `None`.
+fn select<'a, T>(
+    entries: impl Iterator<Item = &'a CatalogEntry>,
+    all: bool,
+    ids: &BTreeSet<&'a str>,
+    json: fn(&'a CatalogEntry) -> Option<T>,
+) -> BTreeMap<&'a str, Option<T>> {
+    let mut selected: BTreeMap<_, _> = ids.iter().map(|id| (*id, None)).collect();
+    let entries = entries.filter(|entry| all || ids.contains(&**entry.id()));
+    selected.extend(entries.filter_map(|entry| Some((&**entry.id(), Some(json(entry)?)))));
+    selected
+}
+
+fn pairs(meta: &Meta) -> BTreeMap<&str, &str> {
+    meta.iter().map(|(key, value)| (&**key, &**value)).collect()
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ServiceJson<'a> {
+    name: &'a str,
+    address: &'a str,
+    port: i64,
+    tags: Vec<&'a str>,
+    meta: BTreeMap<&'a str, &'a str>,
+    registered_at: u64,
+}
+
+impl<'a> ServiceJson<'a> {
+    fn new(entry: &'a CatalogEntry) -> Option<Self> {
+        let service = entry.record().service().filter(|service| is_shown(&service.name))?;
+        Some(ServiceJson {
+            name: &service.name,
+            address: &service.address,
+            port: service.port,
+            tags: service.tags.iter().map(|tag| &**tag).collect(),
+            meta: pairs(&service.meta),
+            registered_at: entry.record().registered_at(),
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct CheckJson<'a> {
+    name: &'a str,
+    #[serde(rename = "ServiceID")]
+    service_id: &'a str,
+    r#type: &'a str,
+    state: &'static str,
+    output: &'a str,
+    notes: &'a str,
+    /// The output or the notes are longer.
+    truncated: bool,
+}
+
+impl<'a> CheckJson<'a> {
+    fn new(entry: &'a CatalogEntry) -> Option<Self> {
+        let check = entry.record().check()?;
+        Some(CheckJson {
+            name: &check.name,
+            service_id: &check.service_id,
+            r#type: &check.kind,
+            state: check_state(check),
+            output: prefix(&check.output, OUTPUT_MAX),
+            notes: prefix(&check.notes, OUTPUT_MAX),
+            truncated: check.output.len().max(check.notes.len()) > OUTPUT_MAX,
+        })
+    }
+}
