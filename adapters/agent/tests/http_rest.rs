@@ -260,7 +260,7 @@ async fn the_page_is_there_when_enabled_and_shows_nothing_without_the_token() {
     }
     for (path, kind, part) in [
         ("/ui/", "text/html; charset=utf-8", "<script src=\"page.js\" type=\"module\"></script>"),
-        ("/ui/page.js", "text/javascript; charset=utf-8", "/v1/health/services"),
+        ("/ui/page.js", "text/javascript; charset=utf-8", "followCluster"),
         ("/ui/api.js", "text/javascript; charset=utf-8", "X-Consul-Token"),
         ("/ui/store.js", "text/javascript; charset=utf-8", "/v1/kv/"),
         ("/ui/page.css", "text/css; charset=utf-8", ".critical"),

@@ -1,54 +1,123 @@
-// Shared by all views: requests to the agent, and rendering.
+// Every request to the agent goes through this module, which adds the address and the token.
 
-/** Rows that are shown at once. */
-const ROWS = 200;
+import { redraw } from "./dom.js";
 
-export const $ = (id) => document.getElementById(id);
+/** Relative to the page, so that a reverse proxy can serve both under any path. */
+const ROOT = new URL("..", import.meta.url);
+/** The longest wait of a blocking query, below the time-outs of common proxies. */
+const WAIT_SECONDS = 20;
+/** The refusals that a token resolves. Others have status 403 too, and name their reason. */
+const TOKEN_REFUSALS = ["Permission denied", "ACL not found"];
 
-/** An element with text or children. Data from agents never becomes markup. */
-export function make(tag, inside, attributes = {}) {
-  const element = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) {
-    element.setAttribute(name, value);
+/** A response with an error status. */
+export class ApiError extends Error {
+  constructor(status, message) {
+    super(message || `status ${status}`);
+    this.status = status;
   }
-  element.append(...[inside ?? ""].flat());
-  return element;
 }
 
-export const count = (n, what) => `${n} ${what}${n === 1 ? "" : "s"}`;
+/** Requests that wait for the user to enter a token. */
+const pending = [];
 
-/** The agent requires a token. */
-export class Refused extends Error {}
+export const token = {
+  get: () => sessionStorage.getItem("token"),
+  isRequired: () => pending.length > 0,
+  set(value) {
+    sessionStorage.setItem("token", value);
+    pending.splice(0).forEach((resume) => resume());
+  },
+  forget() {
+    sessionStorage.removeItem("token");
+    location.reload();
+  },
+};
 
-/** Sends a request. A missing entry or a failed condition is a result, not an error. */
-export async function ask(path, method = "GET", body = undefined) {
-  const headers = {};
-  const token = sessionStorage.getItem("token");
-  if (token) {
-    headers["X-Consul-Token"] = token;
+/** The address of the API as this browser reaches it, for commands to copy. */
+export const urlOf = (path) => new URL(`.${path}`, ROOT).href;
+
+async function send(path, { method, body, signal, timeout }) {
+  // A header takes bytes, and a token may have any character.
+  const bytes = String.fromCharCode(...new TextEncoder().encode(token.get() ?? ""));
+  const headers = bytes ? { "X-Consul-Token": bytes } : {};
+  const signals = [signal, timeout && AbortSignal.timeout(timeout)].filter(Boolean);
+  try {
+    // Without `no-store` a browser queues equal requests of several tabs behind each other.
+    return await fetch(urlOf(path), { method, body, headers, cache: "no-store", signal: AbortSignal.any(signals) });
+  } catch (error) {
+    throw signal?.aborted ? error : new Error("the agent does not respond");
   }
-  const answer = await fetch(path, { method, headers, body });
-  if (answer.status === 403) {
-    throw new Refused(await answer.text());
-  }
-  if (!answer.ok && answer.status !== 404 && answer.status !== 409) {
-    throw new Error(`${path}: ${answer.status} ${await answer.text()}`);
-  }
-  return answer;
 }
 
-export async function get(path) {
-  const answer = await ask(path);
-  if (!answer.ok) {
-    throw new Error(`${path}: ${answer.status} ${await answer.text()}`);
+/**
+ * Sends a request; if it needs a token, again when the user has entered one. Error statuses throw, except those in
+ * `options.accept`.
+ */
+export async function request(path, options = {}) {
+  for (;;) {
+    const sent = token.get();
+    const response = await send(path, options);
+    if (response.ok || options.accept?.includes(response.status)) {
+      return response;
+    }
+    const message = (await response.text()).trim();
+    if (response.status !== 403 || !TOKEN_REFUSALS.includes(message)) {
+      // The error page of a proxy is no message.
+      throw new ApiError(response.status, response.headers.get("content-type")?.includes("html") ? "" : message);
+    }
+    if (sent === token.get()) {
+      await new Promise((resume) => {
+        pending.push(resume);
+        redraw();
+      });
+    }
   }
-  return answer.json();
 }
 
-/** The visible rows: those that match the search, up to a limit. */
-export function chosen(names) {
-  const part = $("find").value.trim().toLowerCase();
-  const found = names.filter((name) => name.toLowerCase().includes(part)).sort();
-  const shown = found.slice(0, ROWS);
-  return { shown, more: found.length - shown.length };
+export const get = async (path, options) => (await request(path, options)).json();
+
+/** Runs an operation below `/v1/control/`. */
+export const operate = (name, parameters, signal) =>
+  request(`/v1/control/${name}`, { method: "POST", body: JSON.stringify(parameters), signal });
+
+/** A blocking query for changes after `index`. With `holds` false it does not keep its connection waiting. */
+export function blockingQuery(path, index, holds, options) {
+  const query = `${path.includes("?") ? "&" : "?"}index=${index}&wait=${holds ? `${WAIT_SECONDS}s` : "1ms"}`;
+  return request(path + query, { ...options, timeout: (WAIT_SECONDS + 10) * 1000 });
 }
+
+/** The records of a streamed response, in lists of those that arrive together. */
+export async function* records(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const lines = (rest + chunk.value).split("\n");
+    rest = lines.pop();
+    yield lines.map((line) => JSON.parse(line));
+  }
+}
+
+/** Waits so many milliseconds, or until the user returns to the tab. */
+export function pause(time) {
+  return new Promise((resolve) => {
+    const ended = new AbortController();
+    const end = () => {
+      ended.abort();
+      resolve();
+    };
+    setTimeout(end, time);
+    addEventListener("focus", end, { signal: ended.signal });
+    document.addEventListener("visibilitychange", () => document.hidden || end(), { signal: ended.signal });
+  });
+}
+
+let visible = new AbortController();
+document.addEventListener("visibilitychange", () => {
+  if (document.hidden) {
+    visible.abort();
+    visible = new AbortController();
+  }
+});
+
+/** A signal that aborts when this tab is next hidden. */
+export const untilHidden = () => visible.signal;

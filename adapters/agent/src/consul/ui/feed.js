@@ -1,0 +1,42 @@
+// Keeps the cluster up to date with one blocking query.
+
+import { blockingQuery, pause, untilHidden } from "./api.js";
+import { applyNodes, cluster } from "./cluster.js";
+import { redraw } from "./dom.js";
+import { applyHistory, setClock } from "./history.js";
+
+/** A browser opens six connections to a host for all tabs together, so hidden tabs poll instead of holding one. */
+const HIDDEN_INTERVAL = 5000;
+const RETRY_INTERVAL = 2000;
+
+/** `error`: why the page is not up to date. `updated`: when it last was, on the agent's clock. */
+export const connection = { error: null, updated: null };
+
+async function update(index, signal) {
+  // After an error the first response must come at once, to end the warning.
+  const holds = !document.hidden && !connection.error;
+  const response = await blockingQuery("/v1/agent/overview", index, holds, { signal });
+  const overview = await response.json();
+  connection.updated = Number(response.headers.get("X-Tidings-Time"));
+  connection.error = null;
+  setClock(connection.updated);
+  cluster.agent = overview.Agent ?? cluster.agent;
+  applyNodes(overview);
+  applyHistory(overview);
+  return response.headers.get("X-Consul-Index");
+}
+
+export async function followCluster() {
+  for (let index = 0; ; ) {
+    const signal = untilHidden();
+    try {
+      index = await update(index, signal);
+    } catch (error) {
+      connection.error = signal.aborted ? connection.error : error;
+    }
+    redraw();
+    if (document.hidden || connection.error) {
+      await pause(document.hidden ? HIDDEN_INTERVAL : RETRY_INTERVAL);
+    }
+  }
+}

@@ -1,0 +1,130 @@
+// Round-trip times and a map, from the network coordinates that agents measure while they probe each other.
+
+import { get, pause } from "./api.js";
+import { cluster, rank } from "./cluster.js";
+import { h, memo, redraw } from "./dom.js";
+import { milliseconds, share } from "./format.js";
+import { href } from "./routes.js";
+import { card, empty } from "./widgets.js";
+
+/** The map in units that are pixels on the narrowest screen, where labels must not overlap. */
+const [WIDTH, HEIGHT, MARGIN] = [340, 204, 22];
+const [LETTER_WIDTH, LINE_HEIGHT, LABEL_LETTERS] = [6.5, 13, 18];
+/** Up to so many nodes all are labelled; else this agent and those in trouble. */
+const LABELS_MAX = 12;
+
+/** By node; `null` until loaded. It is replaced by each update. */
+export let coordinates = null;
+/** The position of each node in the plane, in seconds. */
+let positions = new Map();
+
+/** Coordinates drift slowly, and all come at once: the larger the cluster, the more rarely they are read. */
+export async function followCoordinates() {
+  for (;;) {
+    const all = document.hidden ? null : await get("/v1/coordinate/nodes", { timeout: 30_000 }).catch(() => null);
+    if (all) {
+      coordinates = new Map(all.map((it) => [it.Node, it.Coord]));
+      positions = projected(all);
+      redraw();
+    }
+    await pause(Math.min(Math.max(5000, 120 * (coordinates?.size ?? 0)), 120_000));
+  }
+}
+
+const dot = (a, b) => a.reduce((sum, it, i) => sum + it * b[i], 0);
+const minus = (a, b, factor = 1) => a.map((it, i) => it - factor * b[i]);
+
+/** The estimated round trip from this agent in milliseconds, as `tidings rtt` computes it; `null` if unknown. */
+export function roundTrip(name) {
+  const [a, b] = [coordinates?.get(cluster.agent.Name), coordinates?.get(name)];
+  if (!a || !b || a === b) {
+    return null;
+  }
+  const raw = Math.hypot(...minus(a.Vec, b.Vec)) + a.Height + b.Height;
+  const adjusted = raw + a.Adjustment + b.Adjustment;
+  return 1000 * (adjusted > 0 ? adjusted : raw);
+}
+
+export function roundTripText(name) {
+  const time = roundTrip(name);
+  return time === null ? (name === cluster.agent.Name ? "this agent" : "") : milliseconds(time);
+}
+
+/** The direction in which points spread most, by power iteration. A fixed start keeps the map from flipping. */
+function principalAxis(points) {
+  let axis = points[0].map((_, i) => 1 / (i + 1));
+  for (let round = 0; round < 30; round++) {
+    const next = points.reduce((sum, point) => minus(sum, point, -dot(point, axis)), axis.map(() => 0));
+    const length = Math.hypot(...next) || 1;
+    axis = next.map((it) => it / length);
+  }
+  return axis;
+}
+
+/** Projects eight dimensions onto the two that preserve distances best. */
+function projected(all) {
+  if (!all.length) {
+    return new Map();
+  }
+  const vectors = all.map((it) => it.Coord.Vec);
+  const centre = vectors[0].map((_, i) => vectors.reduce((sum, it) => sum + it[i], 0) / vectors.length);
+  const points = vectors.map((it) => minus(it, centre));
+  const first = principalAxis(points);
+  const second = principalAxis(points.map((it) => minus(it, first, dot(it, first))));
+  return new Map(all.map((it, i) => [it.Node, [dot(points[i], first), dot(points[i], second)]]));
+}
+
+const percent = (part, all) => `${((100 * part) / all).toFixed(2)}%`;
+const isWell = (node) => node.state === "alive" || node.state === "external";
+
+/** Labels for these places, the first ones first. One that would cover another is omitted. */
+function labels(places) {
+  const taken = [];
+  return places.map(({ node, x, y }) => {
+    const text = node.name.length > LABEL_LETTERS ? `${node.name.slice(0, LABEL_LETTERS - 1)}…` : node.name;
+    const [width, isLeft] = [text.length * LETTER_WIDTH + 10, x > WIDTH * 0.6];
+    const box = { from: isLeft ? x - width : x, to: isLeft ? x : x + width, y };
+    if (taken.some((it) => it.from < box.to && box.from < it.to && Math.abs(it.y - y) < LINE_HEIGHT)) {
+      return null;
+    }
+    taken.push(box);
+    const anchor = { dx: isLeft ? -10 : 10, dy: 4, "text-anchor": isLeft ? "end" : "start" };
+    return h("text", { key: `label ${node.name}`, x: percent(x, WIDTH), y: percent(y, HEIGHT), ...anchor }, text);
+  });
+}
+
+function map(nodes) {
+  const ranges = [0, 1].map((i) => {
+    const values = nodes.map((node) => positions.get(node.name)[i]);
+    const [min, max] = [Math.min(...values), Math.max(...values)];
+    return { middle: (min + max) / 2, length: Math.max(max - min, 1e-6) };
+  });
+  const zoom = Math.min((WIDTH - 2 * MARGIN) / ranges[0].length, (HEIGHT - 2 * MARGIN) / ranges[1].length);
+  const places = nodes.toSorted((a, b) => rank(a.state) - rank(b.state)).map((node) => {
+    const [x, y] = positions.get(node.name).map((it, i) => (it - ranges[i].middle) * zoom);
+    return { node, x: WIDTH / 2 + x, y: HEIGHT / 2 + y };
+  });
+  const isOwn = (node) => node.name === cluster.agent.Name;
+  const radius = (node) => (!isWell(node) || isOwn(node) ? 6 : nodes.length > 100 ? 3 : 5);
+  const circle = ({ node, x, y }) => h("a", { key: node.name, href: href.node(node.name), tabindex: -1 },
+    h("circle", { class: `${node.state}${isOwn(node) ? " own" : ""}`, cx: percent(x, WIDTH), cy: percent(y, HEIGHT), r: radius(node) },
+      h("title", [node.name, node.state, roundTripText(node.name)].filter(Boolean).join(", "))));
+  const labelled = places.filter(({ node }) => nodes.length <= LABELS_MAX || !isWell(node) || isOwn(node));
+  // The longest round time that takes at most a quarter of the width.
+  const quarter = WIDTH / 4 / zoom;
+  const unit = [5, 2, 1].map((it) => it * 10 ** Math.floor(Math.log10(quarter))).find((it) => it <= quarter);
+  return h("div.chart", h("svg.map", { role: "img", "aria-label": "Nodes by round-trip time. The list of nodes has the figures." },
+    places.toReversed().map(circle), labels(labelled.slice(0, LABELS_MAX))),
+  h("p.scale", h("i", { style: { width: percent(unit * zoom, WIDTH) } }), `${Number((unit * 1000).toPrecision(1))}\u00a0ms`));
+}
+
+export function networkCard(kind) {
+  const all = [...cluster.nodes.values()].filter((node) => node.membership !== "left");
+  const nodes = all.filter((node) => positions.has(node.name));
+  const scope = nodes.length < all.length ? `; ${share(nodes.length, all.length)} nodes measured` : "";
+  if (nodes.length < 2) {
+    return card(kind, "Network", null, empty(coordinates ? "The map appears when this agent has measured the round trip to another member." : "Loading…"));
+  }
+  const inputs = [positions, ...nodes.flatMap((node) => [node.name, node.state])];
+  return card(kind, "Network", `distance estimates round trip${scope}`, memo("map", inputs, () => map(nodes)));
+}

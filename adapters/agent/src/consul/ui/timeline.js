@@ -1,0 +1,128 @@
+// States over time, a row for each node or instance. It is made of HTML, so its text keeps its size at any width.
+
+import { cluster, rank } from "./cluster.js";
+import { h } from "./dom.js";
+import { byName, clock, count, duration, number } from "./format.js";
+import { HOUR, checkEntries, completeSince, memberEntries, now, periods, record } from "./history.js";
+import { card, link, nodeLink } from "./widgets.js";
+import { href } from "./routes.js";
+
+/** Rows with incidents; further ones share a row. */
+const ROWS_MAX = 10;
+/** If more members than this have merely joined, they get no rows: usually it is this agent that has joined them. */
+const JOINS_MAX = 3;
+/** Positions for the marks of events; those at one position share a mark. */
+const MARKS = 100;
+
+const isIncident = (period) => period.state !== "alive" && period.state !== "passing";
+
+/** A young record is stretched, rather than shown as a sliver of an hour. */
+function axis(start) {
+  const end = now();
+  const minutes = [4, 12, 28].find((it) => it * 60_000 >= end - start) ?? 60;
+  const length = minutes * 60_000;
+  return { start, end, length, at: (time) => Math.max(0, 100 - ((end - time) / length) * 100) };
+}
+
+const described = (period) => `${period.state} from ${clock(period.from)} for ${duration(period.to - period.from)}`;
+
+function track(scale, all) {
+  const bar = (period) => {
+    const [left, right] = [scale.at(period.from), 100 - scale.at(period.to)];
+    // Anchored at its end, so that the minimum width of a short period never reaches into the future.
+    const style = { right: `${right.toFixed(2)}%`, width: `${(100 - right - left).toFixed(2)}%` };
+    return h("i", { class: period.state, style, title: described(period) });
+  };
+  const incidents = all.filter(isIncident);
+  const label = incidents.length ? incidents.slice(-5).map(described).join("; ") : "no incident";
+  // The worst is drawn last, on top.
+  const layer = (period) => (isIncident(period) ? rank(period.state) : Infinity);
+  return h("div.track", { role: "img", "aria-label": label }, all.toSorted((a, b) => layer(b) - layer(a) || 0).map(bar));
+}
+
+function marks(scale) {
+  const events = record.entries.filter((it) => it.Kind === "event" && it.Time >= scale.end - scale.length);
+  const mark = (some) => {
+    const last = some.at(-1);
+    const title = `${some.length > 1 ? `${count(some.length, "event")}, the last: ` : ""}${last.Name} at ${clock(last.Time)}`;
+    return h("i", { title, style: { left: `${scale.at(last.Time).toFixed(2)}%` } });
+  };
+  const groups = Map.groupBy(events, (it) => Math.floor((it.Time / scale.length) * MARKS));
+  return events.length > 0 && h("div.marks", { "aria-hidden": "true" }, Array.from(groups.values(), mark));
+}
+
+/** Each of `rows` has a `name`, a `label`, its `periods`, and whether it `isNotable`. */
+function chart(kind, title, start, rows, base) {
+  const scale = axis(start);
+  const latest = (it) => it.periods.findLast(isIncident);
+  const urgency = (it) => Math.min(99, ...it.periods.filter((p) => isIncident(p) && p.to >= scale.end - 50).map((p) => rank(p.state)));
+  const notable = rows.filter((it) => it.isNotable).map((it) => ({ ...it, urgency: urgency(it), at: latest(it)?.from ?? 0 }));
+  notable.sort((a, b) => a.urgency - b.urgency || b.at - a.at || byName(a.name, b.name));
+  const [own, further] = [notable.slice(0, ROWS_MAX), notable.slice(ROWS_MAX)];
+  const quiet = rows.filter((it) => !it.isNotable);
+  const shared = (some) => ({ from: Math.min(...some.map((it) => it.periods[0]?.from ?? scale.end)), to: scale.end, state: base });
+  const line = (key, label, all) => h("div.line", { key }, h("div.label", label), track(scale, all));
+  const events = marks(scale);
+  const states = new Set([base, ...notable.flatMap((it) => it.periods.map((period) => period.state))]);
+  const tick = (part) => h("span", part === 4 ? "now" : clock(scale.end - scale.length * (1 - part / 4)).slice(0, 5));
+  const isYoung = start > scale.end - HOUR + 5000;
+  return card(kind, title, `as ${cluster.agent.Name} saw it${isYoung ? `; its record begins at ${clock(start)}` : ""}`,
+    h("div.timeline", events,
+      own.map((it) => line(`row ${it.name}`, it.label, it.periods)),
+      further.length > 0 &&
+        line("further", `${number(further.length)} more`, [shared(further), ...further.flatMap((it) => it.periods.filter(isIncident))]),
+      quiet.length > 0 && line("quiet", quietLabel(quiet, own), [shared(quiet)]),
+      h("div.ticks", { "aria-hidden": "true" }, [0, 1, 2, 3, 4].map(tick))),
+    h("ul.legend", { "aria-hidden": "true" },
+      [...states].sort((a, b) => rank(b) - rank(a)).map((state) => h("li", h("i", { class: state }), state)),
+      events && h("li", h("i.event"), "event"), h("li", h("i.unknown"), "no record")));
+}
+
+function quietLabel(quiet, own) {
+  if (quiet.length === 1) {
+    return quiet[0].label;
+  }
+  return own.length ? count(quiet.length, "other") : `all ${number(quiet.length)}`;
+}
+
+function memberRow(name, start) {
+  const all = periods(memberEntries(name), cluster.nodes.get(name)?.membership, start);
+  // One that left before the record began has no part in this hour.
+  const isPast = all.every((it) => it.state === "left");
+  return !isPast && { name, label: nodeLink(name), periods: all, isNotable: all.some(isIncident) };
+}
+
+/** Of all members, or of the one with this name. */
+export function memberTimeline(kind, title, only) {
+  const start = completeSince("member");
+  const members = [...cluster.nodes.values()].filter((it) => it.membership !== "external").map((it) => it.name);
+  const names = only ? [only] : [...new Set([...members, ...record.byMember.keys()])];
+  const rows = names.map((name) => memberRow(name, start)).filter(Boolean);
+  const joined = rows.filter((it) => !it.isNotable && it.periods[0].from > start + 15_000);
+  if (joined.length <= JOINS_MAX) {
+    joined.forEach((it) => { it.isNotable = true; });
+  }
+  return rows.length > 0 && chart(kind, title, start, rows, "alive");
+}
+
+/** Of instances: their checks, those of their nodes, and failures of the nodes. */
+export function instanceTimeline(kind, title, instances) {
+  const start = completeSince("check", "member");
+  // Checks that are removed, as after maintenance, are in the record only.
+  const recorded = Map.groupBy(Array.from(record.byCheck.values(), (all) => all.at(-1)), (it) => it.Node);
+  const rowOf = ({ name, service, node, checks, record: { RegisteredAt } }) => {
+    const from = Math.min(Math.max(start, RegisteredAt / 1000), now());
+    const past = (recorded.get(node.name) ?? []).filter((it) => !it.ServiceID || it.ServiceID === name);
+    const ids = new Set([...checks.map((it) => it.id), ...past.map((it) => it.CheckID)]);
+    const incidents = [...ids].flatMap((id) => periods(checkEntries(node.name, id), node.checks.get(id)?.State, from))
+      .concat(periods(memberEntries(node.name), node.membership, from).filter((it) => it.state === "failed"))
+      .filter(isIncident);
+    return {
+      name: `${node.name} ${name}`,
+      label: link(href.node(node.name), name === service ? node.name : name),
+      periods: [{ from, to: now(), state: "passing" }, ...incidents],
+      isNotable: incidents.length > 0,
+    };
+  };
+  return chart(kind, title, start, instances.map(rowOf), "passing");
+}

@@ -1,0 +1,71 @@
+// The list of services, and the page of one.
+
+import { countStates, serviceNamed, sortedServices } from "../cluster.js";
+import { h, memo } from "../dom.js";
+import { byName, count, matcher, number, share } from "../format.js";
+import { filterValue, href } from "../routes.js";
+import { instanceTimeline } from "../timeline.js";
+import {
+  card, choiceFilter, chooser, dotted, empty, heading, healthBar, link, noMatch, pager, row, serviceLink, table, tagFilter,
+  tagList, textFilter,
+} from "../widgets.js";
+import { lookUpCard, registerStep } from "./commands.js";
+import { instanceTable } from "./instances.js";
+
+const WORDS = { failed: "on a failed node", maintenance: "in maintenance" };
+
+function troubles(counts) {
+  const text = ([state, n]) => h("span.word", { class: state }, `${number(n)} ${n > 1 && state === "failed" ? "on failed nodes" : WORDS[state] ?? state}`);
+  return [...counts].filter(([state]) => state !== "passing").map((it, i) => [i > 0 && " ", text(it)]);
+}
+
+export function serviceTable(services) {
+  const serviceRow = (it) => row(null, serviceLink(it.name), [healthBar(it.counts), h("span.troubles", troubles(it.counts))],
+    tagList(it.tags, (tag) => href.view("services", { tag })), share(it.passing, it.instances.length));
+  return table(".services", ["name", "health", "tags", "passing"], services.map((it) => memo(it.name, [it], () => serviceRow(it))));
+}
+
+export function servicesView(_, signal) {
+  const paged = pager(signal);
+  return () => {
+    const all = sortedServices();
+    if (!all.length) {
+      return [heading("Services"), h("section.card", empty("No service is registered."), registerStep())];
+    }
+    const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
+    const found = all.filter((it) => hasTag(it.tags) && matches(it.name, it.tags));
+    const { shown, more } = paged(found.filter((it) => hasState(it.state)));
+    const instances = all.reduce((sum, it) => sum + it.instances.length, 0);
+    return [
+      heading("Services", dotted(count(all.length, "service"), count(instances, "instance"), "worst first; a node's checks count for its instances")),
+      h("section.card",
+        h("div.filters", textFilter("Filter services", "Name or tag"), tagFilter([...new Set(all.flatMap((it) => it.tags))].sort(byName)),
+          choiceFilter("state", "State", countStates(found))),
+        shown.length ? serviceTable(shown) : noMatch("service"), more),
+    ];
+  };
+}
+
+export function serviceView(name, signal) {
+  const paged = pager(signal);
+  const parent = link(href.view("services"), "Services");
+  return () => {
+    const service = serviceNamed(name);
+    if (!service) {
+      return [heading(name, null, parent), h("section.card", empty("No instance of this service is registered. It appears here as soon as one is."))];
+    }
+    const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
+    const found = service.instances.filter((it) => hasTag(it.tags) && matches(it.name, it.node.name, it.address, it.tags, it.labels));
+    const { shown, more } = paged(found.filter((it) => hasState(it.state)));
+    const facts = [`${share(service.passing, service.instances.length)} instances passing `, h("span.troubles", troubles(service.counts))];
+    // The list may be long, so it comes last.
+    return [
+      heading(service.name, facts, parent),
+      h("div.cards", instanceTimeline(".c7", "Health over time", service.instances), lookUpCard(".c5", service.name),
+        card("", "Instances", "worst first",
+          h("div.filters", textFilter("Filter instances", "Node, address, tag, version=3"), tagFilter(service.tags),
+            choiceFilter("state", "State", countStates(found))),
+          shown.length ? instanceTable(shown, false) : noMatch("instance"), more)),
+    ];
+  };
+}

@@ -1,0 +1,204 @@
+//! Chromium, driven over WebDriver.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::fs::MetadataExt as _;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::support::{Process, is_here};
+
+/// The longest anything is awaited.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) struct Browser {
+    _driver: Process,
+    addr: SocketAddr,
+    session: String,
+}
+
+/// Sends a request to the driver, which keeps connections open.
+fn command(driver: SocketAddr, method: &str, path: &str, body: &Value) -> Value {
+    let mut stream = TcpStream::connect(driver).unwrap();
+    let body = body.to_string();
+    write!(
+        stream,
+        "{method} {path} HTTP/1.1\r\nHost: {driver}\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    )
+    .unwrap();
+    let mut stream = BufReader::new(stream);
+    let (mut line, mut length) = (String::new(), 0);
+    while line != "\r\n" {
+        line.clear();
+        assert_ne!(stream.read_line(&mut line).unwrap(), 0, "the driver has ended");
+        if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
+            length = value.trim().parse().unwrap();
+        }
+    }
+    let mut answer = vec![0; length];
+    stream.read_exact(&mut answer).unwrap();
+    serde_json::from_slice::<Value>(&answer).unwrap()["value"].take()
+}
+
+impl Browser {
+    /// `None`: none is installed, and the test is skipped.
+    pub(super) fn open() -> Option<Browser> {
+        if !is_here("chromedriver", "--version", "chromium-driver") {
+            return None;
+        }
+        const STARTED: &str = "started successfully on port ";
+        let driver = Process::spawn(Command::new("chromedriver").arg("--port=0"));
+        driver.wait_for(STARTED, 1);
+        let port = loop {
+            let printed = driver.printed();
+            if let Some((port, _)) = printed.split_once(STARTED).unwrap().1.split_once('.') {
+                break port.parse().unwrap();
+            }
+        };
+        let addr = SocketAddr::from(([127, 0, 0, 1], port));
+        let mut args = vec![
+            "--headless",
+            "--disable-gpu",
+            "--disable-background-networking",
+            "--no-first-run",
+            "--disable-dev-shm-usage",
+            "--window-size=1280,900",
+        ];
+        if std::fs::metadata("/proc/self").unwrap().uid() == 0 {
+            // It does not start otherwise.
+            args.push("--no-sandbox");
+        }
+        let capabilities = json!({ "capabilities": { "alwaysMatch": {
+            "goog:chromeOptions": { "args": args },
+            "goog:loggingPrefs": { "browser": "SEVERE" },
+            "timeouts": { "script": 120_000 },
+        } } });
+        let answer = command(addr, "POST", "/session", &capabilities);
+        let session = answer["sessionId"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned();
+        Some(Browser { _driver: driver, addr, session })
+    }
+
+    pub(super) fn send(&self, what: &str, body: &Value) -> Value {
+        let result = command(self.addr, "POST", &format!("/session/{}/{what}", self.session), body);
+        assert!(result.get("error").is_none(), "{what} {body}: {result}");
+        result
+    }
+
+    pub(super) fn load(&self, url: &str) {
+        self.send("url", &json!({ "url": url }));
+    }
+
+    /// Follows a link within the page, and waits until the page has reacted.
+    pub(super) fn go(&self, route: &str) {
+        let script = "const changed = new Promise((done) => addEventListener('hashchange', () => done(), { once: true }));
+                      const before = location.hash;
+                      location.hash = arguments[0];
+                      return location.hash === before || changed";
+        self.run(script, &[route]);
+    }
+
+    /// Runs a function's body in the page, and awaits its result.
+    pub(super) fn run(&self, script: &str, args: &[&str]) -> Value {
+        self.send("execute/sync", &json!({ "script": script, "args": args }))
+    }
+
+    /// The text of each element that a selector matches, with plain spaces.
+    pub(super) fn texts(&self, selector: &str) -> Vec<String> {
+        let script = r"return [...document.querySelectorAll(arguments[0])].map((it) => it.textContent.replace(/\s+/g, ' ').trim())";
+        serde_json::from_value(self.run(script, &[selector])).unwrap()
+    }
+
+    #[track_caller]
+    pub(super) fn wait_until(&self, selector: &str, expected: &str, holds: impl Fn(&[String]) -> bool) {
+        let start = Instant::now();
+        loop {
+            let texts = self.texts(selector);
+            if holds(&texts) {
+                return;
+            }
+            if start.elapsed() > TIMEOUT {
+                panic!(
+                    "{selector} is {texts:?}, not {expected}\n{:.3000}\n{:?}",
+                    self.texts("body")[0],
+                    self.errors()
+                );
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    /// Waits until one of the elements contains a text.
+    #[track_caller]
+    pub(super) fn wait_for(&self, selector: &str, text: &str) {
+        self.wait_until(selector, text, |texts| texts.iter().any(|it| it.contains(text)));
+    }
+
+    /// Waits until the elements are exactly these.
+    #[track_caller]
+    pub(super) fn wait_for_all(&self, selector: &str, expected: &[&str]) {
+        self.wait_until(selector, &format!("{expected:?}"), |texts| texts == expected);
+    }
+
+    /// Replaces the value of a field.
+    #[track_caller]
+    pub(super) fn write(&self, field: &str, value: &str) {
+        self.wait_for(field, "");
+        let script = "const it = document.querySelector(arguments[0]); it.value = arguments[1];
+                      ['input', 'change'].forEach((name) => it.dispatchEvent(new Event(name, { bubbles: true })))";
+        self.run(script, &[field, value]);
+    }
+
+    /// Presses the first button whose text begins so. Dialogues are confirmed.
+    #[track_caller]
+    pub(super) fn press(&self, text: &str) {
+        self.wait_until("button", text, |texts| texts.iter().any(|it| it.starts_with(text)));
+        let script = "window.confirm = () => true; window.prompt = () => 'new disk';
+                      [...document.querySelectorAll('button')].find((it) => it.textContent.startsWith(arguments[0])).click()";
+        self.run(script, &[text]);
+    }
+
+    /// Presses keys of the keyboard.
+    pub(super) fn type_keys(&self, keys: &str) {
+        let press = |key: char| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key }));
+        let actions: Vec<Value> = keys.chars().flat_map(press).collect();
+        self.send(
+            "actions",
+            &json!({ "actions": [{ "type": "key", "id": "keyboard", "actions": actions }] }),
+        );
+    }
+
+    pub(super) fn close_other_tabs(&self) {
+        let window = |method, path| {
+            command(self.addr, method, &format!("/session/{}/window{path}", self.session), &json!({}))
+        };
+        let current = window("GET", "");
+        for tab in window("GET", "/handles").as_array().unwrap().iter().filter(|tab| **tab != current) {
+            self.send("window", &json!({ "handle": tab }));
+            window("DELETE", "");
+        }
+        self.send("window", &json!({ "handle": current }));
+    }
+
+    pub(super) fn set_width(&self, width: u32) {
+        let params = json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false });
+        self.send(
+            "goog/cdp/execute",
+            &json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": params }),
+        );
+    }
+
+    /// Exceptions and violations of the content security policy, since the last call.
+    pub(super) fn errors(&self) -> Vec<Value> {
+        let log = self.send("se/log", &json!({ "type": "browser" }));
+        log.as_array().unwrap().iter().filter(|line| line["source"] != "network").cloned().collect()
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        command(self.addr, "DELETE", &format!("/session/{}", self.session), &json!({}));
+    }
+}

@@ -1,0 +1,142 @@
+//! `/v1/agent/overview`, without a browser.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::{agent, put};
+use crate::support::web::request;
+
+/// A client that applies each response as the manual describes.
+struct Follower {
+    addr: SocketAddr,
+    index: String,
+    nodes: Value,
+    history: Vec<Value>,
+}
+
+/// Applies changes to an object; `null` removes a field.
+fn merge(object: &mut Value, changes: &Value) {
+    for (name, value) in changes.as_object().unwrap() {
+        if value.is_null() {
+            object.as_object_mut().unwrap().remove(name);
+        } else {
+            object[name] = value.clone();
+        }
+    }
+}
+
+impl Follower {
+    fn new(addr: SocketAddr) -> Follower {
+        let mut follower = Follower { addr, index: "0".to_owned(), nodes: json!({}), history: Vec::new() };
+        assert!(follower.update());
+        follower
+    }
+
+    /// Returns whether the response was complete.
+    fn update(&mut self) -> bool {
+        let answer =
+            request(self.addr, "GET", &format!("/v1/agent/overview?index={}&wait=1s", self.index), "");
+        self.index.clone_from(&answer.headers["x-consul-index"]);
+        let mut overview = answer.json();
+        for (name, node) in
+            overview["Nodes"].as_object_mut().unwrap().iter_mut().filter(|(_, it)| !it.is_null())
+        {
+            let is_complete = node.as_object_mut().unwrap().remove("Complete").unwrap() == true;
+            for part in ["Services", "Checks"] {
+                let mut all = if is_complete { json!({}) } else { self.nodes[name][part].clone() };
+                merge(&mut all, &node[part]);
+                node[part] = all;
+            }
+        }
+        merge(&mut self.nodes, &overview["Nodes"]);
+        self.history.extend_from_slice(overview["History"].as_array().unwrap());
+        overview["Complete"] == true
+    }
+
+    /// Follows until a condition holds, and a new client gets exactly what this one has assembled.
+    #[track_caller]
+    fn until(&mut self, holds: impl Fn(&Value) -> bool) {
+        let start = Instant::now();
+        loop {
+            assert!(!self.update(), "only changes are sent");
+            let new = Follower::new(self.addr);
+            if holds(&self.nodes) && (&new.nodes, &new.history) == (&self.nodes, &self.history) {
+                return;
+            }
+            assert!(start.elapsed() < Duration::from_secs(60), "{}\n{}", self.nodes, new.nodes);
+        }
+    }
+
+    /// The states that a member or a check has had.
+    fn states(&self, field: &str, name: &str, kinds: &[&str]) -> Vec<&str> {
+        let entries = self
+            .history
+            .iter()
+            .filter(|it| it[field] == name && kinds.iter().any(|kind| it["Kind"] == *kind));
+        entries.filter_map(|it| it["To"].as_str()).collect()
+    }
+}
+
+#[test]
+fn changes_add_up_to_the_complete_overview() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_alpha, addr) = agent(dir.path(), "alpha", &[]);
+    let mut follower = Follower::new(addr);
+    let join = format!("-join=127.0.0.1:{}", follower.nodes["alpha"]["Port"]);
+    let (_beta, beta) = agent(dir.path(), "beta", &[&join]);
+
+    put(
+        beta,
+        "/v1/agent/service/register",
+        &json!({ "Name": "web", "Check": { "CheckID": "c", "TTL": "1h" } }),
+    );
+    put(
+        beta,
+        "/v1/catalog/register",
+        &json!({ "Node": "printer", "Address": "192.0.2.9", "Service": { "Service": "ipp" } }),
+    );
+    follower.until(|nodes| {
+        nodes["printer"]["State"] == "external" && nodes["beta"]["Checks"]["c"]["State"] == "critical"
+    });
+    put(beta, "/v1/agent/check/pass/c", &Value::Null);
+    follower.until(|nodes| nodes["beta"]["Checks"]["c"]["State"] == "passing");
+    put(beta, "/v1/agent/service/deregister/web", &Value::Null);
+    follower.until(|nodes| nodes["beta"]["Services"] == json!({}) && nodes["beta"]["Checks"] == json!({}));
+    assert_eq!(follower.states("CheckID", "c", &["check"]), ["critical", "passing"]);
+
+    // Its external node vanishes with it.
+    put(beta, "/v1/agent/leave", &Value::Null);
+    follower.until(|nodes| nodes["beta"]["State"] == "left" && nodes.get("printer").is_none());
+    let states = follower.states("Node", "beta", &["join", "member"]);
+    assert_eq!((states[0], states[states.len() - 1]), ("alive", "left"));
+
+    // The index of another agent, or of an earlier run.
+    for index in [1, u64::MAX] {
+        follower.index = index.to_string();
+        assert!(follower.update());
+    }
+}
+
+#[test]
+fn a_suspicion_and_its_refutation_are_recorded_by_both_members() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_alpha, addr) = agent(dir.path(), "alpha", &["-profile=local"]);
+    let mut follower = Follower::new(addr);
+    let join = format!("-join=127.0.0.1:{}", follower.nodes["alpha"]["Port"]);
+    let (beta, beta_addr) = agent(dir.path(), "beta", &["-profile=local", &join]);
+    follower.until(|nodes| nodes["beta"]["State"] == "alive");
+    let mut own = Follower::new(beta_addr);
+    beta.signal("STOP");
+    follower.until(|nodes| nodes["beta"]["State"] != "alive");
+    beta.signal("CONT");
+    follower.until(|nodes| nodes["beta"]["State"] == "alive");
+    own.until(|_| true);
+    for history in [&follower.history, &own.history] {
+        let of_beta = |it: &&Value| it["Kind"] == "member" && it["Node"] == "beta";
+        let entries: Vec<&Value> = history.iter().filter(of_beta).collect();
+        assert_eq!((&entries[0]["To"], &entries[0]["By"]), (&json!("suspected"), &json!(["alpha"])));
+        assert_eq!(entries[entries.len() - 1]["To"], "alive");
+    }
+}

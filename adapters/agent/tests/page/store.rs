@@ -1,0 +1,131 @@
+//! Keys and locks, with a token, behind a reverse proxy.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+
+use serde_json::{Value, json};
+
+use super::agent;
+use super::browser::Browser;
+use crate::support::web::{Answer, request};
+
+const PREFIX: &str = "/ops/tidings";
+
+/// Serves an agent below [`PREFIX`] only, with one request on each connection.
+fn proxy(agent: SocketAddr) -> SocketAddr {
+    let forward = move |mut client: TcpStream| -> std::io::Result<()> {
+        let (mut reader, mut head) = (BufReader::new(client.try_clone()?), String::new());
+        while !head.ends_with("\r\n\r\n") && reader.read_line(&mut head)? > 0 {}
+        if !head.lines().next().is_some_and(|line| line.contains(&format!(" {PREFIX}/"))) {
+            return Ok(());
+        }
+        let mut server = TcpStream::connect(agent)?;
+        server.write_all(head.replacen(PREFIX, "", 1).replace("keep-alive", "close").as_bytes())?;
+        let mut writer = server.try_clone()?;
+        std::thread::spawn(move || std::io::copy(&mut reader, &mut writer));
+        std::io::copy(&mut server, &mut client)?;
+        client.shutdown(Shutdown::Both)
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            std::thread::spawn(move || forward(client));
+        }
+    });
+    addr
+}
+
+/// Sends a request with the token, which is not ASCII.
+fn call(addr: SocketAddr, method: &str, path: &str, body: &str) -> Answer {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    request(addr, method, &format!("{path}{separator}token=s3cr%E2%82%ACt"), body)
+}
+
+#[test]
+fn keys_and_locks_are_managed_with_the_token_behind_a_proxy() {
+    let Some(browser) = Browser::open() else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let (_agent, addr) = agent(dir.path(), "alpha", &["-data-dir=data", "-store", "-http-token=s3cr€t"]);
+    call(addr, "PUT", "/v1/kv/app/a%20b?flags=18446744073709551615", "one\r\ntwo\r\n");
+    browser.load(&format!("http://{}{PREFIX}/ui/#/dc1/kv/app/", proxy(addr)));
+
+    nothing_is_shown_without_the_token(&browser);
+    folders_follow_the_store(&browser, addr);
+    a_key_is_never_overwritten_unseen(&browser, addr);
+    sessions_show_their_locks_and_can_be_ended(&browser, addr);
+    browser.press("Forget the token");
+    browser.wait_for_all("main", &[""]);
+    assert_eq!(browser.errors(), [Value::Null; 0]);
+}
+
+fn nothing_is_shown_without_the_token(browser: &Browser) {
+    browser.write("[name=token]", "wrong");
+    browser.press("Continue");
+    browser.wait_for(".token", "The agent has refused that token");
+    assert_eq!(browser.texts("main"), [""]);
+    browser.write("[name=token]", "s3cr€t");
+    browser.press("Continue");
+}
+
+fn folders_follow_the_store(browser: &Browser, addr: SocketAddr) {
+    browser.wait_for_all("tbody a", &["a b"]);
+    call(addr, "PUT", "/v1/kv/app/%3Cimg%20src=x%3E", "<script>document.title = 'run'</script>");
+    browser.wait_for_all("tbody a", &["<img src=x>", "a b"]);
+    assert_eq!(browser.run("return document.images.length", &[]), 0);
+    browser.write("[name=q]", "IMG");
+    browser.wait_for_all("tbody a", &["<img src=x>"]);
+
+    // No path can name this key.
+    browser.go("#/kv/create");
+    browser.write("[name=key]", "odd/../key");
+    browser.write("textarea", "new");
+    browser.press("Save");
+    browser.wait_for(".heading", "3 bytes");
+    assert_eq!(call(addr, "GET", "/v1/kv/odd?keys", "").json(), json!(["odd/../key"]));
+
+    browser.type_keys("/app/a b");
+    browser.wait_for("[role=option]", "keyapp/a b");
+    browser.type_keys("\u{e007}");
+    browser.wait_for(".heading", "10 bytes");
+}
+
+fn a_key_is_never_overwritten_unseen(browser: &Browser, addr: SocketAddr) {
+    const KEY: &str = "/v1/kv/app/a%20b";
+    let entry = || call(addr, "GET", KEY, "").json()[0].clone();
+    // Lines end as before, and no digit of the flags is lost.
+    browser.write("textarea", "one\nthree\n");
+    browser.press("Save");
+    browser.wait_for(".editor", "Saved");
+    assert_eq!((&entry()["Value"], &entry()["Flags"]), (&json!("b25lDQp0aHJlZQ0K"), &json!(u64::MAX)));
+
+    browser.write("textarea", "mine");
+    call(addr, "PUT", KEY, "theirs");
+    browser.press("Save");
+    browser.wait_for(".conflict", "Another client has written this key. Now its value is:theirs");
+    browser.wait_for_all(".editor [aria-disabled]", &[]);
+    assert_eq!(entry()["Value"], "dGhlaXJz");
+    browser.press("Keep mine");
+    browser.press("Save");
+    browser.wait_for(".editor", "Saved");
+    assert_eq!(entry()["Value"], "bWluZQ==");
+
+    browser.press("Delete");
+    browser.wait_for(".heading", "1 name here");
+    assert_eq!(call(addr, "GET", KEY, "").status, 404);
+}
+
+fn sessions_show_their_locks_and_can_be_ended(browser: &Browser, addr: SocketAddr) {
+    browser.go("#/sessions");
+    browser.wait_for("main", "No session is open");
+    let created = call(addr, "PUT", "/v1/session/create", r#"{"Name":"<b>leader</b>"}"#).json();
+    browser.wait_for("tbody tr", "no lock<b>leader</b>");
+    let session = created["ID"].as_str().unwrap();
+    assert_eq!(call(addr, "PUT", &format!("/v1/kv/job?acquire={session}"), "").json(), true);
+    browser.wait_for("tbody tr", &format!("job<b>leader</b>{session}alpha"));
+    browser.write("[name=q]", "another");
+    browser.press("Clear filters");
+    browser.press("End");
+    browser.wait_for(".heading", "0 locks · 0 sessions");
+    assert!(call(addr, "GET", "/v1/kv/job", "").json()[0].get("Session").is_none());
+}
