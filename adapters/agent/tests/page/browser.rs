@@ -170,18 +170,6 @@ impl Browser {
         );
     }
 
-    pub(super) fn close_other_tabs(&self) {
-        let window = |method, path| {
-            command(self.addr, method, &format!("/session/{}/window{path}", self.session), &json!({}))
-        };
-        let current = window("GET", "");
-        for tab in window("GET", "/handles").as_array().unwrap().iter().filter(|tab| **tab != current) {
-            self.send("window", &json!({ "handle": tab }));
-            window("DELETE", "");
-        }
-        self.send("window", &json!({ "handle": current }));
-    }
-
     pub(super) fn set_width(&self, width: u32) {
         let params = json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false });
         self.send(

@@ -117,7 +117,7 @@ fn filters_narrow_each_list(browser: &Browser) {
             ["slot=pay-2", "standby", "critical"],
             "pay-2",
         ),
-        ("#/nodes", FIRST_CELLS, ["alpha", "beta"], ["bet", "role=db", ""], "beta"),
+        ("#/nodes", FIRST_CELLS, ["beta", "alpha"], ["bet", "role=db", ""], "beta"),
     ] {
         browser.go(route);
         for (field, value) in [("[name=q]", text), ("[name=tag]", tag)] {
@@ -135,7 +135,7 @@ fn filters_narrow_each_list(browser: &Browser) {
         browser.press("Clear filters");
         browser.wait_for_all(cells, &all);
     }
-    browser.wait_for("tbody tr:last-child td:last-child", " ms");
+    browser.wait_for("tbody tr:first-child td:last-child", " ms");
     browser.wait_for_all(".map text", &["alpha", "beta"]);
 }
 
@@ -158,8 +158,12 @@ fn maintenance_has_its_reason_and_is_no_problem(browser: &Browser) {
     browser.press("Maintenance");
     browser.wait_for(".checks li", "maintenance Reason: new disk");
     browser.wait_for("head title", "(1) web");
+    browser.go("#/overview");
+    browser.press("1 in maintenance");
+    browser.wait_for(PROBLEMS, "new disk");
+    browser.go("#/services/web");
     browser.press("End maintenance");
-    browser.wait_for(".heading", "1 of 1 instances passing");
+    browser.wait_for(".heading", "1 of 1 instance passing");
 }
 
 fn events_have_receipts_and_queries_responses(browser: &Browser) {

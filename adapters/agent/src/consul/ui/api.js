@@ -4,8 +4,8 @@ import { redraw } from "./dom.js";
 
 /** Relative to the page, so that a reverse proxy can serve both under any path. */
 const ROOT = new URL("..", import.meta.url);
-/** The longest wait of a blocking query, below the time-outs of common proxies. */
-const WAIT_SECONDS = 20;
+/** The longest wait of a blocking query. A response at this interval shows that the agent still runs. */
+const WAIT_SECONDS = 10;
 /** The refusals that a token resolves. Others have status 403 too, and name their reason. */
 const TOKEN_REFUSALS = ["Permission denied", "ACL not found"];
 
@@ -40,12 +40,17 @@ async function send(path, { method, body, signal, timeout }) {
   // A header takes bytes, and a token may have any character.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token.get() ?? ""));
   const headers = bytes ? { "X-Consul-Token": bytes } : {};
-  const signals = [signal, timeout && AbortSignal.timeout(timeout)].filter(Boolean);
+  // The time-out is for the response's head. Its body has ten times as long: it may be large, and the link slow.
+  const late = new AbortController();
+  const timer = timeout && setTimeout(() => late.abort(), timeout);
+  const signals = [signal, late.signal, timeout && AbortSignal.timeout(10 * timeout)].filter(Boolean);
   try {
     // Without `no-store` a browser queues equal requests of several tabs behind each other.
     return await fetch(urlOf(path), { method, body, headers, cache: "no-store", signal: AbortSignal.any(signals) });
   } catch (error) {
     throw signal?.aborted ? error : new Error("the agent does not respond");
+  } finally {
+    clearTimeout(timer);
   }
 }
 
@@ -83,7 +88,7 @@ export const operate = (name, parameters, signal) =>
 /** A blocking query for changes after `index`. With `holds` false it does not keep its connection waiting. */
 export function blockingQuery(path, index, holds, options) {
   const query = `${path.includes("?") ? "&" : "?"}index=${index}&wait=${holds ? `${WAIT_SECONDS}s` : "1ms"}`;
-  return request(path + query, { ...options, timeout: (WAIT_SECONDS + 10) * 1000 });
+  return request(path + query, { ...options, timeout: (WAIT_SECONDS + 6) * 1000 });
 }
 
 /** The records of a streamed response, in lists of those that arrive together. */

@@ -5,7 +5,17 @@ import { byName, hostAndPort } from "./format.js";
 
 /** The states of nodes, instances and checks, worst first. */
 const STATES = [
-  "failed", "critical", "suspected", "unsteady", "warning", "maintenance", "leaving", "passing", "alive", "external", "left",
+  "failed",
+  "critical",
+  "suspected",
+  "unsteady",
+  "warning",
+  "maintenance",
+  "leaving",
+  "passing",
+  "alive",
+  "external",
+  "left",
 ];
 
 export const rank = (state) => STATES.indexOf(state);
@@ -15,7 +25,7 @@ export const worstFirst = (a, b) => rank(a.state) - rank(b.state) || byName(a.na
 export const cluster = {
   /** The agent that serves the page; `null` until its first response. */
   agent: null,
-  /** By name. */
+  /** By name, and in the order of the names. */
   nodes: new Map(),
   /** By lower-case name, as they are looked up. */
   services: new Map(),
@@ -67,7 +77,10 @@ function nodeOf(name, json) {
   return node;
 }
 
-const labelsOf = (pairs) => Object.entries(pairs).filter(([, value]) => value).map((pair) => pair.join("="));
+const labelsOf = (pairs) =>
+  Object.entries(pairs)
+    .filter(([, value]) => value)
+    .map((pair) => pair.join("="));
 
 function instanceOf(node, record, ownChecks) {
   const checks = [...ownChecks, ...node.ownChecks];
@@ -87,7 +100,10 @@ function instanceOf(node, record, ownChecks) {
 
 /** How many of these have each state, worst first. */
 export function countStates(all) {
-  const groups = Array.from(Map.groupBy(all, (it) => it.state), ([state, some]) => [state, some.length]);
+  const groups = Array.from(
+    Map.groupBy(all, (it) => it.state),
+    ([state, some]) => [state, some.length],
+  );
   return new Map(groups.sort(([a], [b]) => rank(a) - rank(b)));
 }
 
@@ -114,7 +130,11 @@ export function applyNodes({ Complete, Nodes }) {
   const names = new Set(Object.keys(Nodes));
   const instancesThere = () => [...names].flatMap((name) => cluster.nodes.get(name)?.instances ?? []);
   const before = instancesThere();
+  const hasNewName = [...names].some((name) => !cluster.nodes.has(name));
   merged(cluster.nodes, Nodes, nodeOf);
+  if (hasNewName) {
+    cluster.nodes = new Map([...cluster.nodes].sort(([a], [b]) => byName(a, b)));
+  }
   const now = Map.groupBy(instancesThere(), serviceKey);
   for (const key of new Set([...before.map(serviceKey), ...now.keys()])) {
     const elsewhere = cluster.services.get(key)?.instances.filter((it) => !names.has(it.node.name)) ?? [];

@@ -33,10 +33,12 @@ let selected = null;
 
 function setAttribute(element, name, value) {
   if (name.startsWith("on")) {
-    element[name] = value && ((event) => {
-      value(event);
-      redraw();
-    });
+    element[name] =
+      value &&
+      ((event) => {
+        value(event);
+        redraw();
+      });
   } else if (name === "style") {
     // The content security policy forbids the attribute, and allows this.
     Object.entries(value ?? {}).forEach(([property, it]) => element.style.setProperty(property, it));
@@ -60,16 +62,30 @@ function create(parent, { tag, attributes }) {
   return element;
 }
 
+/** Replaces only the part that differs, since a selection within what is replaced would end. */
+function setText(node, text) {
+  const old = node.data;
+  if (old === text) {
+    return;
+  }
+  const shorter = Math.min(old.length, text.length);
+  let [start, end] = [0, 0];
+  while (start < shorter && old[start] === text[start]) {
+    start++;
+  }
+  while (start + end < shorter && old.at(-1 - end) === text.at(-1 - end)) {
+    end++;
+  }
+  node.replaceData(start, old.length - start - end, text.slice(start, text.length - end));
+}
+
 /** The node for a description: `node` if it can be reused, else a new one. */
 function updated(parent, node, description) {
   if (typeof description === "string") {
     if (node?.nodeType !== Node.TEXT_NODE) {
       return document.createTextNode(description);
     }
-    // New text would end the selection. It follows when the user has finished.
-    if (node.data !== description && !selected?.intersectsNode(node)) {
-      node.data = description;
-    }
+    setText(node, description);
     return node;
   }
   const { key, inputs, build } = description;
@@ -86,8 +102,7 @@ function updated(parent, node, description) {
     }
   }
   patchChildren(element, now.children);
-  const mayBeOutdated = inputs && selected?.intersectsNode(element);
-  described.set(element, { tag: now.tag, key, attributes: now.attributes, inputs: mayBeOutdated ? null : inputs });
+  described.set(element, { tag: now.tag, key, attributes: now.attributes, inputs });
   return element;
 }
 
@@ -104,19 +119,35 @@ function patchChildren(parent, descriptions) {
   const [ofOld, ofNew] = [identities(), identities()];
   const old = new Map(Array.from(parent.childNodes, (node) => [ofOld(described.get(node)), node]));
   const nodes = descriptions.map((it) => updated(parent, old.get(ofNew(it)), it));
-  const retained = new Set(nodes);
-  old.forEach((node) => retained.has(node) || node.remove());
-  let next = parent.firstChild;
-  for (const node of nodes) {
-    // Moving a node would take away its focus and selection, so the others move around it.
-    const isInUse = () => node.contains(document.activeElement) || selected?.intersectsNode(node);
-    const isAhead = () => next?.compareDocumentPosition(node) & Node.DOCUMENT_POSITION_FOLLOWING;
-    if (node === next || (node.parentNode === parent && isInUse() && isAhead())) {
-      next = node.nextSibling;
-    } else {
-      parent.insertBefore(node, next);
-    }
+  arrange(parent, [...old.values()], nodes);
+}
+
+/** Changes the children from `before` to `nodes` with few moves, since a moved node is laid out again. */
+function arrange(parent, before, nodes) {
+  if (before.length === nodes.length && before.every((node, i) => node === nodes[i])) {
+    return;
   }
+  const positions = (all) => new Map(all.map((node, i) => [node, i]));
+  const to = positions(nodes);
+  before.forEach((node) => to.has(node) || node.remove());
+  const retained = before.filter((node) => to.has(node));
+  const from = positions(retained);
+  // A move also takes away focus and selection, so the others move around a node that has them.
+  const isInUse = (node) => node.contains(document.activeElement) || selected?.intersectsNode(node);
+  // Nodes in `retained` from here on are still at their old places, unless they have been placed.
+  let cursor = 0;
+  nodes.forEach((node, i) => {
+    const gap = () => (from.get(node) ?? -1) - cursor;
+    const isInTheWay = (other) => isInUse(node) || (to.get(other) - i > gap() && !isInUse(other));
+    while (to.get(retained[cursor]) < i || (gap() > 0 && isInTheWay(retained[cursor]))) {
+      cursor++;
+    }
+    if (node === retained[cursor]) {
+      cursor++;
+    } else {
+      parent.insertBefore(node, retained[cursor] ?? null);
+    }
+  });
 }
 
 /** Makes the children of an element match their descriptions. */

@@ -3,7 +3,7 @@
 import { blockingQuery, pause, untilHidden } from "./api.js";
 import { applyNodes, cluster } from "./cluster.js";
 import { redraw } from "./dom.js";
-import { applyHistory, setClock } from "./history.js";
+import { applyHistory, setClock, stopClock } from "./history.js";
 
 /** A browser opens six connections to a host for all tabs together, so hidden tabs poll instead of holding one. */
 const HIDDEN_INTERVAL = 5000;
@@ -27,12 +27,15 @@ async function update(index, signal) {
 }
 
 export async function followCluster() {
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     const signal = untilHidden();
     try {
       index = await update(index, signal);
     } catch (error) {
-      connection.error = signal.aborted ? connection.error : error;
+      if (!signal.aborted) {
+        connection.error = error;
+        stopClock(connection.updated);
+      }
     }
     redraw();
     if (document.hidden || connection.error) {

@@ -10,6 +10,7 @@ export const byName = new Intl.Collator("en", { numeric: true }).compare;
 export const number = (n) => NUMBER.format(n);
 export const count = (n, one, many = `${one}s`) => `${number(n)}${NBSP}${n === 1 ? one : many}`;
 export const share = (part, all) => [number(part), "of", number(all)].join(NBSP);
+export const shareOf = (part, all, what) => [number(part), "of", count(all, what)].join(NBSP);
 
 /** The local time of day. */
 export const clock = (time) => CLOCK.format(time);
@@ -23,7 +24,8 @@ export function duration(time) {
   return seconds < 3600 ? `${Math.floor(seconds / 60)}${NBSP}min` : `${Math.floor(seconds / 3600)}${NBSP}h`;
 }
 
-export const milliseconds = (time) => `${time < 10 ? time.toFixed(time < 1 ? 2 : 1) : number(Math.round(time))}${NBSP}ms`;
+export const milliseconds = (time) =>
+  `${time < 10 ? time.toFixed(time < 1 ? 2 : 1) : number(Math.round(time))}${NBSP}ms`;
 
 export const hostAndPort = (host, port) => (port ? `${host.includes(":") ? `[${host}]` : host}:${port}` : host);
 
@@ -39,7 +41,8 @@ export function shellWord(text) {
     return text;
   }
   // A terminal acts on control characters even between quotes.
-  const octal = (char) => Array.from(new TextEncoder().encode(char), (byte) => `\\${byte.toString(8).padStart(3, "0")}`);
+  const octal = (char) =>
+    Array.from(new TextEncoder().encode(char), (byte) => `\\${byte.toString(8).padStart(3, "0")}`);
   const quoted = text.replaceAll("'", "'\\''").replace(/\p{Cc}/gu, (char) => `'$'${octal(char).join("")}''`);
   return `'${quoted}'`;
 }

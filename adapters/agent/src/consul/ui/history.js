@@ -14,12 +14,19 @@ export const record = {
 };
 
 let clockOffset = 0;
+let stoppedAt = null;
 
 /** The agent's time, in which all entries are dated. The browser's clock may differ. */
-export const now = () => Date.now() + clockOffset;
+export const now = () => stoppedAt ?? Date.now() + clockOffset;
 
 export function setClock(time) {
   clockOffset = time - Date.now();
+  stoppedAt = null;
+}
+
+/** Without contact to the agent, no state is known to last any longer. */
+export function stopClock(time) {
+  stoppedAt = time;
 }
 
 const checkKey = (node, id) => `${node.length}:${node}${id}`;
@@ -29,7 +36,8 @@ const isAboutMember = (entry) => entry.Kind === "join" || entry.Kind === "member
 export function applyHistory({ Complete, History, HistorySince }) {
   const all = Complete ? History : record.entries.concat(History);
   record.since = HistorySince;
-  record.entries = all.filter((it) => it.Time >= completeSince(it.Kind));
+  const start = now() - HOUR;
+  record.entries = all.filter((it) => it.Time >= Math.max(start, HistorySince[it.Kind]));
   record.byMember = Map.groupBy(record.entries.filter(isAboutMember), (it) => it.Node);
   const checks = record.entries.filter((it) => it.Kind === "check");
   record.byCheck = Map.groupBy(checks, (it) => checkKey(it.Node, it.CheckID));

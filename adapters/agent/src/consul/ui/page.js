@@ -49,10 +49,23 @@ function openView() {
 const focusHeading = () => document.querySelector("h1")?.focus({ preventScroll: true });
 
 function topBar(wrong) {
-  const tab = (it) => h("a", { href: `#/${it.path}`, "aria-current": it === current.tab && "page" }, it.title,
-    it === TABS[0] && wrong > 0 && [" ", h("b", number(wrong))]);
-  return h("header.top", h("div", button("Skip to content", focusHeading, { class: "skip" }), h("a.brand", { href: "#/overview" }, "Tidings"),
-    h("nav", { "aria-label": "Main" }, TABS.map(tab)), cluster.agent && searchBox()));
+  const tab = (it) =>
+    h(
+      "a",
+      { href: `#/${it.path}`, "aria-current": it === current.tab && "page" },
+      it.title,
+      it === TABS[0] && wrong > 0 && [" ", h("b", number(wrong))],
+    );
+  return h(
+    "header.top",
+    h(
+      "div",
+      button("Skip to content", focusHeading, { class: "skip" }),
+      h("a.brand", { href: "#/overview" }, "Tidings"),
+      h("nav", { "aria-label": "Main" }, TABS.map(tab)),
+      cluster.agent && searchBox(),
+    ),
+  );
 }
 
 function tokenForm() {
@@ -60,21 +73,50 @@ function tokenForm() {
     event.preventDefault();
     token.set(event.target.elements.token.value.trim());
   };
-  const input = h("input", { name: "token", type: "password", autocomplete: "off", required: true, mounted: (it) => it.focus() });
-  return h("form.card.token", { onsubmit }, h("h2", "This agent requires a token"),
-    h("p.soft", "It is the value of ", h("code.word", "-http-token"), ". It stays in this tab, and is sent to this agent only."),
-    token.get() !== null && failure("The agent has refused that token."), field("Token", input), h("button.primary", "Continue"));
+  const input = h("input", {
+    name: "token",
+    type: "password",
+    autocomplete: "off",
+    required: true,
+    mounted: (it) => it.focus(),
+  });
+  return h(
+    "form.card.token",
+    { onsubmit },
+    h("h2", "This agent requires a token"),
+    h(
+      "p.soft",
+      "It is the value of ",
+      h("code.word", "-http-token"),
+      ". It stays in this tab, and is sent to this agent only.",
+    ),
+    token.get() !== null && failure("The agent has refused that token."),
+    field("Token", input),
+    h("button.primary", "Continue"),
+  );
 }
 
 function outage() {
   const shown = connection.updated ? `This page shows the state of ${clock(connection.updated)}, and` : "This page";
-  return h("p.outage", { role: "alert" }, h("b", `Not up to date: ${connection.error.message}.`), ` ${shown} keeps trying.`);
+  return h(
+    "p.outage",
+    { role: "alert" },
+    h("b", `Not up to date: ${connection.error.message}.`),
+    ` ${shown} keeps trying.`,
+  );
 }
 
 function footer() {
   const { Name, Datacenter, Version } = cluster.agent;
-  return h("footer", dotted(["Served by ", nodeLink(Name)], h("span.word", `data centre ${Datacenter}`), h("span.word", `Tidings ${Version}`),
-    token.get() !== null && button("Forget the token", token.forget)));
+  return h(
+    "footer",
+    dotted(
+      ["Served by ", nodeLink(Name)],
+      h("span.word", `data centre ${Datacenter}`),
+      h("span.word", `Tidings ${Version}`),
+      token.get() !== null && button("Forget the token", token.forget),
+    ),
+  );
 }
 
 function setTitle(wrong) {
@@ -91,21 +133,32 @@ function setTitle(wrong) {
   }
 }
 
+let ticking;
+
 function draw() {
   const problems = findProblems();
   setTitle(problems.wrong.length);
   if (document.hidden) {
     return;
   }
+  // Durations and timelines move on without any change.
+  clearTimeout(ticking);
+  ticking = setTimeout(redraw, 1000);
   const isLoading = !cluster.agent && !connection.error && !token.isRequired();
-  patch(document.getElementById("page"),
+  patch(
+    document.getElementById("page"),
     topBar(problems.wrong.length),
     connection.error && outage(),
     token.isRequired() && tokenForm(),
-    h("main", { key: current.key, class: (connection.error || token.isRequired()) && "stale" },
-      isLoading && empty("Loading…"), cluster.agent && current.content(problems)),
+    h(
+      "main",
+      { key: current.key, class: (connection.error || token.isRequired()) && "stale" },
+      isLoading && empty("Loading…"),
+      cluster.agent && current.content(problems),
+    ),
     cluster.agent && footer(),
-    h("p.unseen", { role: "status" }, cluster.agent && verdictText(problems.wrong.length)));
+    h("p.unseen", { role: "status" }, cluster.agent && verdictText(problems.wrong.length)),
+  );
 }
 
 addEventListener("hashchange", () => {
@@ -117,8 +170,6 @@ addEventListener("hashchange", () => {
   }
 });
 document.addEventListener("visibilitychange", redraw);
-// Durations and timelines move on without any change.
-setInterval(() => document.hidden || connection.error || redraw(), 1000);
 
 onRedraw(draw);
 openView();

@@ -35,7 +35,7 @@ export function currentRoute() {
   const at = parts.findIndex((part) => VIEWS.includes(part));
   const [view, ...rest] = at < 0 ? ["overview"] : parts.slice(at);
   // Only keys have slashes in their names.
-  return { view, name: view === "kv" ? rest.join("/") : rest[0] ?? "" };
+  return { view, name: view === "kv" ? rest.join("/") : (rest[0] ?? "") };
 }
 
 export const filterValue = (name) => split()[1].get(name) ?? "";

@@ -9,7 +9,9 @@ const [BUSY_INTERVAL, POLL_INTERVAL] = [300, 3000];
 
 /** Whether a path would name another key: only a transaction can name this one. */
 const isOdd = (key) =>
-  key.startsWith("/") || key.includes("//") || key.split("/").some((part) => part === "." || part === "..") ||
+  key.startsWith("/") ||
+  key.includes("//") ||
+  key.split("/").some((part) => part === "." || part === "..") ||
   /[\u0000-\u001f\u007f-\u009f]/.test(key);
 
 const pathOf = (key) => `/v1/kv/${keyPath(key)}`;
@@ -91,7 +93,10 @@ export function follow(paths, load, signal) {
     error: null,
     async reload() {
       const current = ++loads;
-      const outcome = await load().then((value) => ({ value, error: null }), (error) => ({ error }));
+      const outcome = await load().then(
+        (value) => ({ value, error: null }),
+        (error) => ({ error }),
+      );
       // A slow response must not replace a newer one.
       if (current === loads) {
         Object.assign(data, outcome);
@@ -104,7 +109,7 @@ export function follow(paths, load, signal) {
 }
 
 async function watch(path, data, viewSignal) {
-  for (let index = 0; !viewSignal.aborted; ) {
+  for (let index = 0; !viewSignal.aborted;) {
     // Only one window has the focus, so these queries never use up the browser's connections.
     const holds = document.hasFocus() && !document.hidden && !data.error;
     const signal = AbortSignal.any([viewSignal, untilHidden()]);

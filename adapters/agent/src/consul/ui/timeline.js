@@ -4,24 +4,47 @@ import { cluster, rank } from "./cluster.js";
 import { h } from "./dom.js";
 import { byName, clock, count, duration, number } from "./format.js";
 import { HOUR, checkEntries, completeSince, memberEntries, now, periods, record } from "./history.js";
-import { card, link, nodeLink } from "./widgets.js";
+import { nodeState } from "./problems.js";
 import { href } from "./routes.js";
+import { card, link, nodeLink } from "./widgets.js";
 
 /** Rows with incidents; further ones share a row. */
 const ROWS_MAX = 10;
 /** If more members than this have merely joined, they get no rows: usually it is this agent that has joined them. */
 const JOINS_MAX = 3;
+/** So many instances have a row each in any case. */
+const FEW_INSTANCES = 5;
 /** Positions for the marks of events; those at one position share a mark. */
 const MARKS = 100;
 
 const isIncident = (period) => period.state !== "alive" && period.state !== "passing";
 
-/** A young record is stretched, rather than shown as a sliver of an hour. */
+/** Lengths of the axis, and the distances of its ticks, in minutes. A young record is stretched to fill one of them. */
+const AXES = [
+  [5, 1],
+  [10, 2],
+  [20, 5],
+  [40, 10],
+  [60, 15],
+];
+
 function axis(start) {
   const end = now();
-  const minutes = [4, 12, 28].find((it) => it * 60_000 >= end - start) ?? 60;
-  const length = minutes * 60_000;
-  return { start, end, length, at: (time) => Math.max(0, 100 - ((end - time) / length) * 100) };
+  const fitting = AXES.find(([minutes]) => minutes * 60_000 >= end - start) ?? AXES.at(-1);
+  const [length, step] = fitting.map((minutes) => minutes * 60_000);
+  return { end, length, step, at: (time) => Math.max(0, 100 - ((end - time) / length) * 100) };
+}
+
+/** Round times, except where they would collide with "now". */
+function ticks({ end, length, step, at }) {
+  const times = Array.from({ length: length / step }, (_, i) => (Math.floor(end / step) - i) * step);
+  const tick = (time) => h("span", { style: { left: `${at(time).toFixed(2)}%` } }, clock(time).slice(0, 5));
+  return h(
+    "div.ticks",
+    { "aria-hidden": "true" },
+    times.filter((time) => at(time) < 80).map(tick),
+    h("span.now", "now"),
+  );
 }
 
 const described = (period) => `${period.state} from ${clock(period.from)} for ${duration(period.to - period.from)}`;
@@ -37,7 +60,11 @@ function track(scale, all) {
   const label = incidents.length ? incidents.slice(-5).map(described).join("; ") : "no incident";
   // The worst is drawn last, on top.
   const layer = (period) => (isIncident(period) ? rank(period.state) : Infinity);
-  return h("div.track", { role: "img", "aria-label": label }, all.toSorted((a, b) => layer(b) - layer(a) || 0).map(bar));
+  return h(
+    "div.track",
+    { role: "img", "aria-label": label },
+    all.toSorted((a, b) => layer(b) - layer(a) || 0).map(bar),
+  );
 }
 
 function marks(scale) {
@@ -51,31 +78,52 @@ function marks(scale) {
   return events.length > 0 && h("div.marks", { "aria-hidden": "true" }, Array.from(groups.values(), mark));
 }
 
-/** Each of `rows` has a `name`, a `label`, its `periods`, and whether it `isNotable`. */
+/** Each of `rows` has a `name`, a `label`, its current `state`, its `periods`, and whether it `isNotable`. */
 function chart(kind, title, start, rows, base) {
   const scale = axis(start);
   const latest = (it) => it.periods.findLast(isIncident);
-  const urgency = (it) => Math.min(99, ...it.periods.filter((p) => isIncident(p) && p.to >= scale.end - 50).map((p) => rank(p.state)));
-  const notable = rows.filter((it) => it.isNotable).map((it) => ({ ...it, urgency: urgency(it), at: latest(it)?.from ?? 0 }));
-  notable.sort((a, b) => a.urgency - b.urgency || b.at - a.at || byName(a.name, b.name));
+  const notable = rows.filter((it) => it.isNotable).map((it) => ({ ...it, at: latest(it)?.from ?? 0 }));
+  notable.sort((a, b) => rank(a.state) - rank(b.state) || b.at - a.at || byName(a.name, b.name));
   const [own, further] = [notable.slice(0, ROWS_MAX), notable.slice(ROWS_MAX)];
   const quiet = rows.filter((it) => !it.isNotable);
-  const shared = (some) => ({ from: Math.min(...some.map((it) => it.periods[0]?.from ?? scale.end)), to: scale.end, state: base });
+  const shared = (some) => ({
+    from: Math.min(...some.map((it) => it.periods[0]?.from ?? scale.end)),
+    to: scale.end,
+    state: base,
+  });
   const line = (key, label, all) => h("div.line", { key }, h("div.label", label), track(scale, all));
   const events = marks(scale);
-  const states = new Set([base, ...notable.flatMap((it) => it.periods.map((period) => period.state))]);
-  const tick = (part) => h("span", part === 4 ? "now" : clock(scale.end - scale.length * (1 - part / 4)).slice(0, 5));
+  // A leave has one colour from its beginning.
+  const states = new Set(
+    notable.flatMap((it) => it.periods.filter(isIncident).map((period) => period.state.replace("leaving", "left"))),
+  );
   const isYoung = start > scale.end - HOUR + 5000;
-  return card(kind, title, `as ${cluster.agent.Name} saw it${isYoung ? `; its record begins at ${clock(start)}` : ""}`,
-    h("div.timeline", events,
+  return card(
+    `${kind}.history`,
+    title,
+    `as ${cluster.agent.Name} saw it${isYoung ? `; its record begins at ${clock(start)}` : ""}`,
+    h(
+      "div.timeline",
+      events,
       own.map((it) => line(`row ${it.name}`, it.label, it.periods)),
       further.length > 0 &&
-        line("further", `${number(further.length)} more`, [shared(further), ...further.flatMap((it) => it.periods.filter(isIncident))]),
+        line("further", `${number(further.length)} more`, [
+          shared(further),
+          ...further.flatMap((it) => it.periods.filter(isIncident)),
+        ]),
       quiet.length > 0 && line("quiet", quietLabel(quiet, own), [shared(quiet)]),
-      h("div.ticks", { "aria-hidden": "true" }, [0, 1, 2, 3, 4].map(tick))),
-    h("ul.legend", { "aria-hidden": "true" },
-      [...states].sort((a, b) => rank(b) - rank(a)).map((state) => h("li", h("i", { class: state }), state)),
-      events && h("li", h("i.event"), "event"), h("li", h("i.unknown"), "no record")));
+      ticks(scale),
+      h(
+        "ul.legend",
+        { "aria-hidden": "true" },
+        [base, ...[...states].sort((a, b) => rank(b) - rank(a))].map((state) =>
+          h("li", h("i", { class: state }), state),
+        ),
+        events && h("li", h("i.event"), "event"),
+        h("li", h("i.unknown"), "no record"),
+      ),
+    ),
+  );
 }
 
 function quietLabel(quiet, own) {
@@ -86,10 +134,19 @@ function quietLabel(quiet, own) {
 }
 
 function memberRow(name, start) {
-  const all = periods(memberEntries(name), cluster.nodes.get(name)?.membership, start);
+  const node = cluster.nodes.get(name);
+  const all = periods(memberEntries(name), node?.membership, start);
   // One that left before the record began has no part in this hour.
   const isPast = all.every((it) => it.state === "left");
-  return !isPast && { name, label: nodeLink(name), periods: all, isNotable: all.some(isIncident) };
+  return (
+    !isPast && {
+      name,
+      label: nodeLink(name),
+      state: node ? nodeState(node) : "left",
+      periods: all,
+      isNotable: all.some(isIncident),
+    }
+  );
 }
 
 /** Of all members, or of the one with this name. */
@@ -100,7 +157,9 @@ export function memberTimeline(kind, title, only) {
   const rows = names.map((name) => memberRow(name, start)).filter(Boolean);
   const joined = rows.filter((it) => !it.isNotable && it.periods[0].from > start + 15_000);
   if (joined.length <= JOINS_MAX) {
-    joined.forEach((it) => { it.isNotable = true; });
+    joined.forEach((it) => {
+      it.isNotable = true;
+    });
   }
   return rows.length > 0 && chart(kind, title, start, rows, "alive");
 }
@@ -109,19 +168,24 @@ export function memberTimeline(kind, title, only) {
 export function instanceTimeline(kind, title, instances) {
   const start = completeSince("check", "member");
   // Checks that are removed, as after maintenance, are in the record only.
-  const recorded = Map.groupBy(Array.from(record.byCheck.values(), (all) => all.at(-1)), (it) => it.Node);
-  const rowOf = ({ name, service, node, checks, record: { RegisteredAt } }) => {
+  const recorded = Map.groupBy(
+    Array.from(record.byCheck.values(), (all) => all.at(-1)),
+    (it) => it.Node,
+  );
+  const rowOf = ({ name, service, state, node, checks, record: { RegisteredAt } }) => {
     const from = Math.min(Math.max(start, RegisteredAt / 1000), now());
     const past = (recorded.get(node.name) ?? []).filter((it) => !it.ServiceID || it.ServiceID === name);
     const ids = new Set([...checks.map((it) => it.id), ...past.map((it) => it.CheckID)]);
-    const incidents = [...ids].flatMap((id) => periods(checkEntries(node.name, id), node.checks.get(id)?.State, from))
+    const incidents = [...ids]
+      .flatMap((id) => periods(checkEntries(node.name, id), node.checks.get(id)?.State, from))
       .concat(periods(memberEntries(node.name), node.membership, from).filter((it) => it.state === "failed"))
       .filter(isIncident);
     return {
       name: `${node.name} ${name}`,
       label: link(href.node(node.name), name === service ? node.name : name),
+      state,
       periods: [{ from, to: now(), state: "passing" }, ...incidents],
-      isNotable: incidents.length > 0,
+      isNotable: incidents.length > 0 || instances.length <= FEW_INSTANCES,
     };
   };
   return chart(kind, title, start, instances.map(rowOf), "passing");

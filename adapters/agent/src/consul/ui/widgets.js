@@ -8,9 +8,12 @@ import { filterValue, href, setFilter } from "./routes.js";
 /** Rows that a list starts with, and adds when its end comes into view. */
 const PAGE_ROWS = 100;
 
+/** A short word fits any line of a sentence. */
+const fitting = (text) => text.length <= 20 && "short";
+
 /** Text from an agent or a user. It stays in one piece, and its writing direction does not affect its neighbours. */
-export const word = (text) => h("span.word", text);
-export const link = (target, text) => h("a.word", { href: target }, text);
+export const word = (text) => h("span.word", { class: fitting(text) }, text);
+export const link = (target, text) => h("a.word", { href: target, class: fitting(text) }, text);
 export const nodeLink = (name) => link(href.node(name), name);
 export const nodeLinks = (names, max) => listed(names.map(nodeLink), max);
 export const serviceLink = (name) => link(href.service(name), name);
@@ -30,22 +33,33 @@ export function lasting({ time: at, isExact }) {
 }
 
 export function heading(title, facts, parent) {
-  return h("header.heading", parent && h("p.small", parent, h("span.soft", " /")), h("h1", { tabindex: -1 }, title),
-    facts && h("p.soft", facts));
+  return h(
+    "header.heading",
+    parent && h("p.small", parent, h("span.soft", " /")),
+    h("h1", { tabindex: -1 }, title),
+    facts && h("p.soft", facts),
+  );
 }
 
 /** `kind` has its classes, such as `.c7` for seven twelfths of the width. */
 export function card(kind, title, aside, ...content) {
-  return h(`section.card${kind}`, { key: kind + title, "aria-label": title },
-    h("header", h("h2", title), aside && h("div.soft.small", aside)), content);
+  return h(
+    `section.card${kind}`,
+    { key: kind + title, "aria-label": title },
+    h("header", h("h2", title), aside && h("div.soft.small", aside)),
+    content,
+  );
 }
 
 /** Tags, as links if there is a `target` for them. Beyond `max` they are counted. */
 export function tagList(tags, target, max = 6) {
   const tag = (text) => (target ? h("a.tag", { href: target(text) }, text) : h("span.tag", text));
   const rest = tags.slice(max);
-  return h("span.tags", tags.slice(0, max).map(tag),
-    rest.length > 0 && h("span.soft.small", { title: rest.join(", ") }, `+${number(rest.length)}`));
+  return h(
+    "span.tags",
+    tags.slice(0, max).map(tag),
+    rest.length > 0 && h("span.soft.small", { title: rest.join(", ") }, `+${number(rest.length)}`),
+  );
 }
 
 /** The shares of states as a bar. */
@@ -58,11 +72,20 @@ export function healthBar(counts) {
 /** Roles are explicit: rows are CSS grids, which some browsers no longer expose as a table. */
 export function table(kind, columns, rows) {
   const head = columns.map((text) => h("th", { role: "columnheader", scope: "col" }, text));
-  return h(`table${kind}`, { role: "table" }, h("thead", { role: "rowgroup" }, h("tr", { role: "row" }, head)),
-    h("tbody", { role: "rowgroup" }, rows));
+  return h(
+    `table${kind}`,
+    { role: "table" },
+    h("thead", { role: "rowgroup" }, h("tr", { role: "row" }, head)),
+    h("tbody", { role: "rowgroup" }, rows),
+  );
 }
 
-export const row = (key, ...cells) => h("tr", { key, role: "row" }, cells.map((it) => h("td", { role: "cell" }, it)));
+export const row = (key, ...cells) =>
+  h(
+    "tr",
+    { key, role: "row" },
+    cells.map((it) => h("td", { role: "cell" }, it)),
+  );
 
 /** Limits a long list. Returns a function from all items to those that are `shown`, and a button for `more`. */
 export function pager(signal) {
@@ -71,7 +94,9 @@ export function pager(signal) {
     limit += PAGE_ROWS;
     redraw();
   };
-  const observer = new IntersectionObserver((all) => all.some((it) => it.isIntersecting) && grow(), { rootMargin: "600px" });
+  const observer = new IntersectionObserver((all) => all.some((it) => it.isIntersecting) && grow(), {
+    rootMargin: "600px",
+  });
   signal.addEventListener("abort", () => observer.disconnect());
   const mounted = (element) => {
     // Observing again reports an element that has stayed in view.
@@ -80,7 +105,9 @@ export function pager(signal) {
   };
   return (items) => ({
     shown: items.slice(0, limit),
-    more: items.length > limit && h("p.more", { key: limit, mounted }, button(`Show more (${number(items.length - limit)} left)`, grow)),
+    more:
+      items.length > limit &&
+      h("p.more", { key: limit, mounted }, button(`Show more (${number(items.length - limit)} left)`, grow)),
   });
 }
 
@@ -95,9 +122,13 @@ export function choiceFilter(name, label, counts) {
   // A choice that no longer occurs must stay visible, or the list would be empty for no apparent reason.
   const choices = chosen && !counts.has(chosen) ? [...counts, [chosen, 0]] : [...counts];
   const choice = (value, ...text) =>
-    button(text, () => setFilter(name, value), { key: value, "aria-pressed": String(value === chosen), "data-value": value });
-  return h("div.choices", { role: "group", "aria-label": label }, choice("", "all"),
-    choices.map(([value, n]) => choice(value, value, " ", h("b", { class: value }, number(n)))));
+    button(text, () => setFilter(name, value), { key: value, "aria-pressed": String(value === chosen) });
+  return h(
+    "div.choices",
+    { role: "group", "aria-label": label },
+    choice("", "all"),
+    choices.map(([value, n]) => choice(value, value, " ", h("b", { class: name === "state" && value }, number(n)))),
+  );
 }
 
 export function tagFilter(tags) {
@@ -105,8 +136,15 @@ export function tagFilter(tags) {
   const options = [...new Set([...tags, chosen])].filter(Boolean);
   const option = (value, text) => h("option", { key: value, value, selected: value === chosen }, text);
   const onchange = (event) => setFilter("tag", event.target.value);
-  return options.length > 0 &&
-    h("select", { name: "tag", "aria-label": "Tag", onchange }, option("", "any tag"), options.map((it) => option(it, it)));
+  return (
+    options.length > 0 &&
+    h(
+      "select",
+      { name: "tag", "aria-label": "Tag", onchange },
+      option("", "any tag"),
+      options.map((it) => option(it, it)),
+    )
+  );
 }
 
 /** Whether a filter is unset, or has one of these values. */
@@ -116,7 +154,10 @@ export function chooser(name) {
 }
 
 export function noMatch(what) {
-  return empty(`No ${what} matches. `, button("Clear filters", () => ["q", "tag", "state", "kind"].forEach((it) => setFilter(it, ""))));
+  return empty(
+    `No ${what} matches. `,
+    button("Clear filters", () => ["q", "tag", "state", "kind"].forEach((it) => setFilter(it, ""))),
+  );
 }
 
 let copied = null;
@@ -124,14 +165,26 @@ let copied = null;
 async function copy(text, code) {
   getSelection().selectAllChildren(code);
   // Without HTTPS there is no `navigator.clipboard`.
-  const isDone = await navigator.clipboard?.writeText(text).then(() => true, () => false);
+  const isDone = await navigator.clipboard?.writeText(text).then(
+    () => true,
+    () => false,
+  );
   copied = isDone || document.execCommand("copy") ? text : null;
   redraw();
+  setTimeout(() => {
+    copied = null;
+  }, 2000);
 }
 
 /** A command with a button that copies it. */
 export function command(text) {
   const onclick = (event) => copy(text, event.currentTarget.previousSibling);
-  const words = text.split(" ").map((it, i) => [i > 0 && " ", h("span", it)]);
-  return h("div.command", h("code", { tabindex: 0 }, words), button(copied === text ? "Copied" : "Copy", onclick, { "aria-label": `Copy ${text}` }));
+  // Lines break at spaces, and before the parts of a path.
+  const parts = (it) => it.split(/(?<=\w)(?=[/?])/).map((part, i) => [i > 0 && h("wbr"), h("span", part)]);
+  const words = text.split(" ").map((it, i) => [i > 0 && " ", parts(it)]);
+  return h(
+    "div.command",
+    h("code", { tabindex: 0 }, words),
+    button(copied === text ? "Copied" : "Copy", onclick, { "aria-label": `Copy ${text}` }),
+  );
 }

@@ -8,7 +8,9 @@ import { card, command } from "../widgets.js";
 
 /** The token itself never appears on the page. */
 const curl = (path, ...options) =>
-  ["curl", token.get() !== null && '-H "X-Consul-Token: $TIDINGS_HTTP_TOKEN"', ...options, shellWord(urlOf(path))].filter(Boolean).join(" ");
+  ["curl", token.get() !== null && '-H "X-Consul-Token: $TIDINGS_HTTP_TOKEN"', ...options, shellWord(urlOf(path))]
+    .filter(Boolean)
+    .join(" ");
 
 /** The command line takes a host and a port, and so cannot pass a proxy under another path. */
 function addressFlag() {
@@ -19,36 +21,62 @@ function addressFlag() {
 
 const step = (text, line) => [h("p.step", text), command(line)];
 
+const tokenNote = () =>
+  token.get() !== null && h("p.soft.small", "Set ", h("code.word", "TIDINGS_HTTP_TOKEN"), " to the token first.");
+
 export const registerStep = () =>
-  step("Register a service, with a check of its port:", `tidings register${addressFlag()} -name=web -port=8080 -tcp=127.0.0.1:8080`);
+  step(
+    "Register a service, with a check of its port:",
+    `tidings register${addressFlag()} -name=web -port=8080 -tcp=127.0.0.1:8080`,
+  );
 
 function joinStep() {
   const own = cluster.nodes.get(cluster.agent.Name);
   if (/^(127\.|::1$)/.test(own.host)) {
     const line = `tidings agent -node=second -bind=127.0.0.1:0 -rpc-addr=127.0.0.1:0 -join=${shellWord(own.address)}`;
-    return step("Start a second agent on this host. This one gossips on the loopback, which other hosts cannot reach:", line);
+    return step(
+      "Start a second agent on this host. This one gossips on the loopback, which other hosts cannot reach:",
+      line,
+    );
   }
-  return step("Start an agent on another host:", `tidings agent -join=${shellWord(own.address)}`);
+  return step(
+    "Start an agent on another host, with the same key if gossip is encrypted:",
+    `tidings agent -join=${shellWord(own.address)}`,
+  );
 }
 
 export const storeStep = () =>
-  step("Start one agent of the cluster with a store:", "tidings agent -store -data-dir=data -http-addr=127.0.0.1:8500 -ui");
+  step(
+    "Start one agent of the cluster with a store:",
+    "tidings agent -store -data-dir=data -http-addr=127.0.0.1:8500 -ui",
+  );
 
 export const lockStep = () => step("Run a command under a lock:", `tidings lock${addressFlag()} jobs/backup sleep 60`);
 
 /** Nothing once the cluster has a service. */
 export function nextSteps() {
   const isAlone = cluster.nodes.size === 1 && cluster.nodes.has(cluster.agent.Name);
-  return cluster.services.size === 0 && card(".steps", "Next steps", "this page follows as you go", isAlone && joinStep(), registerStep());
+  return (
+    cluster.services.size === 0 &&
+    card(".steps", "Next steps", "this page follows as you go", isAlone && joinStep(), registerStep(), tokenNote())
+  );
 }
 
 export function lookUpCard(kind, name) {
   const { DNSPort, Domain } = cluster.agent;
   // DNS cannot serve other names.
   const hasDnsName = DNSPort && /^\w[\w-]{0,62}$/.test(name);
-  return card(kind, "Find it from a program", null,
-    hasDnsName && command(`dig @${shellWord(location.hostname.replace(/[[\]]/g, ""))} -p ${DNSPort} ${shellWord(`${name}.service.${Domain}`)} SRV`),
+  return card(
+    kind,
+    "Find it from a program",
+    null,
+    hasDnsName &&
+      command(
+        `dig @${shellWord(location.hostname.replace(/[[\]]/g, ""))} -p ${DNSPort} ${shellWord(`${name}.service.${Domain}`)} SRV`,
+      ),
     command(curl(`/v1/health/service/${encodeURIComponent(name)}?passing`)),
     command(`tidings watch${addressFlag()} ${name.startsWith("-") ? "-- " : ""}${shellWord(name)}`),
-    !DNSPort && h("p.soft.small", "This agent serves no DNS: ", h("code.word", "-dns-addr"), " turns it on."));
+    tokenNote(),
+    !DNSPort && h("p.soft.small", "This agent serves no DNS: ", h("code.word", "-dns-addr"), " turns it on."),
+  );
 }

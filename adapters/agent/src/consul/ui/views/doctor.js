@@ -15,37 +15,77 @@ async function examine() {
     return;
   }
   examination = { isRunning: true };
-  examination = await get("/v1/control/examine").then((report) => ({ report, time: now() }), (error) => ({ error }));
+  examination = await get("/v1/control/examine").then(
+    (report) => ({ report, time: now() }),
+    (error) => ({ error }),
+  );
   redraw();
 }
 
 /** A finding may name an address that is no member. */
-const members = (names) => listed(names.map((name) => (cluster.nodes.has(name) ? nodeLink(name) : word(name))), 8);
+const members = (names) =>
+  listed(
+    names.map((name) => (cluster.nodes.has(name) ? nodeLink(name) : word(name))),
+    8,
+  );
 
 function finding({ trouble, members: names, seen, by, advice, past }) {
-  return h("li", badge(past ? "left" : "critical", past ? `${trouble}, past` : trouble),
-    h("div", h("p", members(names), ": ", seen, by.length > 0 && h("span.soft", " Seen by ", members(by), ".")), h("p.advice", advice)));
+  return h(
+    "li",
+    badge(past ? "left" : "critical", past ? `${trouble}, past` : trouble),
+    h(
+      "div",
+      h("p", members(names), ": ", seen, by.length > 0 && h("span.soft", " Seen by ", members(by), ".")),
+      h("p.advice", advice),
+    ),
+  );
 }
 
 function report({ findings, more, members: all, witnesses, silent, mute, untried }) {
   const gap = (names, why) => names.length > 0 && [" Not all is known of ", members(names), `: ${why}.`];
   return [
-    findings.length ? h("ul.findings", findings.map(finding)) : h("p", badge("passing", "The doctor found nothing wrong between members.")),
-    h("p.soft.small", more > 0 && `There are ${count(more, "more finding")}. `,
+    findings.length
+      ? h("ul.findings", findings.map(finding))
+      : h("p", badge("passing", "The doctor found nothing wrong between members.")),
+    h(
+      "p.soft.small",
+      more > 0 && `There are ${count(more, "more finding")}. `,
       `${share(witnesses, all)} members reported how they reach the others.`,
-      gap(silent, "no report in time"), gap(mute, "no reports are sent, as by Serf"), gap(untried, "not probed this time")),
+      gap(silent, "no report in time"),
+      gap(mute, "no reports are sent, as by Serf"),
+      gap(untried, "not probed this time"),
+    ),
   ];
 }
 
 export function doctorButton() {
   const title = "All members probe each other over UDP and TCP, and report what they see";
-  return button(examination?.isRunning ? "Examining…" : "Run doctor", examine, { title, "aria-disabled": examination?.isRunning && "true" });
+  return button(examination?.isRunning ? "Examining…" : "Run doctor", examine, {
+    title,
+    "aria-disabled": examination?.isRunning && "true",
+  });
 }
 
 export function doctorCard() {
-  const aside = examination?.time && [`examined at ${clock(examination.time)} `, button("Close", () => { examination = null; })];
-  return examination && card(".doctor", "Doctor", aside, h("div", { role: "status" },
-    examination.isRunning && h("p.soft", "The members are probing each other. This takes a few seconds."),
-    examination.error && failure(`The examination failed: ${examination.error.message}`),
-    examination.report && report(examination.report)));
+  const aside = examination?.time && [
+    `examined at ${clock(examination.time)} `,
+    button("Close", () => {
+      examination = null;
+    }),
+  ];
+  return (
+    examination &&
+    card(
+      ".doctor",
+      "Doctor",
+      aside,
+      h(
+        "div",
+        { role: "status" },
+        examination.isRunning && h("p.soft", "The members are probing each other. This takes a few seconds."),
+        examination.error && failure(`The examination failed: ${examination.error.message}`),
+        examination.report && report(examination.report),
+      ),
+    )
+  );
 }

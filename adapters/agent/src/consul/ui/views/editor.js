@@ -23,7 +23,9 @@ function editable(entry) {
 }
 
 function bytesOf(encoding, text) {
-  return encoding === "base64" ? fromBase64(text) : new TextEncoder().encode(encoding === "crlf" ? text.replaceAll("\n", "\r\n") : text);
+  return encoding === "base64"
+    ? fromBase64(text)
+    : new TextEncoder().encode(encoding === "crlf" ? text.replaceAll("\n", "\r\n") : text);
 }
 
 const indexOf = (entry) => entry?.ModifyIndex ?? 0;
@@ -37,7 +39,12 @@ export class Editor {
 
   reset(entry) {
     // `conflict`: `{entry}` as another client has written it. `index`: what a write expects to replace.
-    Object.assign(this, editable(entry), { flags: entry?.Flags ?? "0", index: indexOf(entry), isDirty: false, conflict: null });
+    Object.assign(this, editable(entry), {
+      flags: entry?.Flags ?? "0",
+      index: indexOf(entry),
+      isDirty: false,
+      conflict: null,
+    });
   }
 
   /** Shows the stored entry, unless that would discard the user's edits. */
@@ -78,31 +85,46 @@ export class Editor {
     event.preventDefault();
     // A leading slash is not part of a new key.
     this.key = this.isNew ? this.key.replace(/^\//, "") : this.key;
-    this.change(() => writeKey(this.key, bytesOf(this.encoding, this.text), this.flags, this.index), () => {
-      this.message = h("p.passing", "Saved");
-      location.hash = href.key(this.key);
-    });
+    this.change(
+      () => writeKey(this.key, bytesOf(this.encoding, this.text), this.flags, this.index),
+      () => {
+        this.message = h("p.passing", "Saved");
+        location.hash = href.key(this.key);
+      },
+    );
   }
 
   remove() {
     if (confirm(`Delete ${this.key}?`)) {
-      this.change(() => deleteKey(this.key, this.index), () => {
-        location.hash = href.folder(this.key.slice(0, this.key.lastIndexOf("/", this.key.length - 2) + 1));
-      });
+      this.change(
+        () => deleteKey(this.key, this.index),
+        () => {
+          location.hash = href.folder(this.key.slice(0, this.key.lastIndexOf("/", this.key.length - 2) + 1));
+        },
+      );
     }
   }
 
   conflictNotice({ entry }) {
     const keepMine = () => {
-      Object.assign(this, { index: indexOf(entry), conflict: null, message: h("p", "Save again to write what stands above.") });
+      Object.assign(this, {
+        index: indexOf(entry),
+        conflict: null,
+        message: h("p", "Save again to write what stands above."),
+      });
     };
     const takeTheirs = () => {
       this.reset(entry);
       location.hash = entry ? href.key(this.key) : href.folder("");
     };
-    return h("div.conflict",
-      failure(entry ? "Another client has written this key. Now its value is:" : "Another client has deleted this key."),
-      entry && h("pre", editable(entry).text), h("p.actions", button("Keep mine", keepMine), button("Take theirs", takeTheirs)));
+    return h(
+      "div.conflict",
+      failure(
+        entry ? "Another client has written this key. Now its value is:" : "Another client has deleted this key.",
+      ),
+      entry && h("pre", editable(entry).text),
+      h("p.actions", button("Keep mine", keepMine), button("Take theirs", takeTheirs)),
+    );
   }
 
   describe() {
@@ -113,11 +135,24 @@ export class Editor {
       autocomplete: "off",
       oninput: (event) => Object.assign(this, { [name]: event.target.value, isDirty: true, message: null }),
     });
-    return h("form.card.editor", { onsubmit: (event) => this.save(event) },
+    return h(
+      "form.card.editor",
+      { onsubmit: (event) => this.save(event) },
       this.isNew && field("Key", h("input", { ...bound("key"), required: true })),
-      field(this.encoding === "base64" ? "Value, in base64 since it is not plain text" : "Value", h("textarea", { ...bound("text"), rows: 14 })),
-      field("Flags", h("input.flags", { ...bound("flags"), inputmode: "numeric", pattern: "[0-9]{1,20}", required: true })),
-      h("p.actions", h("button.primary", "Save"), !this.isNew && button("Delete", () => this.remove(), { class: "danger" })),
-      h("div", { role: "status" }, this.message, this.conflict && this.conflictNotice(this.conflict)));
+      field(
+        this.encoding === "base64" ? "Value, in base64 since it is not plain text" : "Value",
+        h("textarea", { ...bound("text"), rows: 14 }),
+      ),
+      field(
+        "Flags",
+        h("input.flags", { ...bound("flags"), inputmode: "numeric", pattern: "[0-9]{1,20}", required: true }),
+      ),
+      h(
+        "p.actions",
+        h("button.primary", { "aria-disabled": this.isBusy && "true" }, "Save"),
+        !this.isNew && button("Delete", () => this.remove(), { class: "danger" }),
+      ),
+      h("div", { role: "status" }, this.message, this.conflict && this.conflictNotice(this.conflict)),
+    );
   }
 }

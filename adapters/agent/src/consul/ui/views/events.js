@@ -16,25 +16,38 @@ const choiceOf = (entry) => Object.keys(CHOICES).find((choice) => CHOICES[choice
 /** A busy kind reaches its bound, and then goes back less far than the others. */
 function coverage() {
   const times = Map.groupBy(Object.keys(CHOICES), (choice) => clock(completeSince(...CHOICES[choice])));
-  const parts = Array.from(times, ([time, choices]) => (times.size > 1 ? `${choices.join(", ")} since ${time}` : `since ${time}`));
-  return `What ${cluster.agent.Name} has seen, newest first: ${parts.join("; ")}`;
+  const parts = Array.from(times, ([time, choices]) =>
+    times.size > 1 ? `${choices.join(", ")} since ${time}` : `since ${time}`,
+  );
+  return `What ${cluster.agent.Name} has seen${times.size > 1 ? ":" : ""} ${parts.join("; ")}`;
 }
 
 export function eventsView(_, signal) {
   const [paged, sendEvent, sendQuery] = [pager(signal), eventForm(signal), queryForm(signal)];
   return () => {
     const [matches, hasKind] = [matcher(filterValue("q")), chooser("kind")];
-    const found = record.entries.filter((it) => matches(it.Name, it.Node, it.ServiceName, it.Payload, it.Output, it.To));
+    const found = record.entries.filter((it) =>
+      matches(it.Name, it.Node, it.ServiceName, it.Payload, it.Output, it.To),
+    );
     const groups = Map.groupBy(found, choiceOf);
     const counts = new Map(Object.keys(CHOICES).map((choice) => [choice, groups.get(choice)?.length ?? 0]));
     const { shown, more } = paged(found.filter((it) => hasKind(choiceOf(it))).reverse());
-    const none = record.entries.length ? noMatch("entry") : empty("Nothing yet. Events, queries and changes appear here as they pass.");
+    const none = record.entries.length
+      ? noMatch("entry")
+      : empty("Nothing yet. Events, queries and changes appear here as they pass.");
     return [
       heading("Events", coverage()),
-      h("div.cards", h("div.stack.c5.aside", sendEvent(), sendQuery()),
-        h("section.card.c7", { "aria-label": "Record" },
+      h(
+        "div.cards",
+        h("div.stack.c5.aside", sendEvent(), sendQuery()),
+        h(
+          "section.card.c7",
+          { "aria-label": "Record" },
           h("div.filters", textFilter("Filter entries", "Name, node or payload"), choiceFilter("kind", "Kind", counts)),
-          shown.length ? journal(shown) : none, more)),
+          shown.length ? journal(shown) : none,
+          more,
+        ),
+      ),
     ];
   };
 }

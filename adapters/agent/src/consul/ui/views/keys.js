@@ -13,29 +13,47 @@ export function fromStore({ value, error }, content) {
   if (error?.status === 501) {
     return h("section.card", empty("This cluster has no store for keys, sessions and locks."), storeStep());
   }
-  return [error && failure(`${value === undefined ? "The store cannot be read" : "Not up to date"}: ${error.message}`),
-    value === undefined ? !error && empty("Loading…") : content(value)];
+  return [
+    error && failure(`${value === undefined ? "The store cannot be read" : "Not up to date"}: ${error.message}`),
+    value === undefined ? !error && empty("Loading…") : content(value),
+  ];
 }
 
 /** A heading with links to the folders above a key or folder. */
 function keyHeading(path, facts, title) {
   const parts = path.match(/[^/]*\/|[^/]+$/g) ?? [];
   const above = title ? parts : parts.slice(0, -1);
-  const folders = above.map((part, i) => [h("span.soft", " / "), link(href.folder(parts.slice(0, i + 1).join("")), part.slice(0, -1))]);
+  const folders = above.map((part, i) => [
+    h("span.soft", " / "),
+    link(href.folder(parts.slice(0, i + 1).join("")), part.slice(0, -1)),
+  ]);
   return heading(title ?? parts.at(-1) ?? "Keys", facts, (path || title) && [link(href.folder(""), "Keys"), folders]);
 }
 
 function folderView(prefix, signal) {
   const names = async () => (await listFolder(prefix)).map((key) => key.slice(prefix.length)).sort(byName);
   const [data, paged] = [follow([changesBelow(prefix)], names, signal), pager(signal)];
-  const nameRow = (name) => (name.endsWith("/") ? row(name, link(href.folder(prefix + name), name), "folder") :
-    row(name, link(href.key(prefix + name), name || "(the folder itself)"), "key"));
+  const nameRow = (name) =>
+    name.endsWith("/")
+      ? row(name, link(href.folder(prefix + name), name), "folder")
+      : row(name, link(href.key(prefix + name), name || "(the folder itself)"), "key");
   const content = (all) => {
     const matches = matcher(filterValue("q"));
     const { shown, more } = paged(all.filter((name) => matches(name)));
-    return h("section.card",
-      h("div.filters", textFilter("Filter keys", "Name in this folder"), h("a.button.primary", { href: href.newKey(prefix) }, "Add a key")),
-      shown.length ? table(".keys", ["name", "kind"], shown.map(nameRow)) : all.length ? noMatch("key") : empty("There are no keys here."), more);
+    return h(
+      "section.card",
+      h(
+        "div.filters",
+        textFilter("Filter keys", "Name in this folder"),
+        h("a.button.primary", { href: href.newKey(prefix) }, "Add a key"),
+      ),
+      shown.length
+        ? table(".keys", ["name", "kind"], shown.map(nameRow))
+        : all.length
+          ? noMatch("key")
+          : empty("There are no keys here."),
+      more,
+    );
   };
   return () => [keyHeading(prefix, data.value && `${count(data.value.length, "name")} here`), fromStore(data, content)];
 }
@@ -43,8 +61,12 @@ function folderView(prefix, signal) {
 function entryView(key, signal) {
   const data = follow([changesBelow(key)], () => readKey(key), signal);
   const editor = new Editor(key, data);
-  const facts = (entry) => dotted(count(fromBase64(entry.Value ?? "").length, "byte"), `last changed at index ${entry.ModifyIndex}`,
-    entry.Session && ["locked by session ", link(href.session(entry.Session), entry.Session)]);
+  const facts = (entry) =>
+    dotted(
+      count(fromBase64(entry.Value ?? "").length, "byte"),
+      `last changed at index ${entry.ModifyIndex}`,
+      entry.Session && ["locked by session ", link(href.session(entry.Session), entry.Session)],
+    );
   const content = (entry) => {
     editor.follow(entry);
     return entry || editor.isDirty ? editor.describe() : h("section.card", empty("There is no such key."));

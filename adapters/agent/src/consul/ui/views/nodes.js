@@ -1,16 +1,33 @@
 // The list of nodes, and the page of one.
 
-import { cluster, countStates, nodeNamed, worstFirst } from "../cluster.js";
+import { cluster, countStates, nodeNamed, rank, worst, worstFirst } from "../cluster.js";
 import { h, memo } from "../dom.js";
 import { byName, count, matcher, number } from "../format.js";
 import { memberSince, record } from "../history.js";
 import { journal } from "../journal.js";
 import { networkCard, roundTrip, roundTripText } from "../network.js";
+import { nodeState } from "../problems.js";
 import { filterValue, href } from "../routes.js";
 import { memberTimeline } from "../timeline.js";
 import {
-  badge, card, choiceFilter, chooser, dotted, empty, heading, healthBar, lasting, link, noMatch, nodeLink, pager, row, table,
-  tagFilter, tagList, textFilter,
+  badge,
+  card,
+  choiceFilter,
+  chooser,
+  dotted,
+  empty,
+  heading,
+  healthBar,
+  lasting,
+  link,
+  noMatch,
+  nodeLink,
+  pager,
+  row,
+  table,
+  tagFilter,
+  tagList,
+  textFilter,
 } from "../widgets.js";
 import { checkItem, instanceTable } from "./instances.js";
 import { memberExplanation } from "./verdict.js";
@@ -22,32 +39,70 @@ function version(node) {
   if (node.name === cluster.agent.Name) {
     return `Tidings ${cluster.agent.Version}`;
   }
-  return node.membership === "external" ? "no agent" : `${node.isTidings ? "Tidings," : "Serf"} protocol\u00a0${node.protocol}`;
+  return node.membership === "external"
+    ? "no agent"
+    : `${node.isTidings ? "Tidings," : "Serf"} protocol\u00a0${node.protocol}`;
 }
 
 const tagsOf = (node, max) => tagList(node.labels, (tag) => href.view("nodes", { tag }), max);
 
-function nodeRow(node) {
-  const instances = node.instances.length > 0 && [healthBar(countStates(node.instances)), number(node.instances.length)];
-  return row(null, nodeLink(node.name), badge(node.state), h("code.word", node.address), version(node), tagsOf(node), instances,
-    roundTripText(node.name));
+function nodeRow({ node, state }) {
+  const instances = node.instances.length > 0 && [
+    healthBar(countStates(node.instances)),
+    number(node.instances.length),
+  ];
+  return row(
+    null,
+    nodeLink(node.name),
+    badge(state),
+    h("code.word", node.address),
+    version(node),
+    tagsOf(node),
+    instances,
+    roundTripText(node.name),
+  );
+}
+
+/** By their own state, then by that of their worst instance, then by name as before. */
+function sortedNodes() {
+  const all = Array.from(cluster.nodes.values(), (node) => ({
+    node,
+    state: nodeState(node),
+    health: worst(node.instances.map((it) => it.state)),
+  }));
+  return all.sort((a, b) => rank(a.state) - rank(b.state) || rank(a.health) - rank(b.health));
 }
 
 export function nodesView(_, signal) {
   const paged = pager(signal);
   return () => {
-    const all = [...cluster.nodes.values()].sort(worstFirst);
+    const all = sortedNodes();
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
-    const found = all.filter((it) => hasTag(it.labels) && matches(it.name, it.address, it.labels));
+    const found = all.filter((it) => hasTag(it.node.labels) && matches(it.node.name, it.node.address, it.node.labels));
     const { shown, more } = paged(found.filter((it) => hasState(it.state)));
-    const rows = shown.map((node) => memo(node.name, [node, roundTripText(node.name)], () => nodeRow(node)));
+    const rows = shown.map((it) =>
+      memo(it.node.name, [it.node, it.state, roundTripText(it.node.name)], () => nodeRow(it)),
+    );
     return [
       heading("Nodes", dotted(count(all.length, "node"), "worst first")),
-      h("div.cards", memberTimeline(".c7", "Nodes over time"), networkCard(".c5"),
-        h("section.card",
-          h("div.filters", textFilter("Filter nodes", "Name, address or tag"), tagFilter([...new Set(all.flatMap((it) => it.labels))].sort(byName)),
-            choiceFilter("state", "State", countStates(found))),
-          rows.length ? table(".nodes", ["name", "state", "address", "version", "tags", "instances", "round trip"], rows) : noMatch("node"), more)),
+      h(
+        "div.cards",
+        memberTimeline(".c7", "Nodes over time"),
+        networkCard(".c5"),
+        h(
+          "section.card",
+          h(
+            "div.filters",
+            textFilter("Filter nodes", "Name, address or tag"),
+            tagFilter([...new Set(all.flatMap((it) => it.node.labels))].sort(byName)),
+            choiceFilter("state", "State", countStates(found)),
+          ),
+          rows.length
+            ? table(".nodes", ["name", "state", "address", "version", "tags", "instances", "round trip"], rows)
+            : noMatch("node"),
+          more,
+        ),
+      ),
     ];
   };
 }
@@ -55,14 +110,30 @@ export function nodesView(_, signal) {
 function facts(node) {
   const since = memberSince(node);
   const trip = roundTrip(node.name) !== null && `round trip ${roundTripText(node.name)}`;
-  return [dotted([badge(node.membership), since.isExact && [" ", lasting(since)]], h("code.word", node.address), h("span.word", version(node)),
-    trip && h("span.word", trip), node.hostsStore && "hosts the store"), " ", tagsOf(node, 64)];
+  return [
+    dotted(
+      [badge(node.membership), since.isExact && [" ", lasting(since)]],
+      h("code.word", node.address),
+      h("span.word", version(node)),
+      trip && h("span.word", trip),
+      node.hostsStore && "hosts the store",
+    ),
+    " ",
+    tagsOf(node, 64),
+  ];
 }
 
 function journalCard(name) {
-  const entries = record.entries.filter((it) => it.Node === name).slice(-JOURNAL_ENTRIES).reverse();
-  return card(".c5", "Latest", entries.length > 0 && link(href.view("events", { q: name }), "all"),
-    entries.length ? journal(entries, ".brief") : empty("This agent's record has nothing about it."));
+  const entries = record.entries
+    .filter((it) => it.Node === name)
+    .slice(-JOURNAL_ENTRIES)
+    .reverse();
+  return card(
+    ".c5",
+    "Latest",
+    entries.length > 0 && link(href.view("events", { q: name }), "all"),
+    entries.length ? journal(entries, ".brief") : empty("This agent's record has nothing about it."),
+  );
 }
 
 export function nodeView(name, signal) {
@@ -71,8 +142,10 @@ export function nodeView(name, signal) {
   return ({ wrong }) => {
     const node = nodeNamed(name);
     if (!node) {
-      return [heading(name, "This node is neither a member nor in the catalog.", parent),
-        h("div.cards", memberTimeline(".c7", "Membership over time", name), journalCard(name))];
+      return [
+        heading(name, "This node is neither a member nor in the catalog.", parent),
+        h("div.cards", memberTimeline(".c7", "Membership over time", name), journalCard(name)),
+      ];
     }
     const problem = wrong.find((it) => it.node === node && !it.checks);
     const { shown, more } = paged(node.instances.toSorted(worstFirst));
@@ -80,11 +153,27 @@ export function nodeView(name, signal) {
     return [
       heading(node.name, facts(node), parent),
       problem && h("p.verdict", { class: problem.state === "failed" ? "bad" : "warn" }, memberExplanation(problem)),
-      h("div.cards",
-        h("div.stack.c7", node.membership !== "external" && memberTimeline("", "Membership over time", node.name),
-          card("", "Checks of the node", "they count for all its instances", checks.length ? h("ul.checks", checks) : empty("None is registered."))),
+      h(
+        "div.cards",
+        h(
+          "div.stack.c7",
+          node.membership !== "external" && memberTimeline("", "Membership over time", node.name),
+          card(
+            "",
+            "Checks of the node",
+            "they count for all its instances",
+            checks.length ? h("ul.checks", checks) : empty("None is registered."),
+          ),
+        ),
         journalCard(node.name),
-        card("", "Instances", null, shown.length ? instanceTable(shown, true) : empty("No service is registered on this node."), more)),
+        card(
+          "",
+          "Instances",
+          null,
+          shown.length ? instanceTable(shown, true) : empty("No service is registered on this node."),
+          more,
+        ),
+      ),
     ];
   };
 }

@@ -2,7 +2,7 @@
 
 import { cluster, countStates, sortedServices } from "../cluster.js";
 import { h } from "../dom.js";
-import { count, duration, milliseconds, number, share } from "../format.js";
+import { count, duration, milliseconds, number, share, shareOf } from "../format.js";
 import { completeSince, now, record } from "../history.js";
 import { journal } from "../journal.js";
 import { networkCard, roundTrip } from "../network.js";
@@ -14,18 +14,27 @@ import { doctorButton, doctorCard } from "./doctor.js";
 import { serviceTable } from "./services.js";
 import { verdictSection } from "./verdict.js";
 
-const [LATEST_ENTRIES, SERVICE_ROWS] = [7, 6];
+const [LATEST_ENTRIES, SERVICE_ROWS] = [6, 6];
 
-const tile = (view, label, value, note) => h("a.tile", { href: href.view(view) }, h("span", label), " ", h("b", value), " ", h("small", note));
+const tile = (view, label, value, note) =>
+  h("a.tile", { href: href.view(view) }, h("span", label), " ", h("b", value), " ", h("small", note));
 
 /** The counts of all states but these, as a text. */
 const exceptions = (counts, ...normal) =>
-  [...counts].filter(([state]) => !normal.includes(state)).map(([state, n]) => count(n, state, state)).join(", ");
+  [...counts]
+    .filter(([state]) => !normal.includes(state))
+    .map(([state, n]) => count(n, state, state))
+    .join(", ");
 
 function nodesTile() {
   const counts = countStates(Array.from(cluster.nodes.values(), (node) => ({ state: node.membership })));
   const members = cluster.nodes.size - (counts.get("left") ?? 0) - (counts.get("external") ?? 0);
-  return tile("nodes", "members alive", share(counts.get("alive") ?? 0, members), exceptions(counts, "alive") || "none suspected or failed");
+  return tile(
+    "nodes",
+    "members alive",
+    share(counts.get("alive") ?? 0, members),
+    exceptions(counts, "alive") || "none suspected or failed",
+  );
 }
 
 function servicesTile(services) {
@@ -35,48 +44,87 @@ function servicesTile(services) {
     return tile("services", "services", "none", "nothing is registered");
   }
   const healthy = services.filter((it) => it.state === "passing").length;
-  return tile("services", "services fully passing", share(healthy, services.length), `${share(passing, instances.length)} instances`);
+  return tile(
+    "services",
+    "services fully passing",
+    share(healthy, services.length),
+    shareOf(passing, instances.length, "instance"),
+  );
 }
 
 function roundTripTile() {
-  const alive = [...cluster.nodes.values()].filter((node) => node.membership === "alive");
-  const times = alive.map((node) => roundTrip(node.name)).filter((it) => it !== null).sort((a, b) => a - b);
-  return times.length ? tile("nodes", "median round trip", milliseconds(times[times.length >> 1]), `estimated; at most ${milliseconds(times.at(-1))}`) :
-    tile("nodes", "round trip", "unknown", "no other member measured");
+  const times = Array.from(cluster.nodes.keys(), roundTrip)
+    .filter((it) => it !== null)
+    .sort((a, b) => a - b);
+  return times.length
+    ? tile(
+        "nodes",
+        "round trip, median",
+        milliseconds(times[times.length >> 1]),
+        `the longest: ${milliseconds(times.at(-1))}`,
+      )
+    : tile("nodes", "round trip", "unknown", "no other member measured");
 }
 
 function eventsTile() {
   const events = record.entries.filter((it) => it.Kind === "event");
   const last = events.at(-1);
-  return tile("events", `events in ${duration(now() - completeSince("event"))}`, number(events.length),
-    last ? ["last: ", word(last.Name), `, ${duration(now() - last.Time)}\u00a0ago`] : "none received");
+  return tile(
+    "events",
+    `events in ${duration(now() - completeSince("event"))}`,
+    number(events.length),
+    last ? ["last: ", word(last.Name), `, ${duration(now() - last.Time)}\u00a0ago`] : "none received",
+  );
 }
 
 function storeTile() {
   const hosts = [...cluster.nodes.values()].filter((node) => node.hostsStore);
-  const own = { memory: ["in memory", "for this agent only"], etcd: ["in etcd", "keys, sessions and locks"] }[cluster.agent.Store];
+  const own = { memory: ["in memory", "for this agent only"], etcd: ["in etcd", "keys, sessions and locks"] }[
+    cluster.agent.Store
+  ];
   if (own || hosts.length !== 1) {
-    return tile("kv", "store", ...(own ?? (hosts.length ? [count(hosts.length, "host"), "only one agent may have it"] : ["none", "no agent hosts one"])));
+    return tile(
+      "kv",
+      "store",
+      ...(own ??
+        (hosts.length ? [count(hosts.length, "host"), "only one agent may have it"] : ["none", "no agent hosts one"])),
+    );
   }
-  return tile("kv", "store", ["on ", word(hosts[0].name)], hosts[0].membership === "failed" ? "unavailable: its host has failed" : "keys, sessions and locks");
+  return tile(
+    "kv",
+    "store",
+    ["on ", word(hosts[0].name)],
+    hosts[0].membership === "failed" ? "unavailable: its host has failed" : "keys, sessions and locks",
+  );
 }
 
-/** The newest entries. A suspicion is omitted once its outcome is known, and no kind fills the list alone. */
+/** The newest entries. A suspicion or a leave is omitted once its outcome is known, and no kind fills the list alone. */
 function latestCard() {
-  const isSuperseded = (it) => it.To === "suspected" && record.byMember.get(it.Node).at(-1) !== it;
-  const kinds = Map.groupBy(record.entries.filter((it) => !isSuperseded(it)), (it) => it.Kind);
+  const isSuperseded = (it) => ["suspected", "leaving"].includes(it.To) && record.byMember.get(it.Node).at(-1) !== it;
+  const kinds = Map.groupBy(
+    record.entries.filter((it) => !isSuperseded(it)),
+    (it) => it.Kind,
+  );
   const newest = [...kinds.values()].flatMap((all) => all.slice(kinds.size > 2 ? -3 : -LATEST_ENTRIES));
   const entries = newest.sort((a, b) => b.Index - a.Index).slice(0, LATEST_ENTRIES);
-  return card(".c5", "Latest of each kind", link(href.view("events"), "all"),
-    entries.length ? journal(entries, ".brief") : empty("Nothing has happened since this agent's record began."));
+  return card(
+    ".c5",
+    "Latest of each kind",
+    link(href.view("events"), "all"),
+    entries.length ? journal(entries, ".brief") : empty("Nothing has happened since this agent's record began."),
+  );
 }
 
 function servicesCard(services) {
   const rest = services.slice(SERVICE_ROWS);
   const allPassing = rest.every((it) => it.state === "passing") ? ", all passing" : "";
-  return card(".c7", "Services", "worst first",
+  return card(
+    ".c7",
+    "Services",
+    "worst first",
     services.length ? serviceTable(services.slice(0, SERVICE_ROWS)) : empty("No service is registered."),
-    rest.length > 0 && h("p.rest", link(href.view("services"), `${number(rest.length)} more${allPassing}`)));
+    rest.length > 0 && h("p.rest", link(href.view("services"), `${number(rest.length)} more${allPassing}`)),
+  );
 }
 
 export function overviewView() {
@@ -88,7 +136,13 @@ export function overviewView() {
       doctorCard(),
       nextSteps(),
       h("div.tiles", nodesTile(), servicesTile(services), roundTripTile(), eventsTile(), storeTile()),
-      h("div.cards", memberTimeline(".c7", "Nodes over time"), latestCard(), servicesCard(services), networkCard(".c5")),
+      h(
+        "div.cards",
+        memberTimeline(".c7", "Nodes over time"),
+        latestCard(),
+        servicesCard(services),
+        networkCard(".c5"),
+      ),
     ];
   };
 }

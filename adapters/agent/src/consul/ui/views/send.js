@@ -21,13 +21,29 @@ function sender({ title, aside, verb, fields, send, show }) {
       return;
     }
     outcome = { isRunning: true };
-    await send(Object.fromEntries(new FormData(event.target)), outcome).catch((error) => { outcome.error = error; });
+    await send(Object.fromEntries(new FormData(event.target)), outcome).catch((error) => {
+      outcome.error = error;
+    });
     outcome.isRunning = false;
     redraw();
   };
-  return () => card("", title, aside,
-    h("form.send", { onsubmit }, fields, h("button.primary", { "aria-disabled": outcome?.isRunning && "true" }, verb)),
-    h("div.outcome", { role: "status" }, outcome?.error ? failure(`That failed: ${outcome.error.message}`) : outcome && show(outcome)));
+  return () =>
+    card(
+      "",
+      title,
+      aside,
+      h(
+        "form.send",
+        { onsubmit },
+        fields,
+        h("button.primary", { "aria-disabled": outcome?.isRunning && "true" }, verb),
+      ),
+      h(
+        "div.outcome",
+        { role: "status" },
+        outcome?.error ? failure(`That failed: ${outcome.error.message}`) : outcome && show(outcome),
+      ),
+    );
 }
 
 /** A receipt report names only the members without the event. The others follow, if the numbers agree. */
@@ -43,26 +59,40 @@ function receipts({ report, names }) {
     return h("p.soft", "Collecting receipts…");
   }
   const line = (text, some) => some.length > 0 && h("p.small", h("span.soft", text), nodeLinks(some, NAMES_MAX));
-  return [h("p", badge(report.have === report.members ? "passing" : "warning", `Received by ${share(report.have, report.members)} members`)),
-    line("Received: ", names), line("Not yet received: ", report.lack), line("No receipt: ", report.silent),
-    line("Cannot send receipts (Serf): ", report.cannot_say)];
+  return [
+    h(
+      "p",
+      badge(
+        report.have === report.members ? "passing" : "warning",
+        `Received by ${share(report.have, report.members)} members`,
+      ),
+    ),
+    line("Received: ", names),
+    line("Not yet received: ", report.lack),
+    line("No receipt: ", report.silent),
+    line("Cannot send receipts (Serf): ", report.cannot_say),
+  ];
 }
 
-export const eventForm = (signal) => sender({
-  title: "Send an event",
-  aside: "to all members",
-  verb: "Send event",
-  fields: [field("Name", input("name", { required: true })), field("Payload", input("payload"))],
-  show: receipts,
-  async send({ name, payload }, outcome) {
-    const report = await (await operate("announce", { name, payload, wait: RECEIPT_WAIT }, signal)).json();
-    Object.assign(outcome, { report, names: receivers(report) });
-  },
-});
+export const eventForm = (signal) =>
+  sender({
+    title: "Send an event",
+    aside: "to all members",
+    verb: "Send event",
+    fields: [field("Name", input("name", { required: true })), field("Payload", input("payload"))],
+    show: receipts,
+    async send({ name, payload }, outcome) {
+      const report = await (await operate("announce", { name, payload, wait: RECEIPT_WAIT }, signal)).json();
+      Object.assign(outcome, { report, names: receivers(report) });
+    },
+  });
 
 /** `role=web dc=a.*` as the API takes it. */
 function tagFilters(text) {
-  const pairs = text.split(/\s+/).filter(Boolean).map((it) => it.match(/^([^=]+)=(.*)$/)?.slice(1));
+  const pairs = text
+    .split(/\s+/)
+    .filter(Boolean)
+    .map((it) => it.match(/^([^=]+)=(.*)$/)?.slice(1));
   if (pairs.includes(undefined)) {
     throw new Error("write each tag as name=expression, such as role=web");
   }
@@ -70,35 +100,60 @@ function tagFilters(text) {
 }
 
 function responses({ isRunning, isDone, acks = [], replies = [], missed }) {
-  const reply = (it) => h("li", nodeLink(it.from), " ", h("span.soft.small", `after ${milliseconds(it.after)}`, it.payload_base64 && ", in base64"),
-    h("pre", it.payload ?? it.payload_base64));
+  const reply = (it) =>
+    h(
+      "li",
+      nodeLink(it.from),
+      " ",
+      h("span.soft.small", `after ${milliseconds(it.after)}`, it.payload_base64 && ", in base64"),
+      h("pre", it.payload ?? it.payload_base64),
+    );
   const responders = new Set(replies.map((it) => it.from));
   const silent = acks.filter((name) => !responders.has(name)).sort(byName);
   const state = isRunning ? "Waiting" : isDone ? "Ended" : "Interrupted";
-  return [h("p", h("b", `${state}: `), `${count(acks.length, "member")} acknowledged, ${count(replies.length, "response")}`,
-    missed > 0 && `, ${count(missed, "more was", "more were")} dropped`),
-  h("ul.replies", replies.map((it) => memo(it.from, [it], () => reply(it)))),
-  silent.length > 0 && h("p.small", h("span.soft", "Acknowledged without a response: "), nodeLinks(silent, NAMES_MAX))];
+  return [
+    h(
+      "p",
+      h("b", `${state}: `),
+      `${count(acks.length, "member")} acknowledged, ${count(replies.length, "response")}`,
+      missed > 0 && `, ${count(missed, "more was", "more were")} dropped`,
+    ),
+    h(
+      "ul.replies",
+      replies.map((it) => memo(it.from, [it], () => reply(it))),
+    ),
+    silent.length > 0 &&
+      h("p.small", h("span.soft", "Acknowledged without a response: "), nodeLinks(silent, NAMES_MAX)),
+  ];
 }
 
-export const queryForm = (signal) => sender({
-  title: "Send a query",
-  aside: "event handlers respond",
-  verb: "Send query",
-  fields: [field("Name", input("name", { required: true })), field("Payload", input("payload")),
-    field("Only members with tags", input("tags", { placeholder: "role=web" })), field("Time-out", input("timeout", { value: "5s", required: true }))],
-  show: responses,
-  async send({ name, payload, tags, timeout }, outcome) {
-    const start = performance.now();
-    const response = await operate("query", { name, payload, timeout, filter_tags: tagFilters(tags), request_ack: true }, signal);
-    Object.assign(outcome, { acks: [], replies: [], missed: 0 });
-    for await (const some of records(response)) {
-      const ofType = (type) => some.filter((it) => it.type === type);
-      outcome.acks.push(...ofType("ack").map((it) => it.from));
-      outcome.replies.push(...ofType("response").map((it) => ({ ...it, after: performance.now() - start })));
-      outcome.missed += ofType("missed").reduce((sum, it) => sum + it.count, 0);
-      outcome.isDone = ofType("done").length > 0;
-      redraw();
-    }
-  },
-});
+export const queryForm = (signal) =>
+  sender({
+    title: "Send a query",
+    aside: "event handlers respond",
+    verb: "Send query",
+    fields: [
+      field("Name", input("name", { required: true })),
+      field("Payload", input("payload")),
+      field("Only members with tags", input("tags", { placeholder: "role=web" })),
+      field("Time-out", input("timeout", { value: "5s", required: true })),
+    ],
+    show: responses,
+    async send({ name, payload, tags, timeout }, outcome) {
+      const start = performance.now();
+      const response = await operate(
+        "query",
+        { name, payload, timeout, filter_tags: tagFilters(tags), request_ack: true },
+        signal,
+      );
+      Object.assign(outcome, { acks: [], replies: [], missed: 0 });
+      for await (const some of records(response)) {
+        const ofType = (type) => some.filter((it) => it.type === type);
+        outcome.acks.push(...ofType("ack").map((it) => it.from));
+        outcome.replies.push(...ofType("response").map((it) => ({ ...it, after: performance.now() - start })));
+        outcome.missed += ofType("missed").reduce((sum, it) => sum + it.count, 0);
+        outcome.isDone = ofType("done").length > 0;
+        redraw();
+      }
+    },
+  });

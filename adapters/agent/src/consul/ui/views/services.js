@@ -2,27 +2,58 @@
 
 import { countStates, serviceNamed, sortedServices } from "../cluster.js";
 import { h, memo } from "../dom.js";
-import { byName, count, matcher, number, share } from "../format.js";
+import { byName, count, matcher, number, share, shareOf } from "../format.js";
 import { filterValue, href } from "../routes.js";
 import { instanceTimeline } from "../timeline.js";
 import {
-  card, choiceFilter, chooser, dotted, empty, heading, healthBar, link, noMatch, pager, row, serviceLink, table, tagFilter,
-  tagList, textFilter,
+  card,
+  choiceFilter,
+  chooser,
+  dotted,
+  empty,
+  heading,
+  healthBar,
+  link,
+  noMatch,
+  pager,
+  row,
+  serviceLink,
+  table,
+  tagFilter,
+  tagList,
+  textFilter,
 } from "../widgets.js";
 import { lookUpCard, registerStep } from "./commands.js";
 import { instanceTable } from "./instances.js";
 
+/** A longer list of instances comes last on its page, or it would hide the rest. */
+const SHORT_LIST = 10;
 const WORDS = { failed: "on a failed node", maintenance: "in maintenance" };
 
 function troubles(counts) {
-  const text = ([state, n]) => h("span.word", { class: state }, `${number(n)} ${n > 1 && state === "failed" ? "on failed nodes" : WORDS[state] ?? state}`);
-  return [...counts].filter(([state]) => state !== "passing").map((it, i) => [i > 0 && " ", text(it)]);
+  const text = ([state, n]) =>
+    h(
+      "span.word.trouble",
+      { class: state },
+      `${number(n)} ${n > 1 && state === "failed" ? "on failed nodes" : (WORDS[state] ?? state)}`,
+    );
+  return [...counts].filter(([state]) => state !== "passing").map(text);
 }
 
 export function serviceTable(services) {
-  const serviceRow = (it) => row(null, serviceLink(it.name), [healthBar(it.counts), h("span.troubles", troubles(it.counts))],
-    tagList(it.tags, (tag) => href.view("services", { tag })), share(it.passing, it.instances.length));
-  return table(".services", ["name", "health", "tags", "passing"], services.map((it) => memo(it.name, [it], () => serviceRow(it))));
+  const serviceRow = (it) =>
+    row(
+      null,
+      serviceLink(it.name),
+      [healthBar(it.counts), troubles(it.counts).map((text) => [" ", text])],
+      tagList(it.tags, (tag) => href.view("services", { tag })),
+      share(it.passing, it.instances.length),
+    );
+  return table(
+    ".services",
+    ["name", "health", "tags", "passing"],
+    services.map((it) => memo(it.name, [it], () => serviceRow(it))),
+  );
 }
 
 export function servicesView(_, signal) {
@@ -37,11 +68,25 @@ export function servicesView(_, signal) {
     const { shown, more } = paged(found.filter((it) => hasState(it.state)));
     const instances = all.reduce((sum, it) => sum + it.instances.length, 0);
     return [
-      heading("Services", dotted(count(all.length, "service"), count(instances, "instance"), "worst first; a node's checks count for its instances")),
-      h("section.card",
-        h("div.filters", textFilter("Filter services", "Name or tag"), tagFilter([...new Set(all.flatMap((it) => it.tags))].sort(byName)),
-          choiceFilter("state", "State", countStates(found))),
-        shown.length ? serviceTable(shown) : noMatch("service"), more),
+      heading(
+        "Services",
+        dotted(
+          count(all.length, "service"),
+          count(instances, "instance"),
+          "worst first; a node's checks count for its instances",
+        ),
+      ),
+      h(
+        "section.card",
+        h(
+          "div.filters",
+          textFilter("Filter services", "Name or tag"),
+          tagFilter([...new Set(all.flatMap((it) => it.tags))].sort(byName)),
+          choiceFilter("state", "State", countStates(found)),
+        ),
+        shown.length ? serviceTable(shown) : noMatch("service"),
+        more,
+      ),
     ];
   };
 }
@@ -52,20 +97,37 @@ export function serviceView(name, signal) {
   return () => {
     const service = serviceNamed(name);
     if (!service) {
-      return [heading(name, null, parent), h("section.card", empty("No instance of this service is registered. It appears here as soon as one is."))];
+      return [
+        heading(name, null, parent),
+        h("section.card", empty("No instance of this service is registered. It appears here as soon as one is.")),
+      ];
     }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
-    const found = service.instances.filter((it) => hasTag(it.tags) && matches(it.name, it.node.name, it.address, it.tags, it.labels));
+    const found = service.instances.filter(
+      (it) => hasTag(it.tags) && matches(it.name, it.node.name, it.address, it.tags, it.labels),
+    );
     const { shown, more } = paged(found.filter((it) => hasState(it.state)));
-    const facts = [`${share(service.passing, service.instances.length)} instances passing `, h("span.troubles", troubles(service.counts))];
-    // The list may be long, so it comes last.
+    const facts = dotted(
+      `${shareOf(service.passing, service.instances.length, "instance")} passing`,
+      ...troubles(service.counts),
+    );
+    const list = card(
+      "",
+      "Instances",
+      "worst first",
+      h(
+        "div.filters",
+        textFilter("Filter instances", "Node, address or tag"),
+        tagFilter(service.tags),
+        choiceFilter("state", "State", countStates(found)),
+      ),
+      shown.length ? instanceTable(shown, false) : noMatch("instance"),
+      more,
+    );
+    const others = [instanceTimeline(".c7", "Health over time", service.instances), lookUpCard(".c5", service.name)];
     return [
       heading(service.name, facts, parent),
-      h("div.cards", instanceTimeline(".c7", "Health over time", service.instances), lookUpCard(".c5", service.name),
-        card("", "Instances", "worst first",
-          h("div.filters", textFilter("Filter instances", "Node, address, tag, version=3"), tagFilter(service.tags),
-            choiceFilter("state", "State", countStates(found))),
-          shown.length ? instanceTable(shown, false) : noMatch("instance"), more)),
+      h("div.cards", service.instances.length > SHORT_LIST ? [others, list] : [list, others]),
     ];
   };
 }

@@ -1,9 +1,9 @@
 // What is wrong, worst first; one green line if nothing is.
 
-import { cluster, serviceNamed } from "../cluster.js";
+import { serviceNamed } from "../cluster.js";
 import { h } from "../dom.js";
 import { connection } from "../feed.js";
-import { count, duration, listed, number, share } from "../format.js";
+import { count, duration, listed, number, shareOf } from "../format.js";
 import { accusers } from "../journal.js";
 import { UNSTEADY } from "../problems.js";
 import { href } from "../routes.js";
@@ -24,12 +24,15 @@ const servicesOn = (node) => listed([...new Set(node.instances.map((it) => it.se
 export function memberExplanation({ state, node, entries }) {
   const by = [...new Set(entries.flatMap((it) => it.By))];
   if (state === "unsteady") {
-    return [`It refuted ${count(entries.length, "suspicion")} within ${duration(UNSTEADY.time)}`,
-      by.length > 0 && [", of ", accusers(by)], ". Look at its load and its network."];
+    return [
+      `It refuted ${count(entries.length, "suspicion")} within ${duration(UNSTEADY.time)}`,
+      by.length > 0 && [", raised by ", accusers(by)],
+      ". Look at its load and its network.",
+    ];
   }
   return [
     by.length ? ["Noticed by ", accusers(by), ". "] : state === "failed" && "It does not answer probes. ",
-    entries.some((it) => it.PortClosed) && "Its gossip port was closed: the host answered, the agent did not. ",
+    entries.some((it) => it.PortClosed) && "Its host answered, but its gossip port was closed. ",
     state === "suspected" && "It is declared failed unless it refutes that soon.",
     state === "failed" && node.instances.length > 0 && ["Unavailable there: ", servicesOn(node), "."],
   ];
@@ -37,18 +40,38 @@ export function memberExplanation({ state, node, entries }) {
 
 function checksExplanation({ node, instance, checks }) {
   const service = instance && serviceNamed(instance.service);
-  const line = (check) => h("span.output", check.State === "maintenance" ? check.Notes :
-    [`“${check.Name || check.id}”`, check.Output.trim() ? [": ", h("samp", check.Output.trim())] : " has no output."]);
-  return [checks.slice(0, 2).map(line), checks.length > 2 && `${count(checks.length - 2, "more check")} failing. `,
-    service ? `${share(service.passing, service.instances.length)} instances passing.` :
-      node.instances.length > 0 && ["It affects ", servicesOn(node), "."]];
+  const line = (check) =>
+    h(
+      "span.output",
+      check.State === "maintenance"
+        ? check.Notes
+        : [
+            `“${check.Name || check.id}”`,
+            check.Output.trim() ? [": ", h("samp", check.Output.trim())] : " has no output.",
+          ],
+    );
+  return [
+    checks.slice(0, 2).map(line),
+    checks.length > 2 && `${count(checks.length - 2, "more check")} failing. `,
+    service
+      ? `${shareOf(service.passing, service.instances.length, "instance")} passing.`
+      : node.instances.length > 0 && ["It affects ", servicesOn(node), "."],
+  ];
 }
 
 function item(problem) {
   const { key, state, node, instance, since, checks } = problem;
-  const subject = instance ? [link(href.service(instance.service), instance.service), " on ", nodeLink(node.name)] : nodeLink(node.name);
-  return h("li", { key }, badge(state), h("span.subject", subject), lasting(since),
-    h("p", checks ? checksExplanation(problem) : memberExplanation(problem)));
+  const subject = instance
+    ? [link(href.service(instance.service), instance.service), " on ", nodeLink(node.name)]
+    : nodeLink(node.name);
+  return h(
+    "li",
+    { key },
+    badge(state),
+    h("span.subject", subject),
+    lasting(since),
+    h("p", checks ? checksExplanation(problem) : memberExplanation(problem)),
+  );
 }
 
 /** Returns the function that describes the section. `action` stands beside its heading. */
@@ -56,14 +79,29 @@ export function verdictSection() {
   let limit = FIRST_PROBLEMS;
   let showsMaintenance = false;
   return ({ wrong, maintenance }, action) => {
-    const all = wrong.length || showsMaintenance ? [...wrong, ...maintenance] : [];
+    // Planned work comes first when it is requested, so that the limit does not hide it.
+    const all = showsMaintenance ? [...maintenance, ...wrong] : wrong;
     const isSevere = wrong.some((it) => it.state === "failed" || it.state === "critical");
-    const toggle = button(`${number(maintenance.length)} in maintenance`, () => { showsMaintenance = !showsMaintenance; },
-      { "aria-expanded": String(showsMaintenance) });
-    return h("section.verdict", { key: "verdict", class: isSevere ? "bad" : wrong.length > 0 && "warn", "aria-label": "Problems" },
-      h("header", h("h1", { tabindex: -1 }, verdictText(wrong.length)),
-        !wrong.length && maintenance.length > 0 && toggle, cluster.nodes.size > 1 && action),
+    const toggle = button(
+      `${number(maintenance.length)} in maintenance`,
+      () => {
+        showsMaintenance = !showsMaintenance;
+      },
+      { "aria-expanded": String(showsMaintenance) },
+    );
+    return h(
+      "section.verdict",
+      { key: "verdict", class: isSevere ? "bad" : wrong.length > 0 && "warn", "aria-label": "Problems" },
+      h(
+        "header",
+        h("h1", { tabindex: -1 }, verdictText(wrong.length)),
+        h("div", maintenance.length > 0 && toggle, action),
+      ),
       all.length > 0 && h("ul", all.slice(0, limit).map(item)),
-      all.length > limit && button(`Show more (${number(all.length - limit)} left)`, () => { limit += MORE_PROBLEMS; }));
+      all.length > limit &&
+        button(`Show more (${number(all.length - limit)} left)`, () => {
+          limit += MORE_PROBLEMS;
+        }),
+    );
   };
 }
