@@ -127,6 +127,15 @@ pub enum Command {
     /// They are reconnected to and reaped like other failed members; their tags are unknown. Hand it in once
     /// [`Command::Rejoin`] has ended and members that restart at the same time could join. Answered at once.
     ReportMissing,
+    /// Set or delete a property of this member: a value that is replicated to all members with a registry. They receive
+    /// [`Event::Property`](crate::Event::Property), and read it with
+    /// [`RegistryView::property`](crate::registry::RegistryView::property). Answered like a command to the registry.
+    SetProperty {
+        /// 1 to 1,024 bytes. Each member has its own keys.
+        key: String,
+        /// At most 128 KiB; `None` deletes the property.
+        value: Option<String>,
+    },
 }
 
 /// Seed addresses, at which a node keeps looking for its cluster, whichever of the two starts first.

@@ -98,6 +98,20 @@ pub enum Event {
         /// The new owner: an agent with a later claim, or the node itself.
         to: Arc<str>,
     },
+    /// Other members declared this one failed, and may have taken over its work: it was frozen, cut off or too slow.
+    /// Reported once each time, and not for an earlier run of the process.
+    #[non_exhaustive]
+    DeclaredFailed {},
+    /// A [property](crate::Command::SetProperty) has changed. Values that were replaced quickly may be skipped.
+    #[non_exhaustive]
+    Property {
+        /// Its member, which may be this one.
+        member: Arc<str>,
+        /// Its key.
+        key: Arc<str>,
+        /// The new value; `None`: it was deleted, or its member has restarted or was reaped.
+        value: Option<Arc<str>>,
+    },
 }
 
 /// The outcome of a round through the seed addresses.

@@ -99,6 +99,19 @@ impl StreamId {
         StreamId(n << 1)
     }
 
+    /// The `n`-th stream opened for a request. They are numbered apart, so that the protocol's streams have the same
+    /// numbers with and without requests.
+    pub(crate) const fn for_request(n: u64) -> Self {
+        StreamId(1 << 63 | n << 1)
+    }
+
+    /// Whether the core dialled this stream for a request.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_request(self) -> bool {
+        self.0 >> 63 == 1
+    }
+
     /// Whether the adapter accepted this stream (`false`: the core dialled it).
     #[must_use]
     pub const fn is_accepted(self) -> bool {

@@ -93,6 +93,16 @@
 //! [`embedding`] has complete programs (an event loop, a fixed tick, a simulator), and explains when to use a driver
 //! instead.
 //!
+//! # A service on every member
+//!
+//! An [`Actor`] is your own state machine beside the node, with timers, requests to other members and durable storage.
+//! The same type runs in `tidings-sim`, under partitions and power losses, and in production on `tidings-tokio`.
+//!
+//! ```
+#![doc = include_str!("../examples/actors/hits.rs")]
+//! # fn main() {}
+//! ```
+//!
 //! # Layers and data flow
 //!
 //! ```text
@@ -167,6 +177,7 @@ extern crate std;
 #[path = "testing/marks.rs"]
 mod marks;
 
+pub mod actor;
 mod command;
 pub mod config;
 mod context;
@@ -211,6 +222,7 @@ pub mod view;
 #[doc(hidden)]
 pub mod wire;
 
+pub use crate::actor::Actor;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::command::HeardReport;

@@ -1,5 +1,5 @@
 //! The format of an append-only log that can be recovered after a crash at any instant. An agent keeps its own
-//! registrations in one, and its [store](crate::store::log) in another.
+//! registrations in one, and its [store](crate::store::log) in another; an [actor](crate::actor) its storage.
 //!
 //! ```
 //! use tidings_core::log::{self, Entry};
@@ -52,6 +52,8 @@ pub const VALUE_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of a body before the key.
 const BODY_HEAD_BYTES: usize = 3;
+/// Bytes of an entry besides its key and value.
+pub(crate) const ENTRY_OVERHEAD: usize = 12 + BODY_HEAD_BYTES;
 const BODY_BYTES_MAX: usize = BODY_HEAD_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX;
 const _: () = assert!(KEY_BYTES_MAX <= u16::MAX as usize && BODY_BYTES_MAX <= u32::MAX as usize);
 

@@ -24,11 +24,26 @@ pub(crate) struct Rng {
 /// Words of a block.
 const BLOCK: usize = 16;
 
+/// A user of random numbers that must not affect those of the protocol. The value is ChaCha's stream number.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Substream {
+    Requests = 1,
+    Actor = 2,
+}
+
 impl Rng {
     pub(crate) fn new(seed: [u8; 32]) -> Self {
         let mut rng = Rng { seed, before: 0, block: [0; BLOCK], drawn: 0 };
         rng.read_block();
         rng
+    }
+
+    /// An independent generator. Each call starts it from the beginning, so a user makes it once.
+    pub(crate) fn substream(&self, user: Substream) -> Self {
+        let (mut stream, mut seed) = (ChaCha8Rng::from_seed(self.seed), [0; 32]);
+        stream.set_stream(user as u64);
+        stream.fill_bytes(&mut seed);
+        Rng::new(seed)
     }
 
     fn read_block(&mut self) {

@@ -94,7 +94,7 @@ impl Node {
             cx.config.registry.enabled.then(|| {
                 Box::new(Registry::new(&mut cx, swim.me.clone(), hash_seed, &snapshot.registrations))
             });
-        let requests = cx.config.requests.enabled.then(Box::default);
+        let requests = cx.config.requests.enabled.then(|| Box::new(Requests::new(&cx)));
         let deferred = Deferred::default();
         let mut node = Node { cx, config, swim, serf, registry, requests, deferred, state_cache: None };
         node.deliver_notices();
@@ -126,6 +126,12 @@ impl Node {
             self.note_stall();
             self.run_due();
         }
+        // Requests and their time-outs must not shift the rare branches of the protocol.
+        let is_counted = match &input {
+            Input::Timeout | Input::Command { command: Command::Request(_), .. } => false,
+            Input::Stream { id, .. } => !id.is_request(),
+            _ => true,
+        };
         match input {
             Input::Timeout => {}
             Input::Datagram { from, payload } => self.on_datagram(from, payload),
@@ -161,7 +167,7 @@ impl Node {
         if !self.deferred.is_empty() {
             self.deferred.settle(&mut self.cx, &self.swim);
         }
-        if rare!(self.cx, MemoryReleased) {
+        if is_counted && rare!(self.cx, MemoryReleased) {
             self.release_memory();
         }
         Ok(())
@@ -200,6 +206,17 @@ impl Node {
     #[must_use]
     pub fn shows(&self, view: &View) -> bool {
         self.swim.members.view().same(view)
+    }
+
+    /// An estimate of how many members this node reaches: itself, and the other alive members times the share of its probes
+    /// that were answered in the last five probe intervals. 1 if there was no probe, as after a freeze.
+    ///
+    /// It falls within seconds of a partition, long before the view does. It is no lease (`core/docs/actors.md#leases`).
+    #[must_use]
+    pub fn reachable_members(&self, now: Time) -> usize {
+        let others = self.swim.members.with_status(Status::Alive).saturating_sub(1);
+        let (answered, probes) = self.swim.probing.history.totals(now, self.cx.config.probe.interval);
+        1 + others * answered / probes.max(1)
     }
 
     /// The Lamport times of the member, event and query clocks.
@@ -358,6 +375,7 @@ impl Node {
         }
         if let Node { cx, swim, registry: Some(registry), .. } = self {
             registry.publish(cx, swim);
+            registry.report_properties(cx);
         }
     }
 
@@ -473,6 +491,10 @@ impl Node {
             }
             Command::Registry(command) => match registry {
                 Some(registry) => return registry.on_command(cx, swim, token, *command),
+                None => Err(CommandError::Registry(RegistryError::Off)),
+            },
+            Command::SetProperty { key, value } => match registry {
+                Some(registry) => return registry.set_property(cx, token, &key, value.as_deref()),
                 None => Err(CommandError::Registry(RegistryError::Off)),
             },
             Command::Request(command) => match requests {

@@ -25,6 +25,7 @@
 //! | `sketch`, `baseline`, `frames`, `sync_session` | comparing all records on a stream |
 //! | `remote_write` | catalog writes on their way between agents |
 //! | `state` | the registry of a node, and the execution of commands |
+//! | `properties` | values of members, replicated as records |
 //! | `merge`, `spread`, `sync`, `forward` | merging, gossip, anti-entropy, write forwarding |
 //! | `view`, [`catalog`] | what readers get, and what they look things up in |
 
@@ -51,6 +52,7 @@ mod merge;
 mod messages;
 mod own;
 mod precedence;
+mod properties;
 mod remote_write;
 mod reserved;
 mod spread;

@@ -5,13 +5,18 @@
 use alloc::string::ToString;
 
 use super::command::{Erased, RegistryCommand, RegistryError};
+use super::properties;
+use super::remote_write::subject;
 use super::service::{Service, Text};
 
-/// Refuses a command that touches a reserved instance.
+/// Refuses a command that touches a reserved instance, or the node that [properties] are about.
 ///
 /// # Errors
 /// [`RegistryError::Reserved`]: it is about something that is announced.
 pub(super) fn check(reserved: &[Text], command: &RegistryCommand) -> Result<(), RegistryError> {
+    if subject(command).is_some_and(|node| **node == *properties::NODE) {
+        return Err(RegistryError::Reserved(properties::NODE.into()));
+    }
     let is = |id: &str| reserved.iter().find(|name| name.eq_ignore_ascii_case(id));
     let of = |id: &str, service: &Service| is(id).or_else(|| is(&service.name));
     let found = match command {

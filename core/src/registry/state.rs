@@ -147,7 +147,17 @@ impl Registry {
 
     /// Executes a command, and answers `waiter` when its changes are on disk, if they are kept there.
     pub(super) fn carry_out(&mut self, cx: &mut Context, waiter: Waiter, command: RegistryCommand) {
-        match self.execute(cx, command) {
+        let result = self.execute(cx, command);
+        self.answer_when_saved(cx, waiter, result);
+    }
+
+    pub(super) fn answer_when_saved(
+        &mut self,
+        cx: &mut Context,
+        waiter: Waiter,
+        result: Result<(), RegistryError>,
+    ) {
+        match result {
             Ok(()) if self.save(cx, Some(waiter)) => {}
             Ok(()) => self.answer(cx, waiter, Ok(Reply::Done)),
             Err(error) => self.answer(cx, waiter, Err(CommandError::Registry(error))),

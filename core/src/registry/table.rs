@@ -6,6 +6,7 @@ use core::cmp::Ordering;
 
 use super::node::NodeInfo;
 use super::precedence::{CurrentEntry, precedence};
+use super::properties;
 use super::record::{Key, Kind, LentKey, Record, Stamp, Update, owner_position};
 use super::service::Text;
 use super::sketch::Sketch;
@@ -68,6 +69,8 @@ pub(crate) struct Table {
     /// The latest registration time among all instances that were ever held.
     latest_registration: u64,
     limits: Limits,
+    /// Properties that have changed, and their new values, until they are reported.
+    pub(super) changed_properties: Vec<(Key, Option<Text>)>,
     /// Lent by the caller for the length of one input, so that equal tables share their memory.
     pub(crate) pool: Option<Pool<Record>>,
 }
@@ -103,6 +106,7 @@ impl Table {
             sketch: None,
             latest_registration: 0,
             limits,
+            changed_properties: Vec::new(),
             pool: None,
         }
     }
@@ -294,6 +298,12 @@ impl Table {
         let raised = self.floor_raised_by(&record);
         let digest = record.digest();
         self.bytes = self.bytes - held.unwrap_or_default() + bytes;
+        if properties::is_property(record.key()) {
+            let value = properties::value(&record);
+            if value != self.get(record.key()).and_then(properties::value) {
+                self.changed_properties.push((record.key().clone(), value.cloned()));
+            }
+        }
         let old = self.records.upsert(record, self.pool.as_mut());
         if let Some(sketch) = &mut self.sketch {
             old.iter().for_each(|old| sketch.remove(old.digest()));
@@ -358,6 +368,9 @@ impl Table {
     pub(crate) fn take_out(&mut self, key: &Key) -> Option<Record> {
         let old = self.records.remove(key.hash(self.seed), key, self.pool.as_mut());
         self.bytes -= old.as_ref().map_or(0, Record::bytes);
+        if old.is_some() && properties::is_property(key) {
+            self.changed_properties.push((key.clone(), None));
+        }
         if let (Some(sketch), Some(old)) = (&mut self.sketch, &old) {
             sketch.remove(old.digest());
         }

@@ -39,7 +39,7 @@ pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 pub struct RequestId(pub(crate) StreamId);
 
 /// What an application does about requests, sent as [`Command::Request`](crate::Command::Request). All but
-/// [`Ask`](Self::Ask) are answered by [`Reply::Done`](crate::Reply::Done), also where the request is over.
+/// [`Ask`](Self::Ask) and [`Send`](Self::Send) are answered by [`Reply::Done`](crate::Reply::Done), also where the request is over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestCommand {
@@ -52,6 +52,16 @@ pub enum RequestCommand {
         body: Bytes,
         /// Time in which the member must take the request, at most [`SILENCE_MAX`]. Its answer may take longer.
         within: Duration,
+    },
+    /// As [`Ask`](Self::Ask), with one time-out for the request and its answer. The member may be this node: then both
+    /// sides have the same [`RequestId`].
+    Send {
+        /// The name of the member.
+        member: String,
+        /// The request, at most [`REQUEST_MAX`] bytes.
+        body: Bytes,
+        /// From now until the answer is complete, at most [`REQUEST_TIME_MAX`].
+        timeout: Duration,
     },
     /// A part of an answer was read, so one more may be sent. A few parts are sent ahead to fill the connection.
     Read(RequestId),

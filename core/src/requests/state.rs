@@ -19,6 +19,7 @@ use crate::holdings::ResourceUsage;
 use crate::input::StreamId;
 use crate::output::{Output, StreamAction};
 use crate::registry::service::Text;
+use crate::rng::{Rng, Substream};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
 use crate::swim::packets::new_nonce;
@@ -37,11 +38,15 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 const UNEXPECTED: Refusal = Refusal::Other("a message about a request that does not belong here");
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Requests {
     open: BTreeMap<StreamId, OpenRequest>,
     /// Total bytes of incoming requests.
     bytes: usize,
+    /// Outgoing requests so far.
+    started: u64,
+    /// Separate from the node's, so that the protocol does the same with and without requests.
+    rng: Rng,
 }
 
 #[derive(Clone, Debug)]
@@ -55,6 +60,7 @@ struct OpenRequest {
     send_nonce: u64,
     sent: u32,
     received: u32,
+    timeout: Duration,
     until: Time,
     /// Its bytes, if it is another member's.
     size: usize,
@@ -72,9 +78,15 @@ enum Stage {
     Delivered,
     /// The application has answered it, and so many parts may be sent now.
     Answering { rest: Bytes, credit: usize },
+    /// A request to this node itself, which the application has. It has no stream.
+    Local,
 }
 
 impl Requests {
+    pub(crate) fn new(cx: &Context) -> Self {
+        Requests { open: BTreeMap::new(), bytes: 0, started: 0, rng: cx.rng.substream(Substream::Requests) }
+    }
+
     /// How many there are, and their bytes.
     pub(crate) fn holdings(&self, config: &Config) -> [ResourceUsage; 2] {
         // Outgoing and incoming.
@@ -94,23 +106,35 @@ impl Requests {
     ) {
         let done = match command {
             RequestCommand::Ask { member, body, within } => {
-                self.start(cx, swim, member, body, within).map(|id| Reply::Asked { id })
+                self.start(cx, swim, member, body, within, REQUEST_TIME_MAX).map(|id| Reply::Asked { id })
+            }
+            RequestCommand::Send { member, body, timeout } if *member == *swim.me => {
+                return self.start_local(cx, swim, token, body, timeout);
+            }
+            RequestCommand::Send { member, body, timeout } => {
+                self.start(cx, swim, member, body, timeout, timeout).map(|id| Reply::Asked { id })
             }
             RequestCommand::Read(RequestId(id)) => {
                 self.on_read(cx, swim, id);
                 Ok(Reply::Done)
             }
             RequestCommand::Answer { id: RequestId(id), body } => {
-                if let Some(open) = self.delivered(id) {
+                if let Some(open) = delivered(&mut self.open, id) {
                     open.stage = Stage::Answering { rest: body, credit: WINDOW };
                     self.send_answer(cx, swim, id);
+                } else if self.end_local(cx, id) {
+                    emit(cx, id, RequestEvent::Part(body));
+                    emit(cx, id, RequestEvent::Answered);
                 }
                 Ok(Reply::Done)
             }
             RequestCommand::Refuse { id: RequestId(id), reason } => {
-                if let Some(open) = self.delivered(id) {
-                    send_frame(cx, swim, id, open, FrameBody::Refused(&reason));
+                if let Some(open) = delivered(&mut self.open, id) {
+                    send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Refused(&reason));
                     self.end(cx, swim, id);
+                } else if self.end_local(cx, id) {
+                    let member = swim.me.to_string();
+                    emit(cx, id, RequestEvent::Failed(RequestError::Refused { member, reason }));
                 }
                 Ok(Reply::Done)
             }
@@ -122,10 +146,6 @@ impl Requests {
         reply(cx, token, done.map_err(CommandError::Request));
     }
 
-    fn delivered(&mut self, id: StreamId) -> Option<&mut OpenRequest> {
-        self.open.get_mut(&id).filter(|open| matches!(open.stage, Stage::Delivered))
-    }
-
     fn start(
         &mut self,
         cx: &mut Context,
@@ -133,10 +153,9 @@ impl Requests {
         member: String,
         body: Bytes,
         within: Duration,
+        timeout: Duration,
     ) -> Result<RequestId, RequestError> {
-        if body.len() > REQUEST_MAX {
-            return Err(RequestError::TooLarge { size: body.len(), max: REQUEST_MAX });
-        }
+        check_size(&body)?;
         let not_reached =
             |reason: &str| RequestError::NotReached { member: member.clone(), reason: reason.into() };
         if *member == *swim.me {
@@ -152,23 +171,60 @@ impl Requests {
         }
         // A failed member may be back before gossip reports it.
         let (peer, addr) = (known.identity.name.clone(), known.addr());
-        if let Some(full) = self.full(&cx.config, false, &peer) {
-            return Err(RequestError::Refused { member, reason: full.into() });
+        let id = self.insert_outgoing(cx, peer, Stage::Opening { body }, timeout)?;
+        swim.dial_request(cx, id, addr, cx.now + within.min(SILENCE_MAX));
+        Ok(RequestId(id))
+    }
+
+    /// Delivers a request to this node's own application, within the limits of all others.
+    fn start_local(&mut self, cx: &mut Context, swim: &Swim, token: Token, body: Bytes, timeout: Duration) {
+        let started =
+            check_size(&body).and_then(|()| self.insert_outgoing(cx, swim.me.clone(), Stage::Local, timeout));
+        match started {
+            Ok(id) => {
+                cx.timers.set(Key::KeepAlive(id), self.open[&id].until);
+                reply(cx, token, Ok(Reply::Asked { id: RequestId(id) }));
+                emit(cx, id, RequestEvent::Asked { from: swim.me.clone(), body });
+            }
+            Err(error) => reply(cx, token, Err(CommandError::Request(error))),
         }
-        let id = swim.dial_request(cx, addr, cx.now + within.min(SILENCE_MAX));
-        let drawn = cx.rng.u64();
+    }
+
+    /// Ends a request to this node itself. Returns whether there was one.
+    fn end_local(&mut self, cx: &mut Context, id: StreamId) -> bool {
+        self.is_local(id) && self.forget(cx, id).is_some()
+    }
+
+    fn is_local(&self, id: StreamId) -> bool {
+        self.open.get(&id).is_some_and(|open| matches!(open.stage, Stage::Local))
+    }
+
+    fn insert_outgoing(
+        &mut self,
+        cx: &Context,
+        peer: Text,
+        stage: Stage,
+        timeout: Duration,
+    ) -> Result<StreamId, RequestError> {
+        if let Some(full) = self.full(&cx.config, false, &peer) {
+            return Err(RequestError::Refused { member: peer.to_string(), reason: full.into() });
+        }
+        let (id, drawn) = (StreamId::for_request(self.started), self.rng.u64());
+        self.started += 1;
+        let timeout = timeout.min(REQUEST_TIME_MAX);
         let open = OpenRequest {
             peer,
-            stage: Stage::Opening { body },
+            stage,
             receive_nonce: drawn,
             send_nonce: drawn,
             sent: 0,
             received: 0,
-            until: cx.now + REQUEST_TIME_MAX,
+            timeout,
+            until: cx.now + timeout,
             size: 0,
         };
         self.open.insert(id, open);
-        Ok(RequestId(id))
+        Ok(id)
     }
 
     /// Why there may be no more requests between this node and another one in this direction, if so.
@@ -187,7 +243,7 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return };
         let Stage::Opening { body } = &open.stage else { return };
         let (size, to) = (body.len() as u32, open.peer.clone());
-        send_frame(cx, swim, id, open, FrameBody::Open { size, to: &to, from: &swim.me });
+        send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Open { size, to: &to, from: &swim.me });
     }
 
     /// Admits or refuses a request on a stream that another member opened.
@@ -212,15 +268,16 @@ impl Requests {
         let mut open = OpenRequest {
             peer: from.into(),
             stage: Stage::Arriving { body: BytesMut::new() },
-            receive_nonce: cx.rng.u64(),
+            receive_nonce: self.rng.u64(),
             send_nonce: frame.tag,
             sent: 0,
             received: 1,
+            timeout: REQUEST_TIME_MAX,
             until: cx.now + REQUEST_TIME_MAX,
             size,
         };
         if let Some(refusal) = refusal {
-            send_frame(cx, swim, id, &mut open, FrameBody::Refused(&refusal.to_string()));
+            send_frame(cx, swim, &mut self.rng, id, &mut open, FrameBody::Refused(&refusal.to_string()));
             if let Some(stream) = swim.streams.get_mut(id) {
                 cx.refuse(stream.peer, refusal);
             }
@@ -230,7 +287,7 @@ impl Requests {
         cx.timers.set(Key::Stream(id), cx.now + SILENCE_MAX);
         cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         let tag = open.receive_nonce;
-        send_frame(cx, swim, id, &mut open, FrameBody::Continue { tag });
+        send_frame(cx, swim, &mut self.rng, id, &mut open, FrameBody::Continue { tag });
         self.bytes += size;
         self.open.insert(id, open);
     }
@@ -250,11 +307,11 @@ impl Requests {
         cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
         match (frame.content, &mut open.stage) {
             (FrameBody::Alive, _) if id.is_accepted() => {}
-            (FrameBody::Alive, _) => send_frame(cx, swim, id, open, FrameBody::Alive),
+            (FrameBody::Alive, _) => send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Alive),
             (FrameBody::Continue { tag }, Stage::Opening { body }) => {
                 let body = core::mem::take(body);
                 (open.send_nonce, open.stage) = (tag, Stage::Sent { unread: 0 });
-                send_request(cx, swim, id, open, body);
+                send_request(cx, swim, &mut self.rng, id, open, body);
             }
             (FrameBody::Refused(why), Stage::Opening { .. } | Stage::Sent { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
@@ -296,7 +353,7 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return };
         if let Stage::Sent { unread: unread @ 1.. } = &mut open.stage {
             *unread -= 1;
-            send_frame(cx, swim, id, open, FrameBody::Read);
+            send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Read);
         }
     }
 
@@ -307,16 +364,19 @@ impl Requests {
             *credit -= 1;
             let part = rest.split_to(rest.len().min(PART));
             let last = rest.is_empty();
-            send_frame(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
+            send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Part { bytes: &part, last });
             if last {
                 return self.end(cx, swim, id);
             }
         }
     }
 
+    /// Sends a keep-alive. For a request to this node itself the timer is its time-out.
     pub(crate) fn on_keepalive(&mut self, cx: &mut Context, swim: &Swim, id: StreamId) {
-        if let Some(open) = self.open.get_mut(&id) {
-            send_frame(cx, swim, id, open, FrameBody::Alive);
+        if self.is_local(id) {
+            self.on_failed(cx, id, "it timed out");
+        } else if let Some(open) = self.open.get_mut(&id) {
+            send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Alive);
             cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         }
     }
@@ -324,15 +384,17 @@ impl Requests {
     /// The stream of a request has failed.
     pub(crate) fn on_failed(&mut self, cx: &mut Context, id: StreamId, reason: &str) {
         let Some(open) = self.forget(cx, id) else { return };
-        let reason = if cx.now < open.until {
-            reason.to_string()
-        } else {
-            format!("it took longer than {} minutes", REQUEST_TIME_MAX.as_secs() / 60)
+        let reason = match open.timeout {
+            _ if cx.now < open.until => reason.to_string(),
+            REQUEST_TIME_MAX => format!("it took longer than {} minutes", REQUEST_TIME_MAX.as_secs() / 60),
+            timeout => format!("it took longer than {timeout:?}"),
         };
         let member = open.peer.to_string();
         let event = match open.stage {
             Stage::Opening { .. } => RequestEvent::Failed(RequestError::NotReached { member, reason }),
-            Stage::Sent { .. } => RequestEvent::Failed(RequestError::AnswerLost { member, reason }),
+            Stage::Sent { .. } | Stage::Local => {
+                RequestEvent::Failed(RequestError::AnswerLost { member, reason })
+            }
             Stage::Delivered => RequestEvent::Withdrawn,
             // The application knows nothing of it yet, or has done its part.
             Stage::Arriving { .. } | Stage::Answering { .. } => return,
@@ -354,26 +416,49 @@ impl Requests {
     }
 }
 
+fn delivered(open: &mut BTreeMap<StreamId, OpenRequest>, id: StreamId) -> Option<&mut OpenRequest> {
+    open.get_mut(&id).filter(|open| matches!(open.stage, Stage::Delivered))
+}
+
+fn check_size(body: &Bytes) -> Result<(), RequestError> {
+    let size = body.len();
+    if size > REQUEST_MAX { Err(RequestError::TooLarge { size, max: REQUEST_MAX }) } else { Ok(()) }
+}
+
 /// Sends an outgoing request without flow control: its size is bounded.
-fn send_request(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut OpenRequest, mut body: Bytes) {
+fn send_request(
+    cx: &mut Context,
+    swim: &Swim,
+    rng: &mut Rng,
+    id: StreamId,
+    open: &mut OpenRequest,
+    mut body: Bytes,
+) {
     loop {
         let part = body.split_to(body.len().min(PART));
         let last = body.is_empty();
-        send_frame(cx, swim, id, open, FrameBody::Part { bytes: &part, last });
+        send_frame(cx, swim, rng, id, open, FrameBody::Part { bytes: &part, last });
         if last {
             return;
         }
     }
 }
 
-fn send_frame(cx: &mut Context, swim: &Swim, id: StreamId, open: &mut OpenRequest, content: FrameBody<'_>) {
+fn send_frame(
+    cx: &mut Context,
+    swim: &Swim,
+    rng: &mut Rng,
+    id: StreamId,
+    open: &mut OpenRequest,
+    content: FrameBody<'_>,
+) {
     let message = Frame { tag: open.send_nonce, count: open.sent, content }.encode();
     // The client's first message carries the cluster's label.
     let first = open.sent == 0 && !id.is_accepted();
     open.sent = open.sent.wrapping_add(1);
     let mut out = BytesMut::new();
     let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
-    frame::close_request(&message, first, &config, keyring, || new_nonce(&mut cx.rng), &mut out);
+    frame::close_request(&message, first, &config, keyring, || new_nonce(rng), &mut out);
     cx.stream(id, StreamAction::Send(out.freeze()));
 }
 

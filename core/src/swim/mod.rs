@@ -40,6 +40,7 @@ use crate::error::ConfigError;
 use crate::input::StreamId;
 use crate::lamport::LamportTime;
 use crate::swim::claims::address_conflict::AddressConflicts;
+use crate::swim::claims::own_failures::OwnFailures;
 use crate::swim::detection::awareness::Awareness;
 use crate::swim::detection::diagnostic_probe::DiagnosticProbe;
 use crate::swim::detection::probe_state::ProbeState;
@@ -114,6 +115,7 @@ pub(crate) struct Swim {
     incarnation: Incarnation,
     /// This node has left, or is about to.
     pub(crate) leaving: bool,
+    pub(crate) own_failures: OwnFailures,
     suspicions: Suspicions,
     pub(crate) probing: ProbeState,
     pub(crate) stall: Stall,
@@ -148,6 +150,7 @@ impl Swim {
             awareness: Awareness::default(),
             incarnation: 1,
             leaving: false,
+            own_failures: OwnFailures::default(),
             suspicions: Suspicions::new(hash_seed),
             probing: ProbeState::default(),
             stall: Stall::default(),

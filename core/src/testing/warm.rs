@@ -83,6 +83,7 @@ impl Node {
         }
         let mut node = Node::restore(config, seed, now, &snapshot)?;
         node.swim.members = Members::converged(view, node.swim.me.clone());
+        node.swim.own_failures.on_other_member(&node.cx);
         node.swim.plan_push_pull(&mut node.cx);
         // It joined long ago: drop the outputs of its start.
         node.keep_writes();

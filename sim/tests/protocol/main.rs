@@ -5,6 +5,7 @@
 #[path = "../../../core/tests/reference/mod.rs"]
 mod wire;
 
+mod actor_requests;
 mod catalog;
 mod detection;
 mod doctor;
@@ -18,7 +19,9 @@ mod large;
 mod leave;
 mod names;
 mod order;
+mod owners;
 mod partition;
+mod properties;
 mod queries;
 mod refute;
 mod registry;

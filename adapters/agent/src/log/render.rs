@@ -50,6 +50,10 @@ impl Renderer {
                 "serf",
                 format_args!("minority in name conflict resolution, quitting [{matching} / {responses}]"),
             ),
+            Event::DeclaredFailed { .. } => self.log.warn(
+                "memberlist",
+                format_args!("Other members declared this agent failed: it was frozen, cut off or too slow"),
+            ),
             Event::Refused(refused) => self.refused(refused),
             Event::QueueWarning { queue, depth, dropped: 0 } => {
                 self.log.warn("serf", format_args!("{queue} queue depth: {depth}"));

@@ -63,6 +63,7 @@ impl Swim {
             if about_us {
                 let same = claim.incarnation == held && claim.matches(&member.identity);
                 if claim.incarnation >= held && !same {
+                    self.own_failures.on_earlier_run(claim.incarnation);
                     self.refute(cx, claim.incarnation, State::Alive, claim.name);
                 }
                 return;
@@ -161,6 +162,10 @@ impl Swim {
             state: State::Alive,
         };
         let name = member.identity.name.clone();
+        self.own_failures.on_other_member(cx);
+        if let Some(before) = &remembered {
+            self.notify_of_failure(cx, before, claim);
+        }
         self.end_suspicion(cx, &name);
         set_restarting(cx, &name, claim.is_restarting);
         self.change(cx, member, before, &name);
@@ -184,6 +189,7 @@ impl Swim {
             return;
         };
         let accusation = &Accusation { incarnation, ..*accusation };
+        self.on_accusation(cx, accusation, State::Suspect);
         let Some(member) = self.members.known(accusation.node) else { return };
         if member.state == State::Suspect && accusation.incarnation >= member.incarnation {
             return self.confirm(cx, accusation);
@@ -262,6 +268,7 @@ impl Swim {
             return;
         };
         let accusation = &Accusation { incarnation, ..*accusation };
+        self.on_accusation(cx, accusation, State::Dead);
         let Some(member) = self.members.known(accusation.node) else { return };
         let before = member.state;
         if !overrides_held(cx, State::Dead, accusation.incarnation, member) {

@@ -6,6 +6,7 @@
 //! | `precedence.rs` | which claim overrides which |
 //! | `incarnation_limit.rs` | the bound on forged incarnations |
 //! | `refutations.rs` | resending a refutation that an accuser has missed |
+//! | `own_failures.rs` | how a member learns that it was declared failed |
 //! | `address_change.rs` | whether a name may move to another address |
 //! | `address_conflict.rs` | pinging the old address to decide that |
 
@@ -13,5 +14,6 @@ mod address_change;
 pub(super) mod address_conflict;
 mod incarnation_limit;
 pub(crate) mod merge;
+pub(super) mod own_failures;
 mod precedence;
 pub(super) mod refutations;

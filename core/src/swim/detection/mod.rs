@@ -3,6 +3,7 @@
 //! | source | contents |
 //! |---|---|
 //! | `probe.rs`, `probe_state.rs` | a probe: ping, indirect ping, TCP fallback, ack and nack |
+//! | `probe_history.rs` | how many recent probes were answered |
 //! | `suspicion.rs`, `suspicion_table.rs` | the time-out of one suspicion; all suspicions and their timers |
 //! | `confirmation.rs` | probing a suspect at once |
 //! | `awareness.rs` | local health |
@@ -14,6 +15,7 @@ pub(super) mod awareness;
 pub(super) mod confirmation;
 pub(crate) mod diagnostic_probe;
 mod probe;
+mod probe_history;
 pub(crate) mod probe_state;
 pub(super) mod restart;
 pub(super) mod stall;

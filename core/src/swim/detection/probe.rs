@@ -199,6 +199,11 @@ impl Swim {
         if let Some(stream) = probe.stream {
             self.drop_stream(cx, stream);
         }
+        // Only the round robin is a fair sample of the members.
+        if !probe.is_extra {
+            let is_answered = !matches!(result, ProbeResult::Failed { .. });
+            self.probing.history.record(cx.now, cx.config.probe.interval, is_answered);
+        }
         let (target, seq) = (probe.target.name.clone(), probe.seq);
         cx.trace(|| Decision::ProbeEnded { target, seq, result });
     }

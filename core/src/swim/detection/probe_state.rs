@@ -8,6 +8,7 @@ use core::time::Duration;
 use hashbrown::HashMap;
 
 use crate::input::StreamId;
+use crate::swim::detection::probe_history::ProbeHistory;
 use crate::swim::table::member::{Identity, Incarnation};
 use crate::swim::table::members::Name;
 use crate::time::Time;
@@ -55,6 +56,7 @@ pub(crate) struct ProbeState {
     pub(crate) next_seq: u32,
     /// With fast detection every other probe is for the ring neighbour: whether the last one was.
     pub(crate) probed_neighbour: bool,
+    pub(crate) history: ProbeHistory,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,
     pub(crate) forwards: HashMap<u32, ForwardedPing, foldhash::fast::FixedState>,

@@ -39,25 +39,25 @@ impl Swim {
         if self.streams.gossiping() >= cx.config.stream.open_max {
             return Err("too many open streams");
         }
-        Ok(self.open_stream(cx, to, purpose, until))
-    }
-
-    fn open_stream(&mut self, cx: &mut Context, to: SocketAddr, purpose: Purpose, until: Time) -> StreamId {
         let id = StreamId::dialled(self.streams.next);
         self.streams.next += 1;
+        self.open_stream(cx, id, to, purpose, until);
+        Ok(id)
+    }
+
+    fn open_stream(&mut self, cx: &mut Context, id: StreamId, to: SocketAddr, purpose: Purpose, until: Time) {
         self.streams
             .open
             .insert(id, Stream { peer: to, purpose, decoder: Box::new(FrameDecoder::new(Side::Dialled)) });
         cx.timers.set(Key::Stream(id), until);
         cx.metrics.streams_dialled += 1;
         cx.stream(id, StreamAction::Connect { to });
-        id
     }
 
     /// Opens the stream of a request. The caller bounds their number.
-    pub(crate) fn dial_request(&mut self, cx: &mut Context, to: SocketAddr, until: Time) -> StreamId {
+    pub(crate) fn dial_request(&mut self, cx: &mut Context, id: StreamId, to: SocketAddr, until: Time) {
         self.streams.requests += 1;
-        self.open_stream(cx, to, Purpose::Request, until)
+        self.open_stream(cx, id, to, Purpose::Request, until);
     }
 
     /// Opens the stream of a probe whose ack is late.
@@ -82,7 +82,7 @@ impl Swim {
         cx.metrics.streams_accepted += 1;
         let full = self.streams.gossiping() >= cx.config.stream.open_max
             || self.streams.accepted >= cx.config.push_pull.concurrent_max
-            || rare!(cx, StreamsRefused);
+            || !id.is_request() && rare!(cx, StreamsRefused);
         if full {
             cx.refuse(from, Refusal::Full("the table of streams"));
             cx.stream(id, StreamAction::Close);

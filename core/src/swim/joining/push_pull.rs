@@ -170,6 +170,13 @@ impl Swim {
                 }
                 // A peer's state is second-hand: it only raises a suspicion, so that the member can refute.
                 State::Suspect | State::Dead | State::Forgotten => {
+                    if node.state == State::Dead && node.incarnation <= self.incarnation {
+                        self.on_accusation(
+                            cx,
+                            &Accusation::new(node.name, "", node.incarnation),
+                            State::Dead,
+                        );
+                    }
                     let accusation = Accusation::new(node.name, &me, node.incarnation);
                     self.apply_suspect(cx, &accusation);
                 }

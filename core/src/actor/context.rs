@@ -1,0 +1,122 @@
+//! What an actor can see and do.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::fmt;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use super::effects::{ActorOutput, Callback, Effects};
+use super::{Actor, CallId, PersistError, Timer};
+use crate::command::{Command, Token};
+use crate::node::Node;
+use crate::requests::{RequestCommand, RequestId};
+use crate::rng::Substream;
+use crate::time::Time;
+use crate::view::View;
+
+/// What an actor sees of its member, and how it acts.
+///
+/// Replies, responses, requests and commands leave in their order, once all that was persisted before them is on disk.
+pub struct Context<'a, A: Actor> {
+    pub(super) now: Time,
+    pub(super) node: &'a Node,
+    pub(super) effects: &'a mut Effects<A>,
+}
+
+impl<'a, A: Actor> Context<'a, A> {
+    /// The member's monotonic time. It cannot be compared with that of other members, or of earlier runs.
+    #[must_use]
+    pub const fn now(&self) -> Time {
+        self.now
+    }
+
+    /// The node, to be read.
+    #[must_use]
+    pub const fn node(&self) -> &'a Node {
+        self.node
+    }
+
+    /// The members as this one knows them now.
+    #[must_use]
+    pub const fn members(&self) -> &'a View {
+        self.node.members()
+    }
+
+    /// The next random number. It derives from the node's RNG seed, and does not affect what the node draws.
+    pub fn random(&mut self) -> u64 {
+        self.effects.rng.get_or_insert_with(|| self.node.cx.rng.substream(Substream::Actor)).u64()
+    }
+
+    /// Sets a timer, or moves it. Timers with the same deadline expire in the order of their numbers.
+    pub fn set_timer(&mut self, timer: Timer, after: Duration) {
+        self.effects.timers.set(timer, self.now + after);
+    }
+
+    /// Cancels a timer, if it is set.
+    pub fn cancel_timer(&mut self, timer: Timer) {
+        self.effects.timers.cancel(timer);
+    }
+
+    /// Replies to a call, now or later.
+    pub fn reply(&mut self, id: CallId, reply: A::CallReply) {
+        self.effects.push(ActorOutput::Reply { id, reply });
+    }
+
+    /// Answers a request, now or later, with at most [`RESPONSE_MAX`](super::RESPONSE_MAX) bytes. Has no effect if the
+    /// request was answered or has timed out.
+    pub fn respond(&mut self, id: RequestId, body: impl Into<Bytes>) {
+        self.effects.push_command(Command::Request(RequestCommand::Answer { id, body: body.into() }), None);
+    }
+
+    /// Rejects a request: it was not carried out, and will not be. Its sender gets
+    /// [`RequestError::Refused`](super::RequestError::Refused).
+    pub fn reject(&mut self, id: RequestId, reason: &str) {
+        let command = RequestCommand::Refuse { id, reason: reason.into() };
+        self.effects.push_command(Command::Request(command), None);
+    }
+
+    /// Sends at most 1.5 MiB to the actor of a member, which may be this one. [`Actor::on_response`] gets the outcome,
+    /// with the token returned here.
+    ///
+    /// `timeout` runs from the moment when the request leaves until the response is complete, for 15 minutes at most. A
+    /// member that does not accept the request within 6 s is not reached, even if `timeout` is longer.
+    pub fn request(&mut self, member: &str, body: impl Into<Bytes>, timeout: Duration) -> Token {
+        let command = RequestCommand::Send { member: member.into(), body: body.into(), timeout };
+        self.effects
+            .push_command(Command::Request(command), Some(Callback::OnResponse { member: member.into() }))
+    }
+
+    /// Sends a command to the node: a user event, a query, tags, a property, a leave. [`Actor::on_reply`] gets the reply,
+    /// with the token returned here.
+    pub fn command(&mut self, command: Command) -> Token {
+        self.effects.push_command(command, Some(Callback::OnReply))
+    }
+
+    /// What this member has persisted, in earlier runs too. A change shows at once, before it is on disk.
+    #[must_use]
+    pub const fn storage(&self) -> &BTreeMap<Vec<u8>, Bytes> {
+        self.effects.storage.entries()
+    }
+
+    /// Stores a value. Changes reach the disk in their order, and a crash may lose the last ones, but none that an output
+    /// has followed. What must change together belongs in one value.
+    ///
+    /// # Errors
+    /// [`PersistError`], and nothing has changed.
+    pub fn persist(&mut self, key: &[u8], value: impl Into<Bytes>) -> Result<(), PersistError> {
+        self.effects.storage.put(key, value.into())
+    }
+
+    /// Deletes a value, if there is one, with the guarantees of [`persist`](Self::persist).
+    pub fn delete(&mut self, key: &[u8]) {
+        self.effects.storage.delete(key);
+    }
+}
+
+impl<A: Actor> fmt::Debug for Context<'_, A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Context").field("now", &self.now).finish_non_exhaustive()
+    }
+}

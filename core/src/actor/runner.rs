@@ -1,0 +1,232 @@
+//! Runs an actor: the part that all drivers and the simulator share.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use core::fmt;
+use core::time::Duration;
+
+use bytes::BytesMut;
+
+use super::effects::{ActorOutput, Callback, Effects, is_actor_token};
+use super::storage::{Storage, StorageError};
+use super::{Actor, CallId, Context};
+use crate::command::{CommandError, Reply, Token};
+use crate::event::Event;
+use crate::node::Node;
+use crate::output::Output;
+use crate::requests::{RequestCommand, RequestError, RequestEvent, RequestId};
+use crate::time::Time;
+
+/// Bytes of a response at most. The sender of the request gets [`RequestError::AnswerLost`] for a longer one.
+pub const RESPONSE_MAX: usize = 16 << 20;
+
+/// Commands at one instant, and timers too. An actor in an endless loop must not keep the node from its probes.
+const BURST_MAX: u32 = 256;
+/// After that many, the rest waits for so long, or for the next input.
+const BURST_PAUSE: Duration = Duration::from_millis(1);
+
+/// An actor with its timers, requests and storage, as a state machine without I/O. Only drivers need it.
+///
+/// It is driven like the node beside it, which needs `registry.enabled` and `requests.enabled`:
+///
+/// 1. Call [`open_storage`](Self::open_storage) if there is a file, then [`start`](Self::start).
+/// 2. Pass each output of the node to [`handle_output`](Self::handle_output). When the node has no more, execute those of
+///    [`poll_output`](Self::poll_output). Repeat with the same `now` until neither has any.
+/// 3. Call [`handle_timeout`](Self::handle_timeout) no later than [`poll_timeout`](Self::poll_timeout).
+pub struct ActorRunner<A: Actor> {
+    actor: A,
+    effects: Effects<A>,
+    requests: BTreeMap<RequestId, SentRequest>,
+    /// The time of the last input.
+    now: Time,
+    /// Counted since the time last advanced.
+    commands_sent: u32,
+    timers_run: u32,
+}
+
+struct SentRequest {
+    token: Token,
+    member: String,
+    /// What has arrived so far.
+    response: BytesMut,
+}
+
+impl<A: Actor> ActorRunner<A> {
+    /// An actor that has not started yet, and has no storage.
+    #[must_use]
+    pub fn new(actor: A) -> Self {
+        ActorRunner {
+            actor,
+            effects: Effects::new(),
+            requests: BTreeMap::new(),
+            now: Time::ZERO,
+            commands_sent: 0,
+            timers_run: 0,
+        }
+    }
+
+    /// Gives the actor storage, before it starts. `log` is the content of its file; empty if there is none yet.
+    ///
+    /// # Errors
+    /// [`StorageError`]. A torn end is no error: that write was never confirmed.
+    pub fn open_storage(&mut self, log: &[u8]) -> Result<(), StorageError> {
+        self.effects.storage = Storage::open(log)?;
+        Ok(())
+    }
+
+    /// The actor, to be read.
+    #[must_use]
+    pub const fn actor(&self) -> &A {
+        &self.actor
+    }
+
+    /// Starts the actor. Call it once, before any input.
+    pub fn start(&mut self, now: Time, node: &Node) {
+        self.run(now, node, A::on_start);
+    }
+
+    /// Handles a call of the rest of the program. Its reply comes as [`ActorOutput::Reply`].
+    pub fn handle_call(&mut self, now: Time, node: &Node, id: CallId, call: A::Call) {
+        self.run(now, node, |actor, cx| actor.on_call(cx, id, call));
+    }
+
+    /// Runs the timers that are due. Superfluous calls are harmless.
+    pub fn handle_timeout(&mut self, now: Time, node: &Node) {
+        self.advance(now);
+        while let Some((_, timer)) = self.effects.timers.first().filter(|(at, _)| *at <= now)
+            && self.timers_run < BURST_MAX
+        {
+            self.timers_run += 1;
+            self.effects.timers.cancel(timer);
+            self.run(now, node, |actor, cx| actor.on_timer(cx, timer));
+        }
+    }
+
+    /// Handles an output of the node. Returns whether it was for the actor alone; otherwise the driver executes it too.
+    pub fn handle_output(&mut self, now: Time, node: &Node, output: &Output) -> bool {
+        match output {
+            Output::Event(event) => {
+                self.handle_event(now, node, event);
+                false
+            }
+            Output::Reply { token, result } => self.handle_reply(now, node, *token, result),
+            Output::Request { id, news } => self.handle_request(now, node, *id, news),
+            _ => false,
+        }
+    }
+
+    /// The part of [`handle_output`](Self::handle_output) for events.
+    #[doc(hidden)]
+    pub fn handle_event(&mut self, now: Time, node: &Node, event: &Event) {
+        self.run(now, node, |actor, cx| actor.on_event(cx, event));
+    }
+
+    /// The part of [`handle_output`](Self::handle_output) for replies.
+    #[doc(hidden)]
+    pub fn handle_reply(
+        &mut self,
+        now: Time,
+        node: &Node,
+        token: Token,
+        result: &Result<Reply, CommandError>,
+    ) -> bool {
+        match self.effects.callbacks.remove(&token) {
+            Some(Callback::OnReply) => self.run(now, node, |actor, cx| actor.on_reply(cx, token, result)),
+            Some(Callback::OnResponse { member }) => {
+                let error = match result {
+                    Ok(Reply::Asked { id }) => {
+                        self.requests.insert(*id, SentRequest { token, member, response: BytesMut::new() });
+                        return true;
+                    }
+                    Err(CommandError::Request(error)) => error.clone(),
+                    _ => unreachable!("a request starts, or fails with a `RequestError`"),
+                };
+                self.run(now, node, |actor, cx| actor.on_response(cx, token, Err(error)));
+            }
+            None => {}
+        }
+        is_actor_token(token)
+    }
+
+    /// The part of [`handle_output`](Self::handle_output) for requests.
+    #[doc(hidden)]
+    pub fn handle_request(&mut self, now: Time, node: &Node, id: RequestId, event: &RequestEvent) -> bool {
+        let outcome = match (event, self.requests.get_mut(&id)) {
+            (RequestEvent::Asked { from, body }, _) => {
+                self.run(now, node, |actor, cx| actor.on_request(cx, id, from, body));
+                return true;
+            }
+            (RequestEvent::Withdrawn, _) => return true,
+            (_, None) => return false,
+            (RequestEvent::Part(part), Some(sent)) if sent.response.len() + part.len() <= RESPONSE_MAX => {
+                sent.response.extend_from_slice(part);
+                self.advance(now);
+                self.effects.push_flow_control(RequestCommand::Read(id));
+                return true;
+            }
+            (RequestEvent::Part(_), Some(sent)) => {
+                self.effects.push_flow_control(RequestCommand::Drop(id));
+                let reason = format!("it has more than {RESPONSE_MAX} bytes");
+                Err(RequestError::AnswerLost { member: sent.member.clone(), reason })
+            }
+            (RequestEvent::Answered, Some(_)) => Ok(()),
+            (RequestEvent::Failed(error), Some(_)) => Err(error.clone()),
+        };
+        if let Some(SentRequest { token, response, .. }) = self.requests.remove(&id) {
+            self.run(now, node, |actor, cx| {
+                actor.on_response(cx, token, outcome.map(|()| response.freeze()))
+            });
+        }
+        true
+    }
+
+    /// The last [`ActorOutput::Persist`] is durable. The outputs that waited for it follow.
+    pub const fn handle_persisted(&mut self) {
+        self.effects.storage.on_persisted();
+    }
+
+    /// The next thing to do; `None`: nothing until the next input.
+    pub fn poll_output(&mut self) -> Option<ActorOutput<A>> {
+        if let Some((bytes, replace)) = self.effects.storage.poll_write() {
+            return Some(ActorOutput::Persist { bytes, replace });
+        }
+        if let ActorOutput::Command { .. } = self.effects.ready()? {
+            if self.commands_sent == BURST_MAX {
+                return None;
+            }
+            self.commands_sent += 1;
+        }
+        self.effects.outbox.pop_front().map(|(_, output)| output)
+    }
+
+    /// When to call [`handle_timeout`](Self::handle_timeout); `None`: never. Ask after the outputs are drained.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Time> {
+        let resume = self.now + BURST_PAUSE;
+        let is_paused = self.timers_run == BURST_MAX;
+        let timer =
+            self.effects.timers.first().map(|(at, _)| if at <= self.now && is_paused { resume } else { at });
+        timer.into_iter().chain(self.effects.ready().map(|_| resume)).min()
+    }
+
+    fn advance(&mut self, now: Time) {
+        if now > self.now {
+            (self.now, self.commands_sent, self.timers_run) = (now, 0, 0);
+        }
+    }
+
+    fn run(&mut self, now: Time, node: &Node, method: impl FnOnce(&mut A, &mut Context<'_, A>)) {
+        self.advance(now);
+        method(&mut self.actor, &mut Context { now, node, effects: &mut self.effects });
+    }
+}
+
+impl<A: Actor> fmt::Debug for ActorRunner<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ActorRunner")
+            .field("open_requests", &self.requests.len())
+            .field("waiting_outputs", &self.effects.outbox.len())
+            .finish_non_exhaustive()
+    }
+}

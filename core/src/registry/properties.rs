@@ -1,0 +1,73 @@
+//! Properties: values that each member replicates to all (`core/docs/actors.md#properties`).
+//!
+//! A property is an instance on the node [`NODE`], with its key as the ID and its value as the only meta data. That node
+//! has no node record, so no catalog shows it, not even that of a release without properties.
+
+use super::command::RegistryError;
+use super::encoding::{ID_MAX, RECORD_MAX};
+use super::journal::Waiter;
+use super::limits::at_most;
+use super::record::{Body, Key, Kind, Record};
+use super::service::{Service, Text};
+use super::state::Registry;
+use crate::command::Token;
+use crate::context::Context;
+use crate::event::Event;
+
+/// The name of the node that properties are about.
+pub(super) const NODE: &str = "tidings-properties";
+
+/// Bytes of a value at most.
+const VALUE_MAX: usize = 128 << 10;
+const _: () = assert!(VALUE_MAX <= RECORD_MAX / 2);
+
+pub(super) fn is_property(key: &Key) -> bool {
+    // A member of that name keeps its ordinary instances.
+    key.kind == Kind::Service && *key.node == *NODE && key.owner != key.node
+}
+
+pub(super) fn value(record: &Record) -> Option<&Text> {
+    record.service()?.meta.first().map(|(_, value)| value).filter(|_| is_property(record.key()))
+}
+
+impl Registry {
+    /// Sets a property of this member, or deletes it.
+    pub(crate) fn set_property(&mut self, cx: &mut Context, token: Token, key: &str, value: Option<&str>) {
+        let result = self.write_property(cx, key, value);
+        self.answer_when_saved(cx, Waiter::Client(token), result);
+    }
+
+    fn write_property(&mut self, cx: &Context, id: &str, value: Option<&str>) -> Result<(), RegistryError> {
+        let Registry { own, table, .. } = self;
+        if id.is_empty() {
+            return Err(RegistryError::Unusable { what: "key of the property", why: "is missing" });
+        }
+        at_most("key of the property", id.len(), ID_MAX)?;
+        let key = Key { node: NODE.into(), ..own.key(Kind::Service, id) };
+        if !is_property(&key) {
+            return Err(RegistryError::Unusable {
+                what: "name of this member",
+                why: "is reserved: choose another",
+            });
+        }
+        let Some(value) = value else {
+            own.erase(cx, table, key);
+            return Ok(());
+        };
+        at_most("value of the property", value.len(), VALUE_MAX)?;
+        own.has_room(cx, table, [key.clone()])?;
+        let service = Service { meta: [("".into(), value.into())].into(), ..Service::default() };
+        own.write(cx, table, key, Body::Service(service));
+        Ok(())
+    }
+
+    /// Delivers the changes of properties to the application.
+    pub(crate) fn report_properties(&mut self, cx: &mut Context) {
+        if self.table.changed_properties.is_empty() {
+            return;
+        }
+        for (key, value) in core::mem::take(&mut self.table.changed_properties) {
+            cx.event(Event::Property { member: key.owner, key: key.id, value });
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! How many of the recent probes were answered, for [`Node::reachable_members`](crate::Node::reachable_members).
+
+use core::time::Duration;
+
+use crate::time::{Time, nanos};
+
+/// Probe intervals that count, the current one included.
+const INTERVALS: usize = 5;
+
+/// Counts by probe interval, so that it needs no allocation.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ProbeHistory {
+    /// The number of the interval in which the last probe ended. It wraps.
+    latest: u32,
+    /// Probes answered and probes ended, from that interval backwards.
+    counts: [(u8, u8); INTERVALS],
+}
+
+impl ProbeHistory {
+    pub(crate) fn record(&mut self, now: Time, interval: Duration, is_answered: bool) {
+        *self = self.at(now, interval);
+        let (answered, ended) = self.counts[0];
+        self.counts[0] = (answered.saturating_add(is_answered.into()), ended.saturating_add(1));
+    }
+
+    /// Probes answered and probes ended.
+    pub(crate) fn totals(&self, now: Time, interval: Duration) -> (usize, usize) {
+        let counts = self.at(now, interval).counts.into_iter();
+        counts.fold((0, 0), |sum, count| (sum.0 + usize::from(count.0), sum.1 + usize::from(count.1)))
+    }
+
+    /// The history without the intervals that have expired by `now`.
+    fn at(&self, now: Time, interval: Duration) -> Self {
+        let latest = (now.as_nanos() / nanos(interval).max(1)) as u32;
+        let passed = (latest.wrapping_sub(self.latest) as usize).min(INTERVALS);
+        let mut counts = [(0, 0); INTERVALS];
+        counts[passed..].copy_from_slice(&self.counts[..INTERVALS - passed]);
+        ProbeHistory { latest, counts }
+    }
+}
