@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// so the same [`digest`](World::digest).
 pub struct Cluster<R: Rider = ()> {
     pub(crate) world: World<R>,
-    invariants: Vec<Invariant<R>>,
+    pub(crate) invariants: Vec<Invariant<R>>,
     /// Partitions and cuts made by the test.
     cuts: Vec<usize>,
     /// Pauses made by the test, by host.
@@ -47,12 +47,23 @@ pub struct Cluster<R: Rider = ()> {
     pub(crate) action_log: ActionLog,
     /// Runs never go past this time.
     pub(crate) end: Option<Time>,
+    /// The test's calls to actors so far.
+    pub(crate) calls: u64,
 }
 
 /// A named check of the cluster, which returns a description of any violation.
-struct Invariant<R: Rider> {
+pub(crate) struct Invariant<R: Rider> {
     name: String,
     check: Box<dyn Check<R>>,
+}
+
+impl<R: Rider> Invariant<R> {
+    pub(crate) fn new(
+        name: String,
+        check: impl FnMut(&Cluster<R>) -> Option<String> + Clone + 'static,
+    ) -> Self {
+        Invariant { name, check: Box::new(check) }
+    }
 }
 
 /// A predicate that can be cloned into a fork.
@@ -89,6 +100,7 @@ impl<R: Rider> Cluster<R> {
             holds: BTreeMap::new(),
             action_log: ActionLog::default(),
             end: None,
+            calls: 0,
         }
     }
 
@@ -105,7 +117,7 @@ impl<R: Rider> Cluster<R> {
     }
 
     /// Advances virtual time, and stops at a violation. The invariants of [`Cluster::invariant`] are checked
-    /// after each input of a node.
+    /// after each input of a node or a rider.
     ///
     /// # Errors
     /// The violation.
@@ -115,9 +127,10 @@ impl<R: Rider> Cluster<R> {
         if self.invariants.is_empty() {
             self.world.run_until(until);
         } else {
-            let mut inputs = self.tally().inputs;
+            let handled = |world: &World<R>| world.tally().inputs + world.riders.inputs;
+            let mut inputs = handled(&self.world);
             while self.violations().is_empty() && self.world.step(until) {
-                if std::mem::replace(&mut inputs, self.tally().inputs) != inputs {
+                if std::mem::replace(&mut inputs, handled(&self.world)) != inputs {
                     self.check_invariants();
                 }
             }
@@ -136,11 +149,11 @@ impl<R: Rider> Cluster<R> {
         name: impl Into<String>,
         check: impl FnMut(&Cluster<R>) -> Option<String> + Clone + 'static,
     ) -> &mut Self {
-        self.invariants.push(Invariant { name: name.into(), check: Box::new(check) });
+        self.invariants.push(Invariant::new(name.into(), check));
         self
     }
 
-    fn check_invariants(&mut self) {
+    pub(crate) fn check_invariants(&mut self) {
         let mut invariants = std::mem::take(&mut self.invariants);
         for Invariant { name, check } in &mut invariants {
             if let Some(what) = check(self) {
@@ -181,18 +194,21 @@ impl<R: Rider> Cluster<R> {
 
     /// Kills a host's process; its machine stays up.
     pub fn crash(&mut self, host: HostId) -> &mut Self {
-        self.action_log.crashes(self.now(), host);
+        let now = self.now();
+        self.action_log.crashes(self.world.script_clock.time_after_hosts(now), host);
         self.world.stop(host, true);
         self
     }
 
     /// Restarts a crashed host without state; it joins through all running hosts.
     pub fn restart(&mut self, host: HostId) -> &mut Self {
-        self.action_log.restarts(self.now(), host);
         let remembers = self.host(host).disk.remembers();
+        let only_snapshot = remembers && self.host(host).disk.registrations().is_empty();
         self.world.start(host, if remembers { Start::Restored } else { Start::Fresh });
-        let via = self.living();
-        self.world.join(host, &via[..via.len().min(4)]);
+        let mut via = self.living();
+        via.truncate(4);
+        self.action_log.restarts(self.script_time(), host, &via, only_snapshot);
+        self.world.join(host, &via);
         self
     }
 
@@ -263,6 +279,7 @@ impl<R: Rider> Cluster<R> {
 
     /// From now on partitions and cuts refuse new connections, as a firewall that rejects does, instead of dropping them.
     pub fn reject_connections(&mut self) -> &mut Self {
+        self.action_log.beyond.insert("that cut links refuse connections");
         self.world.net_mut().rejects = true;
         self
     }
@@ -286,7 +303,7 @@ impl<R: Rider> Cluster<R> {
 
     /// All others join through one host.
     pub fn join_all(&mut self, through: HostId) -> &mut Self {
-        self.action_log.joins(self.now(), through);
+        self.action_log.joins(self.script_time(), through);
         for host in 0..self.hosts().len() {
             if host != through {
                 self.world.join(host, &[through]);
@@ -297,14 +314,14 @@ impl<R: Rider> Cluster<R> {
 
     /// A host leaves.
     pub fn leave(&mut self, host: HostId) -> Token {
-        self.action_log.does(self.now(), Task::Leave { members: Pick::These(vec![host]) });
+        self.action_log.does(self.script_time(), Task::Leave { members: Pick::These(vec![host]) });
         self.world.command(host, Command::Leave)
     }
 
     /// A host sends a user event.
     pub fn event(&mut self, host: HostId, name: &str, payload: &[u8]) -> Token {
         let (members, bytes) = (Pick::These(vec![host]), payload.len());
-        self.action_log.does(self.now(), Task::Event { members, name: name.into(), bytes });
+        self.action_log.does(self.script_time(), Task::Event { members, name: name.into(), bytes });
         let payload = Bytes::copy_from_slice(payload);
         self.world.command(host, Command::UserEvent { name: name.into(), payload, coalesce: false })
     }
@@ -312,7 +329,7 @@ impl<R: Rider> Cluster<R> {
     /// A host sends a query.
     pub fn query(&mut self, host: HostId, params: QueryParams) -> Token {
         let (members, name, relay) = (Pick::These(vec![host]), params.name.clone(), params.relay_factor);
-        self.action_log.does(self.now(), Task::Query { members, name, relay, to: None });
+        self.action_log.does(self.script_time(), Task::Query { members, name, relay, to: None });
         self.world.command(host, Command::Query(Box::new(params)))
     }
 
@@ -320,7 +337,7 @@ impl<R: Rider> Cluster<R> {
     pub fn set_tags(&mut self, host: HostId, tags: &[(&str, &str)]) -> Token {
         for (key, _) in tags {
             let members = Pick::These(vec![host]);
-            self.action_log.does(self.now(), Task::Tags { members, key: (*key).into() });
+            self.action_log.does(self.script_time(), Task::Tags { members, key: (*key).into() });
         }
         let set = tags.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
         self.world.command(host, Command::UpdateTags { delete: Vec::new(), set, replace: false })
@@ -367,6 +384,7 @@ impl<R: Rider + Clone> Cluster<R> {
             holds: self.holds.clone(),
             action_log: self.action_log.clone(),
             end: self.end,
+            calls: self.calls,
         }
     }
 }

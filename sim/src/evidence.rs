@@ -14,6 +14,7 @@ use tidings_core::{Config, Input, Output, StreamAction, StreamEvent, StreamId, T
 
 use crate::decode::{Decoder, StreamDecoder, frame_in_full, in_full, is_ages};
 use crate::net::HostId;
+use crate::rider::Rider;
 use crate::watch::Observation;
 use crate::world::World;
 
@@ -71,11 +72,11 @@ pub(crate) struct Log(Rc<RefCell<Recorder>>);
 
 impl Log {
     /// Records the packets of these members from now on.
-    pub(crate) fn of(members: &[String], world: &mut World) -> Log {
+    pub(crate) fn of<R: Rider>(members: &[String], world: &mut World<R>) -> Log {
         let recorder = Recorder { members: members.to_vec(), ..Recorder::default() };
         let log = Rc::new(RefCell::new(recorder));
         let writer = log.clone();
-        world.watch(move |world: &World, host: HostId, observed: &Observation<'_>| {
+        world.watch(move |world: &World<R>, host: HostId, observed: &Observation<'_>| {
             writer.borrow_mut().see(world, host, observed);
             None
         });
@@ -89,7 +90,7 @@ impl Log {
 }
 
 impl Recorder {
-    fn see(&mut self, world: &World, host: HostId, observed: &Observation<'_>) {
+    fn see<R: Rider>(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) {
         if self.over {
             return;
         }
@@ -115,7 +116,7 @@ impl Recorder {
         }
     }
 
-    fn on_sent(&mut self, world: &World, host: HostId, to: SocketAddr, payload: &Bytes) {
+    fn on_sent<R: Rider>(&mut self, world: &World<R>, host: HostId, to: SocketAddr, payload: &Bytes) {
         let sender = &world.hosts()[host];
         let words = self.read(payload, sender.config());
         let packet = Packet {
@@ -129,7 +130,7 @@ impl Recorder {
         self.store(packet, &words);
     }
 
-    fn on_arrived(&mut self, world: &World, host: HostId, from: SocketAddr, payload: &[u8]) {
+    fn on_arrived<R: Rider>(&mut self, world: &World<R>, host: HostId, from: SocketAddr, payload: &[u8]) {
         let (from, to) = (world.name_at(from), world.hosts()[host].name());
         let same = |packet: &&mut Packet| packet.to == to && packet.from == from && packet.payload == payload;
         if let Some(packet) = self.packets.iter_mut().rev().find(same) {
@@ -148,12 +149,12 @@ impl Recorder {
         self.store(packet, &words);
     }
 
-    fn open(&mut self, world: &World, host: HostId, id: StreamId, side: Side, peer: SocketAddr) {
+    fn open<R: Rider>(&mut self, world: &World<R>, host: HostId, id: StreamId, side: Side, peer: SocketAddr) {
         let stream = Stream { peer: world.name_at(peer), decoder: StreamDecoder::new(side) };
         self.streams.insert((host, id), stream);
     }
 
-    fn on_stream_data(&mut self, world: &World, host: HostId, id: StreamId, bytes: &[u8]) {
+    fn on_stream_data<R: Rider>(&mut self, world: &World<R>, host: HostId, id: StreamId, bytes: &[u8]) {
         let receiver = &world.hosts()[host];
         let Some(stream) = self.streams.get_mut(&(host, id)) else { return };
         let words = match stream.decoder.feed(receiver.config(), bytes) {

@@ -15,6 +15,7 @@ use tidings_core::{
 use crate::clock::Clock;
 use crate::disk::Disk;
 use crate::net::stream::StreamName;
+use crate::wake::WakeSlot;
 
 /// An input of a process. It owns its bytes, so that it can be queued.
 #[derive(Clone, Debug)]
@@ -57,6 +58,8 @@ pub(crate) enum HostInput {
         token: Token,
         result: Result<(), String>,
     },
+    /// The test calls the rider, which holds the call.
+    Call,
     /// The socket stops or resumes accepting datagrams.
     Stalled(bool),
     /// The process ends by its own decision.
@@ -94,6 +97,7 @@ impl HostInput {
             Self::Stream { name: StreamName::Rider(_), .. }
             | Self::Message { .. }
             | Self::RiderPersisted { .. }
+            | Self::Call
             | Self::Stop => return None,
         })
     }
@@ -147,6 +151,19 @@ impl Default for Machine {
     }
 }
 
+/// The counters and the alarm of a host's rider and requests. They are apart from those of the protocol, so that a
+/// node does the same with and without an application.
+#[derive(Clone, Debug)]
+pub(crate) struct Application {
+    /// Messages and parts of streams sent across restarts.
+    pub(crate) sent: u64,
+    /// Streams accepted across restarts.
+    pub(crate) accepted: u64,
+    /// Writes across restarts.
+    pub(crate) writes: u64,
+    pub(crate) wake: WakeSlot,
+}
+
 /// One machine of the cluster.
 // The fields that every event reads come first, next to the node's: with thousands of hosts, each access
 // starts with a cache miss.
@@ -194,11 +211,18 @@ pub struct Host<R = ()> {
     pub(crate) clock_wrong_until: Option<Time>,
     /// Without power, the machine does not even refuse connections.
     pub(crate) powered: bool,
+    pub(crate) application: Application,
 }
 
 impl<R> Host<R> {
     pub(crate) fn new(config: Arc<Config>, machine: Machine, rider: R) -> Self {
         Host {
+            application: Application {
+                sent: 0,
+                accepted: 0,
+                writes: 0,
+                wake: WakeSlot::new(config.advertise),
+            },
             config,
             node: None,
             rider,
@@ -387,6 +411,7 @@ impl<R> Host<R> {
         self.outbox.clear();
         self.resuming = false;
         self.busy_until = Time::ZERO;
+        self.application.wake.disarm();
         self.life += 1;
     }
 }

@@ -61,8 +61,8 @@
 //!
 //! [`each_seed`] runs a test once per seed. A failure reports the seed, the virtual time, the members that
 //! disagree, their views, the command that reproduces it (`TIDINGS_SIM_SEED=17 cargo test NAME`), and the
-//! test as a [`Script`] that the command line can shrink and trace. Set `TIDINGS_SIM_SEEDS=0..10000` for
-//! nightly runs.
+//! test as a [`Script`] that the command line can shrink and trace. [`each_seed_parallel`] uses all cores. For
+//! nightly runs, set `TIDINGS_SIM_SEEDS=0..100000 TIDINGS_SIM_BUDGET=10m`.
 //!
 //! ```
 //! use std::time::Duration;
@@ -80,6 +80,89 @@
 //! }
 //! # a_restarted_member_is_back_within_a_minute();
 //! ```
+//!
+//! # Your own service
+//!
+//! Most bugs are in what an application builds on membership: leaders, shards, replicas. Write yours once, as an
+//! [`Actor`](tidings_core::Actor). [`Plan::actors`] runs it on each member, with its storage on the simulated disk, and
+//! `spawn_actor` of `tidings-tokio` runs the same type in production. Here is a counter of page hits, and its test:
+//!
+//! ```
+//! use std::{collections::BTreeMap, time::Duration};
+//! use tidings_core::actor::{Actor, Bytes, CallId, Context, RequestError, RequestId, Token};
+//!
+//! /// Counts hits of pages. Of the `size` members that run it, one owns each page and stores its count.
+//! #[derive(Debug, Default)]
+//! pub struct Hits {
+//!     pub size: usize,
+//!     pub calls: BTreeMap<Token, CallId>,
+//! }
+//!
+//! impl Actor for Hits {
+//!     type Call = String; // a page was hit
+//!     type CallReply = Option<u64>; // its hits so far; `None`: unknown, this one may have been counted
+//!
+//!     fn on_call(&mut self, cx: &mut Context<'_, Self>, call: CallId, page: String) {
+//!         let members = cx.members().ranked(page.as_bytes());
+//!         let counters: Vec<_> = members.filter(|member| member.tags().get("app") == Some("hits")).collect();
+//!         if counters.len() != self.size {
+//!             return cx.reply(call, None); // a member that has just started knows only itself
+//!         }
+//!         self.calls.insert(cx.request(counters[0].name(), page, Duration::from_secs(2)), call);
+//!     }
+//!
+//!     fn on_request(&mut self, cx: &mut Context<'_, Self>, id: RequestId, _from: &str, page: &Bytes) {
+//!         let hits = 1 + cx.storage().get(&page[..]).and_then(number).unwrap_or(0);
+//!         match cx.persist(page, hits.to_string()) {
+//!             Ok(()) => cx.respond(id, hits.to_string()), // leaves when the count is on disk
+//!             Err(error) => cx.reject(id, &error.to_string()),
+//!         }
+//!     }
+//!
+//!     fn on_response(&mut self, cx: &mut Context<'_, Self>, request: Token, hits: Result<Bytes, RequestError>) {
+//!         if let Some(call) = self.calls.remove(&request) {
+//!             cx.reply(call, hits.ok().as_ref().and_then(number));
+//!         }
+//!     }
+//! }
+//!
+//! fn number(text: &Bytes) -> Option<u64> {
+//!     std::str::from_utf8(text).ok()?.parse().ok()
+//! }
+//!
+//! use tidings_sim::{Cluster, FaultKind, Pick, RestartMode, each_seed_parallel};
+//!
+//! # /*
+//! #[test]
+//! # */
+//! fn no_confirmed_hit_is_lost() {
+//!     let secs = Duration::from_secs;
+//!     each_seed_parallel(0..10, |seed| {
+//!         let plan = Cluster::lan(5).seed(seed).configure(|_, config| config.tags.insert("app", "hits"));
+//!         let mut cluster = plan.actors(|_| Hits { size: 5, ..Hits::default() }).start();
+//!         let mut confirmed = 0;
+//!         for n in 1..=30 {
+//!             // At any time one of the five members has no power.
+//!             let (members, comes_back) = (Pick::Random(1), RestartMode::WithState);
+//!             cluster.trouble(secs(10), FaultKind::PowerLoss { members, comes_back });
+//!             let call = cluster.call(n as usize % 5, "/index".into());
+//!             cluster.run(secs(10));
+//!             if let Some(Some(hits)) = cluster.reply(call) {
+//!                 confirmed += 1;
+//!                 assert!((confirmed..=n).contains(hits));
+//!             }
+//!         }
+//!     });
+//! }
+//! # no_confirmed_hit_is_lost();
+//! ```
+//!
+//! Remove the check of `size`, and the test fails. [`Script::start_with`] and [`run::run_with`] run actors under the random
+//! faults of a script, and [`shrink::shrink_with`] makes a failure small; `examples/lease.rs` does so for a lease that one
+//! member holds.
+//!
+//! A [`Rider`] is a state machine for the simulator alone, with datagrams and streams of its own. `examples/rider.rs` shows in
+//! virtual minutes why electing the first live member is unsafe.
 //!
 //! # Invariants: the protocol's and your own
 //!
@@ -165,13 +248,6 @@
 //! assert_ne!(calm.digest(), other.digest());
 //! ```
 //!
-//! # Your own state machine
-//!
-//! Most bugs are in what an application builds on membership: leaders, shards, replicas. A [`Rider`] is your
-//! state machine on each node. It receives the node's events, issues commands, and sends messages to other
-//! riders through the same faults. `examples/rider.rs` shows in virtual minutes why electing the first live
-//! member is unsafe.
-//!
 //! # The parts
 //!
 //! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, [`World`] is the event loop below it.
@@ -184,6 +260,7 @@
 #![deny(missing_docs)]
 
 mod action_log;
+mod actor;
 #[doc(hidden)]
 pub mod bench;
 pub mod build;
@@ -222,6 +299,7 @@ mod rng;
 pub mod run;
 mod schedule;
 pub mod script;
+mod seeds;
 mod selector;
 pub mod shrink;
 pub mod span;
@@ -240,13 +318,13 @@ mod workload;
 mod world;
 mod xml;
 
+pub use crate::actor::ActorRider;
 pub use crate::capture::Packet;
 pub use crate::check::Checks;
 pub use crate::clock::Clock;
 pub use crate::cluster::Cluster;
 pub use crate::digest::Digest;
 pub use crate::disk::Disk;
-pub use crate::failure::each_seed;
 pub use crate::faults::{
     Core, CrashPoint, Fate, Fault, FaultKind, ForgedMessage, Group, LinkPick, Pick, RestartMode, Shape,
 };
@@ -266,6 +344,7 @@ pub use crate::rider::{Rider, RiderInput, RiderOutput, RiderStream};
 pub use crate::rng::Draw;
 pub use crate::rng::{Purpose, SeededRng};
 pub use crate::script::Script;
+pub use crate::seeds::{each_seed, each_seed_parallel};
 pub use crate::watch::{Observation, Violation};
 pub use crate::workload::{Task, Work};
 pub use crate::world::{Disagreement, Start, Tally, Watch, World};

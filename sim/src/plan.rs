@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tidings_core::{Config, View};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Invariant};
 use crate::host::Machine;
 use crate::net::{HostId, Latency, address};
 use crate::registry::RegistrySettings;
@@ -31,6 +31,7 @@ pub struct Plan<R: Rider = ()> {
     shuffle_ties: bool,
     known: Option<f64>,
     rider: Box<dyn Fn(HostId) -> R>,
+    invariants: Vec<Invariant<R>>,
 }
 
 /// The RNG stream that selects each host's initial members; distinct from those of variants.
@@ -64,11 +65,17 @@ impl Plan<()> {
             shuffle_ties: false,
             known: None,
             rider: Box::new(|_| ()),
+            invariants: Vec::new(),
         }
     }
 
     /// Puts your own state machine on each host; `make` is called at each start of its process.
+    ///
+    /// # Panics
+    /// If the plan has an [invariant](Plan::invariant) already.
+    #[track_caller]
     pub fn riding<R: Rider>(self, make: impl Fn(HostId) -> R + 'static) -> Plan<R> {
+        assert!(self.invariants.is_empty(), "call `invariant` after `riding` or `actors`, not before");
         Plan {
             configs: self.configs,
             seed: self.seed,
@@ -81,6 +88,7 @@ impl Plan<()> {
             shuffle_ties: self.shuffle_ties,
             known: self.known,
             rider: Box::new(make),
+            invariants: Vec::new(),
         }
     }
 }
@@ -152,6 +160,17 @@ impl<R: Rider> Plan<R> {
         self
     }
 
+    /// Adds an [invariant](Cluster::invariant) from the start. With it, the closure that
+    /// [`run_with`](crate::run::run_with) takes says both what runs and what must hold.
+    pub fn invariant(
+        mut self,
+        name: impl Into<String>,
+        check: impl FnMut(&Cluster<R>) -> Option<String> + Clone + 'static,
+    ) -> Self {
+        self.invariants.push(Invariant::new(name.into(), check));
+        self
+    }
+
     /// Each host initially knows only this random share of the others, and always the next one, so that all
     /// are reachable.
     pub(crate) fn knowing(mut self, share: f64) -> Self {
@@ -198,6 +217,7 @@ impl<R: Rider> Plan<R> {
             world.start(host, some.as_ref().or(view.as_ref()).map_or(Start::Fresh, Start::Converged));
         }
         let mut cluster = Cluster::of(world);
+        cluster.invariants = self.invariants;
         cluster.action_log.alone = alone;
         cluster.action_log.shuffle_ties = self.shuffle_ties;
         if self.machine != Machine::default() {

@@ -1,23 +1,27 @@
 //! Exports a test as a script, so that a failure can be replayed, shrunk and explained.
 
-use std::any::TypeId;
 use std::time::Duration;
 
 use tidings_core::{Config, Time};
 
 use crate::cluster::Cluster;
-use crate::faults::{Fault, Pick};
+use crate::faults::{Fault, FaultKind, Pick};
 use crate::net::{HostId, Net, address};
 use crate::registry::{CheckLuck, RegistrySettings};
 use crate::rider::Rider;
 use crate::script::{NetSettings, Script, Settings};
 use crate::workload::Work;
+use crate::world::World;
 
 impl<R: Rider> Cluster<R> {
     /// The test so far as a script for the command line, and a list of what the script omits.
     ///
     /// It contains the cluster, every fault, and the application actions made through [`Cluster`], each with
-    /// its time. Direct calls to the [`World`](crate::World) are not recorded. Scripts have no riders.
+    /// its time. What followed a step of a host at the same moment is a nanosecond later, which preserves the order.
+    /// Direct calls to the [`World`] are not recorded.
+    ///
+    /// Scripts have no riders or actors; [`Script::start_with`] adds them again. The members do the same without them,
+    /// unless the list names their commands or their load.
     ///
     /// ```
     /// use std::time::Duration;
@@ -34,29 +38,35 @@ impl<R: Rider> Cluster<R> {
     pub fn script(&self) -> (Script, Vec<&'static str>) {
         let action_log = &self.action_log;
         let mut beyond = action_log.beyond.clone();
-        if TypeId::of::<R>() != TypeId::of::<()>() {
-            beyond.insert("riders");
-        }
         if action_log.alone && !action_log.joined {
             beyond.insert("that hosts start alone: a script's join through n0 at once");
         }
-        let mut fault: Vec<Fault> = self.faults().cloned().collect();
-        fault.extend(action_log.crashes.iter().map(|(_, fault)| fault.clone()));
+        let mut fault: Vec<Fault> = self.faults_for_script().collect();
+        fault.extend(action_log.crashes.iter().cloned());
+        if World::<R>::has_riders() {
+            beyond.insert("riders");
+            if self.riders.intervened_at.is_some() {
+                beyond.insert("the commands of riders, and processes that they ended");
+            }
+            if self.feels_load(&fault) {
+                beyond.insert("the load of riders on processors, socket buffers, links and timers");
+            }
+        }
         for lasts in fault.iter_mut().filter_map(|fault| fault.lasts.as_mut()) {
             // A fault that was undone at once still happened.
             *lasts = (*lasts).max(Duration::from_nanos(1));
         }
         let mut work: Vec<Work> = self.works().cloned().collect();
         work.extend(action_log.work.iter().cloned());
-        let config = self.settings().unwrap_or_else(|| {
+        let config = self.settings();
+        if !self.is_configured_by(&config) {
             beyond.insert("the hosts' configuration");
-            Settings::default()
-        });
+        }
         let latency = Some(self.net().latency.clone()).filter(|latency| *latency != Net::new(0).latency);
         let mut script = Script {
             name: "a story".into(),
             members: self.hosts().len(),
-            time: self.now().since(Time::ZERO).max(Duration::from_millis(1)),
+            time: self.script_time().since(Time::ZERO).max(Duration::from_millis(1)),
             quiet: Duration::from_secs(600),
             converged: !action_log.alone,
             known: None,
@@ -75,6 +85,27 @@ impl<R: Rider> Cluster<R> {
         (script, beyond.into_iter().collect())
     }
 
+    /// The time in a script of what the test does now.
+    pub(crate) fn script_time(&self) -> Time {
+        self.script_clock.time(self.now())
+    }
+
+    /// Whether nodes share something scarce with riders, so that the work of riders can delay or reorder theirs.
+    fn feels_load(&self, faults: &[Fault]) -> bool {
+        let is_scarce = |fault: &Fault| {
+            matches!(
+                fault.what,
+                FaultKind::SlowCpu { .. }
+                    | FaultKind::Rate { .. }
+                    | FaultKind::SlowStreams { .. }
+                    | FaultKind::LateTimers { .. }
+            )
+        };
+        self.action_log.shuffle_ties
+            || faults.iter().any(is_scarce)
+            || self.hosts().iter().any(|host| host.overflowed() > 0)
+    }
+
     fn registry_settings(&self) -> Option<RegistrySettings> {
         let keeps = |host: &HostId| self.host(*host).config().registry.enabled;
         let members: Vec<HostId> = (0..self.hosts().len()).filter(keeps).collect();
@@ -84,11 +115,11 @@ impl<R: Rider> Cluster<R> {
         Some(RegistrySettings { members, durable, check_failures: failures, check_losses: losses })
     }
 
-    /// How the configuration differs from the LAN profile; `None`: in ways that scripts cannot express.
-    fn settings(&self) -> Option<Settings> {
-        let config = self.hosts().first()?.config();
+    /// How the first host's configuration differs from the LAN profile, as far as scripts can express it.
+    fn settings(&self) -> Settings {
         let lan = Config::lan("n0", address(0));
-        let settings = Settings {
+        let config = self.hosts().first().map_or(&lan, |host| host.config());
+        Settings {
             probe_interval: unusual(&config.probe.interval, &lan.probe.interval),
             probe_timeout: unusual(&config.probe.timeout, &lan.probe.timeout),
             indirect_checks: unusual(&config.probe.indirect_checks, &lan.probe.indirect_checks),
@@ -113,7 +144,11 @@ impl<R: Rider> Cluster<R> {
             label: unusual(&config.security.label, &lan.security.label),
             queue_depth_max: unusual(&config.queues.depth_max, &lan.queues.depth_max),
             ..Settings::default()
-        };
+        }
+    }
+
+    /// Whether these settings give all hosts their configuration.
+    fn is_configured_by(&self, settings: &Settings) -> bool {
         // A host that came back may have another name and address.
         let first_lives = self.hosts().iter().enumerate().filter(|(_, machine)| machine.life() == 0);
         let mut made = first_lives.map(|(host, machine)| {
@@ -121,10 +156,12 @@ impl<R: Rider> Cluster<R> {
             config.trace = ours.trace;
             config.hash_seed = ours.hash_seed;
             config.registry = ours.registry.clone();
+            // Only riders send requests.
+            config.requests = ours.requests.clone();
             settings.apply(&mut config);
             config == *ours
         });
-        made.all(|same| same).then_some(settings)
+        made.all(|same| same)
     }
 }
 

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use tidings_core::requests::{RequestEvent, RequestId};
 use tidings_core::{Command, CommandError, Event, Node, Reply, StreamAction, StreamEvent, Time, Token};
 
+use crate::digest::Digest;
+
 /// An input of a rider.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -54,6 +56,9 @@ pub enum RiderInput<'a> {
         /// The event, as a node would receive it.
         event: StreamEvent<'a>,
     },
+    /// The oldest call of [`Cluster::call`](crate::Cluster::call) is due. Only an actor's rider gets it.
+    #[doc(hidden)]
+    Call,
 }
 
 /// The local ID of a stream between two riders.
@@ -102,11 +107,18 @@ pub enum RiderOutput {
         /// Replace the stored bytes instead of appending.
         replace: bool,
     },
+    /// End the process, as a crash does. Nothing restarts it but the test or a script's `start`.
+    Stop,
+    /// Add a result that the simulator cannot see, such as a reply to the program, to the
+    /// [digest of the run](crate::World::digest).
+    Record(Digest),
 }
 
 /// An application's state machine on a node, without I/O like the node itself. Each start of a host creates a
 /// new one, which gets what its predecessor stored on the host's disk. So replicated logs and elections can
 /// be tested against crashes, torn writes and old backups.
+///
+/// A rider runs only in the simulator. An [actor](crate::Plan::actors) runs in production too.
 ///
 /// `()` is the rider that does nothing.
 ///
@@ -148,6 +160,10 @@ pub trait Rider: Sized + 'static {
 
     /// The next deadline in the host's local time, if any.
     fn poll_timeout(&self) -> Option<Time>;
+
+    /// At a restart, takes from the host's previous rider what belongs to the test and not to the process.
+    #[doc(hidden)]
+    fn inherit(&mut self, _previous: Self) {}
 }
 
 impl Rider for () {

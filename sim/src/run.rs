@@ -13,8 +13,11 @@ use crate::check::quiescence::{self, POLL_INTERVAL, SETTLE};
 use crate::cluster::Cluster;
 use crate::digest::Digest;
 use crate::evidence::Log;
+use crate::failure::panic_text;
 use crate::faults::{Fate, Fault, FaultKind};
 use crate::net::HostId;
+use crate::plan::Plan;
+use crate::rider::Rider;
 use crate::script::Script;
 use crate::speed::{Speed, growth, resident_bytes};
 use crate::watch::Violation;
@@ -115,6 +118,20 @@ pub fn run(script: &Script, seed: u64) -> Outcome {
     run_watched(script, seed, |_| {}, |_| {})
 }
 
+/// As [`run`], with actors or riders: `prepare` adds them and their [invariants](Plan::invariant), as for
+/// [`Script::start_with`]. It must do the same each time.
+///
+/// The cluster must agree after the last fault, as in any run. That it then becomes quiet is not demanded while
+/// they issue commands.
+#[must_use]
+pub fn run_with<R: Rider>(script: &Script, seed: u64, prepare: impl Fn(Plan) -> Plan<R>) -> Outcome {
+    let mut outcome = run_prepared(script, seed, &prepare, |_| {}, |_| {});
+    if let Some(violation) = &outcome.violation {
+        outcome.packets = packets_of(script, seed, prepare, violation);
+    }
+    outcome
+}
+
 /// Runs a script, and returns the violation of one invariant. Others are ignored as long as the run can continue.
 #[cfg(feature = "testing")]
 #[must_use]
@@ -137,16 +154,21 @@ pub fn run_watched(
 ) -> Outcome {
     let mut outcome = run_once(script, seed, before, after);
     if let Some(violation) = &outcome.violation {
-        outcome.packets = packets_of(script, seed, violation);
+        outcome.packets = packets_of(script, seed, |plan| plan, violation);
     }
     outcome
 }
 
 /// The last packets that concern the members of a violation.
-fn packets_of(script: &Script, seed: u64, violation: &Violation) -> Vec<String> {
+fn packets_of<R: Rider>(
+    script: &Script,
+    seed: u64,
+    prepare: impl FnOnce(Plan) -> Plan<R>,
+    violation: &Violation,
+) -> Vec<String> {
     let mut log = None;
-    let record = |cluster: &mut Cluster| log = Some(Log::of(&violation.members, &mut cluster.world));
-    match run_once(script, seed, record, |_| {}).violation {
+    let record = |cluster: &mut Cluster<R>| log = Some(Log::of(&violation.members, &mut cluster.world));
+    match run_prepared(script, seed, prepare, record, |_| {}).violation {
         Some(again) if again == *violation => log.map(|log| log.lines()).unwrap_or_default(),
         // M17 is violated too; packets of a different run would mislead.
         Some(again) => vec![format!("unknown: run again, the seed broke {again}")],
@@ -161,17 +183,28 @@ pub(crate) fn run_once(
     before: impl FnOnce(&mut Cluster),
     after: impl FnOnce(&Cluster),
 ) -> Outcome {
+    run_prepared(script, seed, |plan| plan, before, after)
+}
+
+/// As [`run_once`], with what `prepare` adds to the plan.
+pub(crate) fn run_prepared<R: Rider>(
+    script: &Script,
+    seed: u64,
+    prepare: impl FnOnce(Plan) -> Plan<R>,
+    before: impl FnOnce(&mut Cluster<R>),
+    after: impl FnOnce(&Cluster<R>),
+) -> Outcome {
     let script = script.expand(seed);
     let resident = resident_bytes();
     let wall = Instant::now();
-    let mut cluster = script.start(seed);
+    let mut cluster = script.start_planned(seed, prepare);
     before(&mut cluster);
     // A node that panics must not take the other seeds' outcomes with it.
     let ended = panic::catch_unwind(AssertUnwindSafe(|| run_phases(&mut cluster, &script)));
     let (violation, healed_after) = match ended {
         Ok(Ok(healed)) => (None, healed),
         Ok(Err(violation)) => (Some(violation), None),
-        Err(panicked) => (Some(broke_down(&cluster, panicked.as_ref())), None),
+        Err(panicked) => (Some(broke_down(cluster.now(), panicked.as_ref())), None),
     };
     let wall_time = wall.elapsed();
     after(&cluster);
@@ -192,10 +225,8 @@ pub(crate) fn run_once(
 }
 
 /// Converts a panic into a violation.
-fn broke_down(cluster: &Cluster, panicked: &dyn Any) -> Violation {
-    let text = panicked.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panicked.downcast_ref::<&str>().copied()).unwrap_or("without a word");
-    Violation { invariant: "panic".into(), at: cluster.now(), members: Vec::new(), what: text.to_owned() }
+fn broke_down(at: Time, panicked: &dyn Any) -> Violation {
+    Violation { invariant: "panic".into(), at, members: Vec::new(), what: panic_text(panicked).to_owned() }
 }
 
 /// Runs a script up to and including a time. Returns the cluster, to inspect or [fork](Cluster::fork), and
@@ -212,7 +243,7 @@ pub fn stop_at(script: &Script, seed: u64, time: Time) -> (Cluster, Option<Viola
 
 /// Runs all phases: faults, healing, convergence, quiescence. Returns the time from the last fault, if any,
 /// to convergence.
-fn run_phases(cluster: &mut Cluster, script: &Script) -> Result<Option<Duration>, Violation> {
+fn run_phases<R: Rider>(cluster: &mut Cluster<R>, script: &Script) -> Result<Option<Duration>, Violation> {
     let apart = !script.converged && script.seeds > 1;
     let mut healed = Healed { core: None, tainted: script.has_lies(), apart, agreed: None };
     let (start, fault_over) = (cluster.now(), last_fault_over(script));
@@ -234,7 +265,14 @@ fn run_phases(cluster: &mut Cluster, script: &Script) -> Result<Option<Duration>
     healed.rejoin(cluster);
     healed.agree(cluster, script.quiet)?;
     let agreed = healed.agreed.unwrap_or(cluster.now());
-    healed.silence(cluster)?;
+    let quiet_from = cluster.now();
+    if let Err(violation) = healed.silence(cluster) {
+        // Riders that go on with commands keep a cluster busy, by no fault of the protocol.
+        let is_busy = cluster.riders.intervened_at.is_some_and(|at| at > quiet_from);
+        if !is_busy || cluster.violations().contains(&violation) {
+            return Err(violation);
+        }
+    }
     Ok(fault_over.map(|over| agreed.since(start + over)))
 }
 
@@ -255,7 +293,7 @@ fn aftermath(script: &Script) -> Duration {
 
 /// How long a member that receives nothing accuses the core's members before it sees all as dead: the slowest
 /// probe of each, plus the longest suspicion.
-fn exhaustion(cluster: &Cluster) -> Duration {
+fn exhaustion<R: Rider>(cluster: &Cluster<R>) -> Duration {
     let n = cluster.hosts().len();
     let scale = libm::log10(n as f64).max(1.0);
     let of_one = |config: &Config| {
@@ -277,7 +315,7 @@ struct Healed {
 
 impl Healed {
     /// Those of them that run.
-    fn living(&self, cluster: &Cluster) -> Vec<HostId> {
+    fn living<R: Rider>(&self, cluster: &Cluster<R>) -> Vec<HostId> {
         let mut living = cluster.living();
         if let Some(core) = &self.core {
             living.retain(|host| core.contains(host));
@@ -288,14 +326,14 @@ impl Healed {
     /// Retries joins as agents do: each restarted or isolated host joins through some of the oldest members,
     /// since restarted ones may know only each other. All other hosts that ever knew each other must
     /// reconnect by themselves.
-    fn rejoin(&self, cluster: &mut Cluster) {
-        let came_back = |cluster: &Cluster, host| cluster.host(host).life() > 0;
+    fn rejoin<R: Rider>(&self, cluster: &mut Cluster<R>) {
+        let came_back = |cluster: &Cluster<R>, host| cluster.host(host).life() > 0;
         self.join(cluster, |cluster, host| {
             self.apart || is_isolated(cluster, host) || came_back(cluster, host)
         });
     }
 
-    fn join(&self, cluster: &mut Cluster, who: impl Fn(&Cluster, HostId) -> bool) {
+    fn join<R: Rider>(&self, cluster: &mut Cluster<R>, who: impl Fn(&Cluster<R>, HostId) -> bool) {
         let living = self.living(cluster);
         let mut via = living.clone();
         via.sort_by_key(|host| cluster.host(*host).life());
@@ -307,18 +345,18 @@ impl Healed {
         }
     }
 
-    fn agreement(&self, cluster: &Cluster) -> Result<(), Disagreement> {
+    fn agreement<R: Rider>(&self, cluster: &Cluster<R>) -> Result<(), Disagreement> {
         self.agreement_on_members(cluster)
             .and_then(|()| cluster.registry_agreement_among(&self.living(cluster)))
     }
 
-    fn agreement_on_members(&self, cluster: &Cluster) -> Result<(), Disagreement> {
+    fn agreement_on_members<R: Rider>(&self, cluster: &Cluster<R>) -> Result<(), Disagreement> {
         let living = self.living(cluster);
         if self.tainted { cluster.agreement_among_lies(&living) } else { cluster.agreement_among(&living) }
     }
 
     /// Lets time pass, and notes when all agree for the first time.
-    fn pass(&mut self, cluster: &mut Cluster, time: Duration) -> Result<(), Violation> {
+    fn pass<R: Rider>(&mut self, cluster: &mut Cluster<R>, time: Duration) -> Result<(), Violation> {
         let (start, until) = (cluster.now(), cluster.now() + time);
         while self.agreed.is_none() && cluster.now() < until {
             let interval = next_poll(cluster.now().since(start));
@@ -329,7 +367,7 @@ impl Healed {
     }
 
     /// L1 to L4: all agree within the time allowed.
-    fn agree(&self, cluster: &mut Cluster, within: Duration) -> Result<(), Violation> {
+    fn agree<R: Rider>(&self, cluster: &mut Cluster<R>, within: Duration) -> Result<(), Violation> {
         let start = cluster.now();
         let mut retry = RETRY;
         while let Err(wrong) = self.agreement(cluster) {
@@ -347,7 +385,7 @@ impl Healed {
         Ok(())
     }
 
-    fn violation(&self, cluster: &Cluster, wrong: &Disagreement, within: Duration) -> Violation {
+    fn violation<R: Rider>(&self, cluster: &Cluster<R>, wrong: &Disagreement, within: Duration) -> Violation {
         // A member that cannot be reached must not be held alive.
         let living = self.living(cluster);
         let held = |at: HostId, of: HostId| {
@@ -366,7 +404,7 @@ impl Healed {
     }
 
     /// L2: the views stay equal, and nothing happens unless requested.
-    fn silence(&self, cluster: &mut Cluster) -> Result<(), Violation> {
+    fn silence<R: Rider>(&self, cluster: &mut Cluster<R>) -> Result<(), Violation> {
         cluster.try_run(SETTLE)?;
         let living = self.living(cluster);
         if let Err(wrong) = self.agreement_on_members(cluster) {
@@ -383,7 +421,7 @@ const fn next_poll(waited: Duration) -> Duration {
     if waited.as_nanos() < SETTLE.as_nanos() { POLL_INTERVAL } else { Duration::from_secs(5) }
 }
 
-fn is_isolated(cluster: &Cluster, host: HostId) -> bool {
+fn is_isolated<R: Rider>(cluster: &Cluster<R>, host: HostId) -> bool {
     cluster.host(host).node().is_some_and(|node| quiescence::is_alone(&node.stats()))
 }
 

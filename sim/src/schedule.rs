@@ -19,8 +19,12 @@ pub(crate) enum SimEvent {
         for_rider: bool,
         payload: Bytes,
     },
-    /// A host's node or rider has a timer due.
+    /// A host's node has a timer due.
     Wake {
+        host: u32,
+    },
+    /// A host's rider has a timer due.
+    WakeRider {
         host: u32,
     },
     /// A slow processor has time again.

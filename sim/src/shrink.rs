@@ -72,19 +72,31 @@ pub fn shrink_watched(
     runs_max: u32,
     before: impl Fn(&mut Cluster),
 ) -> Option<Shrunk> {
+    shrink_with(script, seed, runs_max, |script| run_once(script, seed, &before, |_| {}).violation)
+}
+
+/// As [`shrink`], for any run, such as one with actors: `run` runs a script with this seed and returns what it
+/// violates. It must return the same for the same script. [`Script::start_with`] and
+/// [`run_with`](crate::run::run_with) make such runs; `examples/lease.rs` shrinks one.
+#[must_use]
+pub fn shrink_with(
+    script: &Script,
+    seed: u64,
+    runs_max: u32,
+    mut run: impl FnMut(&Script) -> Option<Violation>,
+) -> Option<Shrunk> {
     let mut best = script.expand(seed);
     // The remaining parts get the same random draws when others are removed.
     best.number_streams();
-    let found = run_once(&best, seed, &before, |_| {}).violation?;
-    let mut shrinker = Shrinker { seed, before, found, best, tried: HashSet::new(), runs: 1, runs_max };
+    let found = run(&best)?;
+    let mut shrinker = Shrinker { run: &mut run, found, best, tried: HashSet::new(), runs: 1, runs_max };
     while shrinker.pass() {}
     let Shrinker { found, best, runs, .. } = shrinker;
     Some(Shrunk { script: best, invariant: found.invariant, runs })
 }
 
-struct Shrinker<F> {
-    seed: u64,
-    before: F,
+struct Shrinker<'a> {
+    run: &'a mut dyn FnMut(&Script) -> Option<Violation>,
     best: Script,
     /// What the best script breaks.
     found: Violation,
@@ -94,7 +106,7 @@ struct Shrinker<F> {
     runs_max: u32,
 }
 
-impl<F: Fn(&mut Cluster)> Shrinker<F> {
+impl Shrinker<'_> {
     /// Tries a smaller script; keeps it if it still fails in the same way.
     fn attempt(&mut self, edit: impl FnOnce(&mut Script)) -> bool {
         let mut smaller = self.best.clone();
@@ -107,7 +119,7 @@ impl<F: Fn(&mut Cluster)> Shrinker<F> {
             return false;
         }
         self.runs += 1;
-        let found = run_once(&smaller, self.seed, &self.before, |_| {}).violation;
+        let found = (self.run)(&smaller);
         match found.filter(|found| found.invariant == self.found.invariant) {
             Some(found) => {
                 (self.best, self.found) = (smaller, found);

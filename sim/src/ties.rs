@@ -1,6 +1,7 @@
 //! Random order of simultaneous events.
 
 use crate::hash::FastMap;
+use crate::net::HostId;
 use crate::rng::SeededRng;
 
 /// What makes an event happen.
@@ -11,6 +12,15 @@ pub(crate) enum Cause {
     Fault(u64),
     /// A piece of work, by its stream.
     Work(u64),
+    /// A host's rider, or one of its requests.
+    Application(u32),
+}
+
+impl Cause {
+    /// A host's application, or else its protocol.
+    pub(crate) const fn of(host: HostId, is_application: bool) -> Self {
+        if is_application { Self::Application(host as u32) } else { Self::Host(host as u32) }
+    }
 }
 
 /// Draws each event's rank among simultaneous ones from its cause and that cause's event count. So ranks do
@@ -34,6 +44,7 @@ impl Ties {
             Cause::Host(host) => (0, u64::from(host)),
             Cause::Fault(stream) => (1, stream),
             Cause::Work(stream) => (2, stream),
+            Cause::Application(host) => (3, u64::from(host)),
         };
         self.draw.part(kind).part(number).nth(*caused)
     }

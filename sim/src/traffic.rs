@@ -9,13 +9,18 @@ use tidings_core::{StreamAction, StreamId, Time};
 
 use crate::host::{Host, HostInput, StreamInput};
 use crate::net::stream::{Connection, Connections, Part, RETRY_FIRST, RETRY_LONGEST, StreamName};
-use crate::net::{Arrival, ConditionId, Contents, Damage, HostId, LostTo, Net, Parcel, Transport};
+use crate::net::{
+    APPLICATION, Arrival, ConditionId, Contents, Damage, HostId, LostTo, Net, Parcel, Transport,
+    is_application,
+};
 use crate::rider::RiderStream;
 use crate::schedule::{Schedule, SimEvent};
 use crate::ties::Cause;
 
 /// Dialled streams come from ports above this.
 const PORTS_FROM: u16 = 40_000;
+/// Set in the number of an accepted stream, it makes [`StreamId::is_request`] true.
+const ACCEPTED_REQUEST: u64 = 1 << 62;
 /// Round trip to a firewall that rejects a connection.
 const REJECT_TIME: Duration = Duration::from_micros(500);
 
@@ -97,10 +102,10 @@ impl<R> Carrier<'_, R> {
         };
         if net.is_calm() {
             // Fast path: the datagram arrives once, unchanged.
-            let number = self.number(from);
+            let number = self.number(from, for_rider);
             let at = self.schedule.now() + self.traffic.net.base_delay(from, to, number);
             let event = SimEvent::Datagram { from: from as u32, to: to as u32, for_rider, payload };
-            self.schedule.push(at, Cause::Host(from as u32), event);
+            self.schedule.push(at, Cause::of(from, for_rider), event);
             return None;
         }
         let datagram = DelayedDatagram { from, to, for_rider, payload };
@@ -125,7 +130,7 @@ impl<R> Carrier<'_, R> {
         }
         let (mut last, mut losses) = (BTreeMap::new(), Vec::new());
         for datagram in free {
-            let link = (datagram.from, datagram.to);
+            let link = (datagram.from, datagram.to, datagram.for_rider);
             let not_before = last.get(&link).map_or(Time::ZERO, |last| *last + Duration::from_nanos(1));
             let (arrives, loss) = self.carry(datagram, not_before);
             last.insert(link, arrives);
@@ -138,7 +143,7 @@ impl<R> Carrier<'_, R> {
     /// moment and the datagram if it is lost.
     fn carry(&mut self, datagram: DelayedDatagram, not_before: Time) -> (Time, Option<Loss>) {
         let DelayedDatagram { from, to, for_rider, payload } = datagram;
-        let (number, now) = (self.number(from), self.schedule.now());
+        let (number, now) = (self.number(from, for_rider), self.schedule.now());
         let net = &mut self.traffic.net;
         let contents = net.contents(&payload, self.hosts[from].config());
         let parcel = Parcel { from, to, carriage: Transport::Datagram, number, payload: &payload, contents };
@@ -151,14 +156,18 @@ impl<R> Carrier<'_, R> {
         for copy in copies {
             let payload = damaged(&payload, copy.damage);
             let event = SimEvent::Datagram { from: from as u32, to: to as u32, for_rider, payload };
-            self.schedule.push(arrival(&copy), Cause::Host(from as u32), event);
+            self.schedule.push(arrival(&copy), Cause::of(from, for_rider), event);
         }
         (first, None)
     }
 
     /// The number of a host's next message, which indexes its random draws.
-    fn number(&mut self, from: HostId) -> u64 {
+    fn number(&mut self, from: HostId, is_application: bool) -> u64 {
         let host = &mut self.hosts[from];
+        if is_application {
+            host.application.sent += 1;
+            return APPLICATION | host.application.sent;
+        }
         host.sent += 1;
         host.sent - 1
     }
@@ -232,7 +241,11 @@ impl<R> Carrier<'_, R> {
         if rejects && matches!(end.unsent.front(), Some(Part::Open)) {
             end.unsent.clear();
             let event = SimEvent::Segment { connection, side: 0, part: Box::new(Part::Refused) };
-            return self.schedule.push(self.schedule.now() + REJECT_TIME, Cause::Host(from as u32), event);
+            return self.schedule.push(
+                self.schedule.now() + REJECT_TIME,
+                Cause::of(from, is_application(connection)),
+                event,
+            );
         }
         if !passes {
             if end.retry > RETRY_LONGEST && end.done {
@@ -243,7 +256,7 @@ impl<R> Carrier<'_, R> {
             let at = self.schedule.now() + end.retry;
             end.retry = (2 * end.retry).min(2 * RETRY_LONGEST);
             let event = SimEvent::Pump { connection, side: side as u8 };
-            return self.schedule.push(at, Cause::Host(from as u32), event);
+            return self.schedule.push(at, Cause::of(from, is_application(connection)), event);
         }
         end.retry = RETRY_FIRST;
         let mut not_before = end.not_before;
@@ -262,20 +275,21 @@ impl<R> Carrier<'_, R> {
         part: Part,
         not_before: Time,
     ) -> Time {
-        let (number, now) = (self.number(from), self.schedule.now());
+        let (number, now) = (self.number(from, is_application(connection)), self.schedule.now());
         let (carriage, contents) = (Transport::Stream, Contents::default());
         let parcel = Parcel { from, to, carriage, number, payload: part.bytes(), contents };
         let copies = self.traffic.net.carry(now, &parcel);
         let Some(Arrival { delay, .. }) = copies.first() else {
             let dialler = self.traffic.connections.host(connection, 0);
-            self.schedule.push(now, Cause::Host(dialler), SimEvent::Cut { connection });
+            let cause = Cause::of(dialler as HostId, is_application(connection));
+            self.schedule.push(now, cause, SimEvent::Cut { connection });
             return not_before;
         };
         // Two parts never arrive at the same moment: their order must not be left to chance.
         let at = (now + *delay).max(not_before + Duration::from_nanos(1));
         let side = 1 - side as u8;
         let event = SimEvent::Segment { connection, side, part: Box::new(part) };
-        self.schedule.push(at, Cause::Host(from as u32), event);
+        self.schedule.push(at, Cause::of(from, is_application(connection)), event);
         at
     }
 
@@ -333,12 +347,18 @@ impl<R> Carrier<'_, R> {
         let found = self.traffic.connections.get_mut(connection)?;
         let dialler = self.hosts[found.ends[0].host].config.advertise;
         let machine = &mut self.hosts[host];
-        machine.accepted += 1;
-        let (name, from) = if let Some(StreamName::Rider(_)) = found.ends[0].name {
-            (StreamName::Rider(RiderStream::Accepted(machine.accepted)), dialler)
+        let accepted = if is_application(connection) {
+            &mut machine.application.accepted
         } else {
+            &mut machine.accepted
+        };
+        *accepted += 1;
+        let (name, from) = if let Some(StreamName::Rider(_)) = found.ends[0].name {
+            (StreamName::Rider(RiderStream::Accepted(*accepted)), dialler)
+        } else {
+            let number = if is_application(connection) { ACCEPTED_REQUEST | *accepted } else { *accepted };
             let port = PORTS_FROM + (connection % 20_000) as u16;
-            (StreamName::Node(StreamId::accepted(machine.accepted)), SocketAddr::new(dialler.ip(), port))
+            (StreamName::Node(StreamId::accepted(number)), SocketAddr::new(dialler.ip(), port))
         };
         machine.streams.insert(name, (connection, 1));
         found.ends[1].name = Some(name);

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use tidings_core::{State, Status, Time};
 use tidings_sim::run::{run, stop_at};
-use tidings_sim::{Cluster, Fault, FaultKind, Pick, RestartMode, Script, Shape, each_seed};
+use tidings_sim::{
+    Cluster, Fault, FaultKind, Pick, RestartMode, Script, Shape, each_seed, each_seed_parallel,
+};
 
 const fn secs(n: u64) -> Duration {
     Duration::from_secs(n)
@@ -82,6 +84,38 @@ fn each_seed_names_the_variable_that_runs_one_seed_alone() {
 }
 
 #[test]
+fn parallel_seeds_report_all_failures_and_the_smallest_in_full() {
+    let text = failure(|| {
+        each_seed_parallel(0..8, |seed| {
+            Cluster::lan(3).seed(seed).start().run(secs(8 - seed)).assert(|_| seed % 3 != 1);
+        });
+    });
+    let lines: Vec<&str> = text.lines().map(|line| line.split(';').next().unwrap()).collect();
+    let failed = [1, 4, 7].map(|seed| format!("  seed {seed}: it does not hold"));
+    assert_eq!(lines[..4], ["the test fails with 3 of 8 seeds", &failed[0], &failed[1], &failed[2]]);
+    assert_contains(
+        &text,
+        &["seed     1", "replay   TIDINGS_SIM_SEED=1 cargo test failures::parallel_seeds_report"],
+    );
+}
+
+#[test]
+fn the_environment_of_a_test_selects_seeds_budget_and_threads() {
+    let test = "failures::parallel_seeds_report_all_failures_and_the_smallest_in_full";
+    let table: [(&[(&str, &str)], &str); 3] = [
+        (&[("SEEDS", "4..6")], "the test fails with 1 of 2 seeds"),
+        (&[("BUDGET", "1ns"), ("JOBS", "1")], "TIDINGS_SIM_BUDGET was over: seeds 1..8 were not run"),
+        (&[("JOBS", "many")], "TIDINGS_SIM_JOBS=many: allowed is a number of threads from 1 to 1024"),
+    ];
+    for (variables, printed) in table {
+        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+        command.envs(variables.iter().map(|(name, value)| (format!("TIDINGS_SIM_{name}"), value)));
+        let output = command.args([test, "--exact", "--nocapture"]).output().unwrap();
+        assert_contains(&String::from_utf8_lossy(&output.stderr), &[printed]);
+    }
+}
+
+#[test]
 fn the_script_of_a_failure_leads_to_the_same_picture() {
     let story = |cluster: &mut Cluster| {
         cluster.run(secs(3)).crash(1).run(secs(30)).restart(1).run(secs(20));
@@ -95,7 +129,7 @@ fn the_script_of_a_failure_leads_to_the_same_picture() {
         cluster.assert(|c| c.converged());
     });
     let script = script_in(&reported);
-    assert_eq!((script.fault.len(), script.work.len(), script.config.snapshot), (4, 1, Some(true)));
+    assert_eq!((script.fault.len(), script.work.len(), script.config.snapshot), (4, 2, Some(true)));
     let (cluster, violation) = stop_at(&script, 4, Time::ZERO + script.time);
     assert_eq!(violation, None);
     let picture = cluster.picture();

@@ -1,5 +1,6 @@
 //! The simulator as its users see it, one file a topic.
 
+mod actors;
 mod bugs;
 mod determinism;
 mod example;

@@ -7,6 +7,7 @@ use tidings_core::{Event, MemberEventKind, Node, QueryParams, Refusal, Stats, Ti
 
 use crate::cluster::Cluster;
 use crate::net::HostId;
+use crate::rider::Rider;
 use crate::watch::Violation;
 
 /// Once the cluster agrees, nothing may happen for this long.
@@ -20,7 +21,11 @@ const QUIET_PACKETS: f64 = 3.0;
 
 /// Checks that these converged hosts become quiet and can still communicate. `tainted`: packets were forged
 /// or corrupted.
-pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], tainted: bool) -> Result<(), Violation> {
+pub(crate) fn last<R: Rider>(
+    cluster: &mut Cluster<R>,
+    living: &[HostId],
+    tainted: bool,
+) -> Result<(), Violation> {
     let (before, datagrams) = pause(cluster, living)?;
     let rate = datagrams as f64 / SETTLE.as_secs_f64();
     let probes = living.iter().map(|host| cluster.host(*host)).map(|host| {
@@ -43,8 +48,8 @@ pub(crate) fn last(cluster: &mut Cluster, living: &[HostId], tainted: bool) -> R
 /// Waits for a minute that starts with empty queues and in which no record changes, at most [`PAUSES`] times.
 /// Expired TTLs are gossiped, and after many changes queues take minutes to drain. Returns each host's event
 /// count before that minute, and the datagrams sent in it.
-fn pause(cluster: &mut Cluster, living: &[HostId]) -> Result<(Vec<usize>, u64), Violation> {
-    let records = |cluster: &Cluster| {
+fn pause<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(Vec<usize>, u64), Violation> {
+    let records = |cluster: &Cluster<R>| {
         let first = living.first().and_then(|host| cluster.host(*host).node());
         first.map(Node::registry).unwrap_or_default()
     };
@@ -65,20 +70,20 @@ fn pause(cluster: &mut Cluster, living: &[HostId]) -> Result<(Vec<usize>, u64), 
 }
 
 /// Datagrams that the nodes of these hosts have sent.
-fn sent(cluster: &Cluster, hosts: &[HostId]) -> u64 {
+fn sent<R: Rider>(cluster: &Cluster<R>, hosts: &[HostId]) -> u64 {
     let nodes = hosts.iter().filter_map(|host| cluster.host(*host).node());
     nodes.map(|node| node.metrics().datagrams_out).sum()
 }
 
-fn violation(cluster: &Cluster, invariant: &str, host: HostId, what: String) -> Violation {
+fn violation<R: Rider>(cluster: &Cluster<R>, invariant: &str, host: HostId, what: String) -> Violation {
     let members = vec![cluster.host(host).name().to_owned()];
     Violation { invariant: invariant.into(), at: cluster.now(), members, what }
 }
 
 /// L5 and L6 at one host: no new member events, a health score of 0, and empty queues. After forgeries, tags
 /// may be corrected late.
-fn at_rest(
-    cluster: &Cluster,
+fn at_rest<R: Rider>(
+    cluster: &Cluster<R>,
     host: HostId,
     living: &[HostId],
     events_before: usize,
@@ -130,7 +135,7 @@ const fn queued(stats: &Stats) -> usize {
 }
 
 /// L2: the event clocks converge. A member that gossip missed catches up at the next push/pull.
-fn agree_on_time(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
+fn agree_on_time<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), Violation> {
     let start = cluster.now();
     loop {
         let shown = |host: &HostId| Some((cluster.host(*host).node()?.clocks()[1], *host));
@@ -150,7 +155,7 @@ fn agree_on_time(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violati
 /// L8 and S4: an event reaches all members, and a query all that its filters match; the safety checkers find
 /// deliveries against filters. Queries spread only by gossip, so one may miss a member, but not all of
 /// several.
-fn spread(cluster: &mut Cluster, living: &[HostId]) -> Result<(), Violation> {
+fn spread<R: Rider>(cluster: &mut Cluster<R>, living: &[HostId]) -> Result<(), Violation> {
     let Some(sender) = living.last() else { return Ok(()) };
     let name = format!("peace at {}", cluster.now());
     cluster.event(*sender, &name, &[]);

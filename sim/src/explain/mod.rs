@@ -26,7 +26,9 @@ use std::rc::Rc;
 use tidings_core::{State, Time};
 
 use crate::net::HostId;
-use crate::run::run_once;
+use crate::plan::Plan;
+use crate::rider::Rider;
+use crate::run::run_prepared;
 use crate::script::Script;
 use crate::watch::{Observation, Violation};
 use crate::world::World;
@@ -78,6 +80,22 @@ pub fn explain(
     member: &str,
     about: &str,
 ) -> Result<Explanation, String> {
+    explain_with(script, seed, at, member, about, |plan| plan)
+}
+
+/// As [`explain`], with actors or riders: `prepare` adds them, as for [`Script::start_with`]. A violation of one of
+/// their invariants ends the run.
+///
+/// # Errors
+/// There is no such member, or its process does not run then.
+pub fn explain_with<R: Rider>(
+    script: &Script,
+    seed: u64,
+    at: Time,
+    member: &str,
+    about: &str,
+    prepare: impl FnOnce(Plan) -> Plan<R>,
+) -> Result<Explanation, String> {
     if member == about {
         return Err(format!("{member} always holds itself alive; choose another member"));
     }
@@ -85,11 +103,12 @@ pub fn explain(
     let watching = history.clone();
     let mut end = Time::ZERO;
     // How the run ends does not matter here: a violation later than the moment is not reached.
-    let _ = run_once(
+    let _ = run_prepared(
         script,
         seed,
+        prepare,
         |cluster| {
-            cluster.watch_from_now(move |world: &World, host: HostId, observed: &Observation<'_>| {
+            cluster.watch_from_now(move |world: &World<R>, host: HostId, observed: &Observation<'_>| {
                 if world.now() > at {
                     return Some(Violation::end(at));
                 }

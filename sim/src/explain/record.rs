@@ -11,6 +11,7 @@ use tidings_core::{
 use crate::decode::{Decoded, Decoder};
 use crate::hash::FastHasher;
 use crate::net::{HostId, LostTo};
+use crate::rider::Rider;
 use crate::watch::Observation;
 use crate::world::World;
 
@@ -118,7 +119,7 @@ pub(super) struct StreamTry {
 }
 
 /// What is wrong with a host; `None`: nothing.
-fn condition(world: &World, host: HostId) -> Option<&'static str> {
+fn condition<R: Rider>(world: &World<R>, host: HostId) -> Option<&'static str> {
     let machine = &world.hosts()[host];
     if machine.node().is_none() {
         Some("did not run")
@@ -152,7 +153,7 @@ impl MemberHistory {
         name.map_or("an unknown host", |(name, _)| name)
     }
 
-    pub(super) fn see(&mut self, world: &World, host: HostId, observed: &Observation<'_>) {
+    pub(super) fn see<R: Rider>(&mut self, world: &World<R>, host: HostId, observed: &Observation<'_>) {
         let now = world.now();
         match observed {
             Observation::Started => {
@@ -193,7 +194,7 @@ impl MemberHistory {
         self.changes.push(Change { at, host, what, cause });
     }
 
-    fn send(&mut self, world: &World, from: HostId, to: SocketAddr, payload: &[u8]) {
+    fn send<R: Rider>(&mut self, world: &World<R>, from: HostId, to: SocketAddr, payload: &[u8]) {
         let messages = self.decoder.decode(world.hosts()[from].config(), payload);
         let to = world.net().addresses.get(&to).copied();
         let from_it = world.hosts()[from].name() == self.about;
@@ -221,7 +222,7 @@ impl MemberHistory {
         self.underway.get_mut(&(from, to, FastHasher::of(payload)))?.pop_front()
     }
 
-    fn arrive(&mut self, world: &World, host: HostId, from: SocketAddr, payload: &[u8]) {
+    fn arrive<R: Rider>(&mut self, world: &World<R>, host: HostId, from: SocketAddr, payload: &[u8]) {
         let Some(&from) = world.net().addresses.get(&from) else { return };
         self.in_hand = self.take(from, Some(host), payload);
         if let Some(packet) = self.in_hand {
@@ -242,7 +243,7 @@ impl MemberHistory {
         }
     }
 
-    fn decide(&mut self, world: &World, host: HostId, decision: &Decision, cause: &Cause) {
+    fn decide<R: Rider>(&mut self, world: &World<R>, host: HostId, decision: &Decision, cause: &Cause) {
         let now = world.now();
         let of_it = |name: &str| name == self.about;
         match decision {
@@ -291,7 +292,7 @@ impl MemberHistory {
         self.probes.iter_mut().rev().find(|probe| probe.host == host && probe.seq == seq)
     }
 
-    fn why(&self, world: &World, cause: &Cause) -> Origin {
+    fn why<R: Rider>(&self, world: &World<R>, cause: &Cause) -> Origin {
         let net = world.net();
         match cause {
             Cause::Command => Origin::Command,

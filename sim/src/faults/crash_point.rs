@@ -30,7 +30,9 @@ impl CrashPoint {
     pub(super) fn has_come(self, name: &str, output: &Output) -> bool {
         let decision = if let Output::Trace(trace) = output { Some(&trace.decision) } else { None };
         match self {
-            Self::State => matches!(output, Output::Stream { action: StreamAction::Send(_), .. }),
+            Self::State => {
+                matches!(output, Output::Stream { id, action: StreamAction::Send(_) } if !id.is_request())
+            }
             Self::Refutation => matches!(decision, Some(Decision::Refuted { .. })),
             Self::Leave => {
                 matches!(decision, Some(Decision::Status { member, after: Status::Leaving, .. }) if **member == *name)

@@ -6,6 +6,7 @@ use tidings_core::{Output, Time};
 
 use super::crash_point::{CrashPoint, Doomed};
 use super::{Fault, FaultKind, RestartMode};
+use crate::action_log::ScriptClock;
 use crate::net::{ConditionId, HostId, Net};
 use crate::rng::{Purpose, SeededRng};
 use crate::streams;
@@ -60,6 +61,8 @@ pub(super) struct Planned {
     /// The fault with its targets resolved when it began.
     struck: FaultKind,
     begun: bool,
+    /// When a script must begin it and end it to repeat the run; `None`: as planned.
+    script_times: (Option<Time>, Option<Time>),
     pub(super) over: bool,
     /// Hosts it steps through, in order.
     pub(super) hosts: Vec<HostId>,
@@ -88,7 +91,16 @@ impl Faults {
         let usual = || streams::own(streams::usual(&fault.what, fault.at), &taken);
         let stream = fault.stream.unwrap_or_else(usual);
         let (struck, undo, hosts) = (fault.what.clone(), Vec::new(), Vec::new());
-        self.planned.push(Planned { fault, stream, undo, struck, begun: false, over: false, hosts });
+        self.planned.push(Planned {
+            fault,
+            stream,
+            undo,
+            struck,
+            begun: false,
+            script_times: (None, None),
+            over: false,
+            hosts,
+        });
         taken.len()
     }
 
@@ -105,9 +117,15 @@ impl Faults {
         self.active == 0
     }
 
-    /// All of them, as they were planned; of those that have ended, with the time they lasted.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Fault> {
-        self.planned.iter().map(|planned| &planned.fault)
+    /// All of them, with the times and streams by which a script repeats them.
+    pub(crate) fn for_script(&self) -> impl Iterator<Item = Fault> {
+        self.planned.iter().map(|Planned { fault, stream, script_times: (begins, ends), .. }| {
+            let planned = Time::ZERO + fault.at;
+            let begins = begins.unwrap_or(planned);
+            let ends = ends.or(fault.lasts.map(|lasts| planned + lasts));
+            let (at, lasts) = (begins.since(Time::ZERO), ends.map(|ends| ends.since(begins)));
+            Fault { at, lasts, stream: Some(*stream), what: fault.what.clone() }
+        })
     }
 
     /// The active faults, with their targets resolved.
@@ -136,6 +154,7 @@ impl Faults {
         number: usize,
         n: usize,
         net: &Net,
+        script_time: Time,
     ) -> Option<(FaultKind, Option<Duration>)> {
         let mut picks = self.picks(number);
         let planned = &mut self.planned[number];
@@ -143,13 +162,14 @@ impl Faults {
             return None;
         }
         planned.begun = true;
+        planned.script_times.0 = Some(script_time);
         self.active += 1;
         planned.struck = planned.fault.what.struck(n, net, &mut picks);
         Some((planned.struck.clone(), planned.fault.lasts))
     }
 
     /// Ends or cancels a fault, unless it has ended. Returns what it did.
-    pub(crate) fn end(&mut self, number: usize, now: Time) -> Option<FaultKind> {
+    pub(crate) fn end(&mut self, number: usize, now: Time, clock: &mut ScriptClock) -> Option<FaultKind> {
         let planned = &mut self.planned[number];
         if planned.over {
             return None;
@@ -157,7 +177,13 @@ impl Faults {
         planned.over = true;
         if planned.begun {
             let begun = Time::ZERO + planned.fault.at;
-            planned.fault.lasts.get_or_insert(now.since(begun));
+            if planned.fault.lasts.is_none() {
+                planned.fault.lasts = Some(now.since(begun));
+                // A frozen host has taken no step that its thaw could follow.
+                let thaws = matches!(planned.fault.what, FaultKind::Freeze { .. });
+                planned.script_times.1 =
+                    Some(if thaws { clock.time(now) } else { clock.time_after_hosts(now) });
+            }
             self.active -= 1;
         }
         self.doomed.retain(|doomed| doomed.fault != number);

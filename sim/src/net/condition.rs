@@ -6,7 +6,9 @@ use std::time::Duration;
 use tidings_core::Time;
 use tidings_core::wire::message::MessageType;
 
-use super::{Arrival, Arrivals, Contents, Damage, HEADER_BYTES, HostId, LostTo, Parcel, Transport};
+use super::{
+    Arrival, Arrivals, Contents, Damage, HEADER_BYTES, HostId, LostTo, Parcel, Transport, is_application,
+};
 use crate::rng::{SeededRng, unit};
 
 /// Identifies an active link fault.
@@ -109,7 +111,7 @@ pub enum Change {
     StreamRate(u64),
     /// Datagrams that carry something of this sort are dropped.
     Drop(Sort),
-    /// The n-th datagram (from 1) on these links is dropped, and no other.
+    /// The n-th datagram (from 1) on these links is dropped, and no other. Messages of riders are counted apart.
     DropNth(u64),
     /// Streams end in the middle: each part of one ends it with this chance.
     Reset(f64),
@@ -143,9 +145,10 @@ pub struct LinkFault {
     links: Links,
     change: Change,
     draw: SeededRng,
-    seen: u64,
-    /// Senders within a burst.
-    bursts: BTreeSet<(HostId, HostId)>,
+    /// Datagrams so far, of the protocol and of applications.
+    seen: [u64; 2],
+    /// Links within a burst, for the protocol (`false`) or for applications.
+    bursts: BTreeSet<(HostId, HostId, bool)>,
     /// When each link has sent what it was given, for [`Change::Rate`].
     busy_until: BTreeMap<(HostId, HostId), Time>,
 }
@@ -161,7 +164,7 @@ impl LinkFault {
     /// A change to these links, with its own RNG stream.
     #[must_use]
     pub fn new(links: Links, change: Change, draw: SeededRng) -> Self {
-        LinkFault { links, change, draw, seen: 0, bursts: BTreeSet::new(), busy_until: BTreeMap::new() }
+        LinkFault { links, change, draw, seen: [0; 2], bursts: BTreeSet::new(), busy_until: BTreeMap::new() }
     }
 
     pub(super) fn blocks(&self, from: HostId, to: HostId, carriage: Transport) -> bool {
@@ -220,7 +223,7 @@ impl LinkFault {
             Change::Block { .. } | Change::Hold | Change::StreamRate(_) | Change::Reset(_) => {}
             Change::Loss(share) => copies.retain(|_| !rng.chance(*share)),
             Change::Burst { enter, leave, loss } => {
-                let link = (parcel.from, parcel.to);
+                let link = (parcel.from, parcel.to, is_application(parcel.number));
                 let inside =
                     if self.bursts.contains(&link) { !rng.chance(*leave) } else { rng.chance(*enter) };
                 if inside {
@@ -260,8 +263,9 @@ impl LinkFault {
             Change::Drop(sort) if sort.has(parcel.contents) => copies.clear(),
             Change::Drop(_) => {}
             Change::DropNth(nth) => {
-                self.seen += 1;
-                let dropped = self.seen == *nth;
+                let seen = &mut self.seen[usize::from(is_application(parcel.number))];
+                *seen += 1;
+                let dropped = *seen == *nth;
                 copies.retain(|_| !dropped);
             }
         }

@@ -1,7 +1,8 @@
 //! The network: what becomes of a packet that a host sends.
 //!
 //! A packet's fate depends only on its sender, on how many that has sent before, and on the active link
-//! faults. No packet consumes a random number that another could have had.
+//! faults. No packet consumes a random number that another could have had. What applications send (messages
+//! and streams of riders, requests) is counted apart, so it does not change the fate of the protocol's packets.
 
 pub mod condition;
 mod contents;
@@ -29,6 +30,14 @@ pub use lost::LostTo;
 
 /// Bytes of IP and UDP headers, which count against a link's rate and its MTU.
 pub const HEADER_BYTES: usize = 28;
+
+/// Set in the numbers of parcels and connections of applications: riders and requests.
+pub(crate) const APPLICATION: u64 = 1 << 63;
+
+/// Whether a parcel or connection of this number belongs to an application.
+pub(crate) const fn is_application(number: u64) -> bool {
+    number & APPLICATION != 0
+}
 
 /// Hosts by address.
 pub type Addresses = HashMap<SocketAddr, HostId, BuildHasherDefault<FastHasher>>;
@@ -63,7 +72,7 @@ pub struct Parcel<'a> {
     pub to: HostId,
     /// How it travels.
     pub carriage: Transport,
-    /// How many the sender has sent before.
+    /// How many the sender has sent before. Those of applications are counted apart, and have the highest bit set.
     pub number: u64,
     /// The bytes as they were sent.
     pub payload: &'a [u8],

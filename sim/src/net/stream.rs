@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidings_core::{StreamId, Time};
 
-use super::HostId;
+use super::{APPLICATION, HostId};
 use crate::rider::RiderStream;
 
 /// First wait before a part that did not get through is sent again; doubled each time.
@@ -43,6 +43,16 @@ impl Part {
 pub(crate) enum StreamName {
     Node(StreamId),
     Rider(RiderStream),
+}
+
+impl StreamName {
+    /// Whether it is a stream of a rider or of a request.
+    const fn is_application(self) -> bool {
+        match self {
+            Self::Node(id) => id.is_request(),
+            Self::Rider(_) => true,
+        }
+    }
 }
 
 /// One end of a connection.
@@ -89,13 +99,16 @@ impl Connection {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Connections {
     open: BTreeMap<u64, Connection>,
-    next: u64,
+    /// Connections so far, of the protocol and of applications.
+    added: [u64; 2],
 }
 
 impl Connections {
     pub(crate) fn add(&mut self, connection: Connection) -> u64 {
-        let number = self.next;
-        self.next += 1;
+        let is_application = connection.ends[0].name.is_some_and(StreamName::is_application);
+        let added = &mut self.added[usize::from(is_application)];
+        let number = if is_application { APPLICATION | *added } else { *added };
+        *added += 1;
         self.open.insert(number, connection);
         number
     }

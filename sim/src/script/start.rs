@@ -6,6 +6,8 @@ use super::{Route, Script, Settings};
 use crate::check::Checks;
 use crate::cluster::Cluster;
 use crate::net::Net;
+use crate::plan::Plan;
+use crate::rider::Rider;
 use crate::rng::{Purpose, SeededRng};
 
 /// The RNG stream that picks the members with a registry; distinct from those of variants.
@@ -41,6 +43,27 @@ impl Script {
     /// script with [`Script::random`] must be expanded first.
     #[must_use]
     pub fn start(&self, seed: u64) -> Cluster {
+        self.start_planned(seed, |plan| plan)
+    }
+
+    /// As [`start`](Self::start), with actors or riders: `prepare` gets the script's plan, and adds them, their
+    /// configuration and their invariants. [`Script::random`] is expanded for the seed.
+    ///
+    /// ```
+    /// use tidings_sim::Script;
+    ///
+    /// let script = Script::parse("members = 5\ntime = '30s'\nrandom = { faults = 2 }")?;
+    /// let mut cluster = script.start_with(7, |plan| plan.configure(|_, config| config.tags.insert("app", "web")));
+    /// assert_eq!(cluster.try_run(script.time), Ok(()));
+    /// # Ok::<(), String>(())
+    /// ```
+    #[must_use]
+    pub fn start_with<R: Rider>(&self, seed: u64, prepare: impl FnOnce(Plan) -> Plan<R>) -> Cluster<R> {
+        self.expand(seed).start_planned(seed, prepare)
+    }
+
+    /// The cluster that the script describes, without faults and work.
+    fn plan(&self, seed: u64) -> Plan {
         let plan = Cluster::lan(self.members).seed(seed).traced();
         let settings = self.settings_of_all(seed);
         let mut plan =
@@ -74,7 +97,16 @@ impl Script {
         if self.shuffle_ties {
             plan = plan.shuffle_ties();
         }
-        let mut cluster = if self.converged { plan.start() } else { plan.alone().start() };
+        if self.converged { plan } else { plan.alone() }
+    }
+
+    /// Starts the script as it is written, without its random part.
+    pub(crate) fn start_planned<R: Rider>(
+        &self,
+        seed: u64,
+        prepare: impl FnOnce(Plan) -> Plan<R>,
+    ) -> Cluster<R> {
+        let mut cluster = prepare(self.plan(seed)).start();
         if let Some(registry) = &self.registry {
             cluster.set_check_luck(registry.check_luck());
         }

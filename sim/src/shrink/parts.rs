@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use super::Shrinker;
-use crate::cluster::Cluster;
 use crate::faults::{FaultKind, Pick, Shape};
 use crate::script::Script;
 
 /// Faults are not made shorter than this: they would come to nothing.
 const SHORTEST: Duration = Duration::from_millis(100);
 
-impl<F: Fn(&mut Cluster)> Shrinker<F> {
+impl Shrinker<'_> {
     /// Shortens faults, and reduces their targets and kinds of forgery.
     pub(super) fn smaller_faults(&mut self) -> bool {
         let mut helped = false;

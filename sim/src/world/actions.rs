@@ -45,9 +45,9 @@ impl<R: Rider> World<R> {
         self.faults.end_by(end);
     }
 
-    /// All faults, as they were planned; of those that have ended, with the time they lasted.
-    pub(crate) fn faults(&self) -> impl Iterator<Item = &Fault> {
-        self.faults.all()
+    /// All faults, with the times and streams by which a script repeats them.
+    pub(crate) fn faults_for_script(&self) -> impl Iterator<Item = Fault> {
+        self.faults.for_script()
     }
 
     /// The active faults, with their targets resolved.
@@ -93,7 +93,9 @@ impl<R: Rider> World<R> {
     }
 
     pub(super) fn start_fault(&mut self, number: usize) {
-        let Some((what, lasts)) = self.faults.begin(number, self.hosts.len(), &self.traffic.net) else {
+        let script_time = self.script_clock.time_after_hosts(self.now());
+        let Some((what, lasts)) = self.faults.begin(number, self.hosts.len(), &self.traffic.net, script_time)
+        else {
             return;
         };
         self.notify(0, &Observation::Fault { begins: true, what: &what, lasts });
@@ -102,7 +104,7 @@ impl<R: Rider> World<R> {
 
     pub(crate) fn end_fault(&mut self, number: usize) {
         let now = self.now();
-        if let Some(what) = self.faults.end(number, now) {
+        if let Some(what) = self.faults.end(number, now, &mut self.script_clock) {
             self.notify(0, &Observation::Fault { begins: false, what: &what, lasts: None });
             self.inject_fault(number, |injector| injector.undo_all());
         }

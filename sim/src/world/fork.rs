@@ -31,6 +31,8 @@ impl<R: Rider + Clone> World<R> {
             tally: self.tally,
             tokens: self.tokens,
             wakes_at_once: self.wakes_at_once,
+            riders: self.riders,
+            script_clock: self.script_clock,
         }
     }
 }

@@ -9,6 +9,7 @@ mod fork;
 mod inspect;
 mod outsider;
 mod process;
+mod riders;
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -19,6 +20,8 @@ use tidings_core::{Command, Config, Node, Time, Token, View, ViewPool};
 
 pub use self::inspect::Disagreement;
 pub(crate) use self::inspect::describe_tags;
+use self::riders::RiderActivity;
+use crate::action_log::ScriptClock;
 use crate::digest::Digest;
 use crate::faults::Faults;
 use crate::host::{Host, HostInput, Machine};
@@ -67,6 +70,8 @@ pub struct World<R: Rider = ()> {
     tokens: u64,
     /// Time-outs handled since time moved on.
     wakes_at_once: u64,
+    pub(crate) riders: RiderActivity,
+    pub(crate) script_clock: ScriptClock,
 }
 
 /// How a process starts.
@@ -103,6 +108,8 @@ impl<R: Rider> World<R> {
             tally: Tally::default(),
             tokens: 0,
             wakes_at_once: 0,
+            riders: RiderActivity::default(),
+            script_clock: ScriptClock::default(),
         }
     }
 
@@ -231,7 +238,8 @@ impl<R: Rider> World<R> {
         assert!(machine.node.is_none(), "{} runs already", machine.name());
         let seed = SeededRng::of(self.seed, Purpose::Node, host as u64).part(u64::from(machine.life)).seed();
         if machine.life > 0 {
-            machine.rider = (self.make_rider)(host);
+            let previous = std::mem::replace(&mut machine.rider, (self.make_rider)(host));
+            machine.rider.inherit(previous);
         }
         machine.number_run(now);
         if !matches!(how, Start::Restored) {
@@ -317,6 +325,7 @@ impl<R: Rider> World<R> {
                 }
             }
             SimEvent::Wake { host } => self.wake(host as usize),
+            SimEvent::WakeRider { host } => self.wake_rider(host as usize),
             SimEvent::Resume { host } => {
                 self.hosts[host as usize].resuming = false;
                 self.resume(host as usize);

@@ -1,4 +1,4 @@
-//! The processes of hosts: feeds inputs to nodes and riders, and performs their outputs.
+//! The processes of hosts: feeds them inputs, and performs the outputs of their nodes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::serf::told::DeliveredEvents;
-use tidings_core::{Command, Config, Event, Input, Output, Persist, PersistId, Restored, Time, Token};
+use tidings_core::{Command, Config, Event, Input, Node, Output, Persist, Restored, Time, Token};
 
 use super::World;
+use super::riders::RIDER_TOKEN;
 use crate::host::HostInput;
 use crate::net::stream::StreamName;
 use crate::net::{HostId, LostTo};
 use crate::registry::checks;
-use crate::rider::{Rider, RiderInput, RiderOutput};
+use crate::rider::{Rider, RiderInput};
 use crate::schedule::SimEvent;
 use crate::ties::Cause;
 use crate::traffic::Loss;
@@ -21,17 +22,15 @@ use crate::wake::Wake;
 use crate::watch::Observation;
 
 /// How long a name takes to be looked up, and a record to be written.
-const LOCAL_WORK: Duration = Duration::from_millis(1);
+pub(super) const LOCAL_WORK: Duration = Duration::from_millis(1);
 /// The time of day at the start of a run, since 1970.
 const FIRST_DAY: Duration = Duration::from_secs(1_000_000_000);
 /// More consecutive time-outs per host without time advancing count as a hang.
 const WAKES_AT_ONCE: u64 = 1000;
-/// Tokens of riders have this bit; those of tests do not.
-const RIDER_TOKEN: u64 = 1 << 63;
 
 impl<R: Rider> World<R> {
     /// Delivers an input to a host, which handles, queues or drops it.
-    pub(super) fn deliver(&mut self, host: HostId, input: HostInput) {
+    pub(crate) fn deliver(&mut self, host: HostId, input: HostInput) {
         let (now, machine) = (self.now(), &mut self.hosts[host]);
         if machine.node.is_none() {
             return self.lose_arrived(host, &input, LostTo::NoProcess);
@@ -91,23 +90,23 @@ impl<R: Rider> World<R> {
             Wake::Later(due) => return self.wake_at(due, host),
             Wake::Now => {}
         }
-        let most = WAKES_AT_ONCE * (self.hosts.len() as u64 + 1);
-        let machine = &mut self.hosts[host];
-        let Some(node) = machine.node.as_ref() else { return };
-        if machine.frozen > 0 || machine.busy_until > now {
-            return;
-        }
-        self.wakes_at_once += 1;
-        assert!(self.wakes_at_once < most, "{} sets time-outs without end at {now}", machine.config.name);
-        let local = machine.clock.local(now);
-        if machine.rider.poll_timeout().is_some_and(|due| due <= local) {
-            machine.rider.handle_input(local, node, RiderInput::Timeout);
-        }
-        if node.poll_timeout().is_some_and(|due| due <= local) {
+        let Some(local) = self.begin_wake(host) else { return };
+        if self.hosts[host].node().and_then(Node::poll_timeout).is_some_and(|due| due <= local) {
             self.input(host, local, Input::Timeout);
         }
-        self.follow_rider(host);
         self.arm(host);
+    }
+
+    /// Counts a wake-up and returns the host's local time; `None`: its process cannot handle one now.
+    pub(super) fn begin_wake(&mut self, host: HostId) -> Option<Time> {
+        let (now, machine) = (self.now(), &self.hosts[host]);
+        if machine.node.is_none() || machine.frozen > 0 || machine.busy_until > now {
+            return None;
+        }
+        self.wakes_at_once += 1;
+        let most = WAKES_AT_ONCE * (self.hosts.len() as u64 + 1);
+        assert!(self.wakes_at_once < most, "{} sets time-outs without end at {now}", machine.config.name);
+        Some(machine.clock.local(now))
     }
 
     fn wake_at(&mut self, due: Time, host: HostId) {
@@ -141,6 +140,7 @@ impl<R: Rider> World<R> {
                 }
                 self.notify_rider(host, RiderInput::Persisted { token: *token, result });
             }
+            (HostInput::Call, _) => self.notify_rider(host, RiderInput::Call),
             _ => return self.stop(host, true),
         }
         let machine = &mut self.hosts[host];
@@ -158,6 +158,7 @@ impl<R: Rider> World<R> {
     /// The one place where a node is handed an input.
     fn input(&mut self, host: HostId, local: Time, input: Input<'_>) {
         self.tally.inputs += 1;
+        self.script_clock.host_acts(self.now());
         if !self.watchers.is_empty() {
             self.notify(host, &Observation::Input(&input));
         }
@@ -166,21 +167,27 @@ impl<R: Rider> World<R> {
         self.drain(host);
     }
 
-    /// Schedules a wake-up for the next deadline of the node or the rider.
+    /// Schedules wake-ups for the next deadlines of the node and the rider.
     pub(super) fn arm(&mut self, host: HostId) {
         let (now, machine) = (self.now(), &self.hosts[host]);
         let Some(node) = &machine.node else { return };
-        let (node, rider) = (node.poll_timeout(), machine.rider.poll_timeout());
-        let due = node.into_iter().chain(rider).min().and_then(|due| machine.clock.world(due));
-        let due = due.map_or(Time::MAX, |due| due.max(now).max(machine.busy_until));
+        let in_world = |due| Some(machine.clock.world(due)?.max(now).max(machine.busy_until));
+        let due = node.poll_timeout().and_then(in_world).unwrap_or(Time::MAX);
+        let rider_due = machine.rider.poll_timeout().and_then(in_world);
         if self.slots[host].set_deadline(due) {
             self.wake_at(due, host);
+        }
+        if let Some(due) = rider_due
+            && self.hosts[host].application.wake.set_deadline(due)
+        {
+            self.wake_rider_at(due, host);
         }
     }
 
     /// Reschedules the wake-up after the host's clock or node has changed.
     pub(crate) fn rearm(&mut self, host: HostId) {
         self.slots[host].disarm();
+        self.hosts[host].application.wake.disarm();
         self.arm(host);
     }
 
@@ -268,37 +275,6 @@ impl<R: Rider> World<R> {
         if self.keep_events {
             let now = self.now();
             self.hosts[host].events.push((now, event));
-        }
-    }
-
-    pub(super) fn notify_rider(&mut self, host: HostId, input: RiderInput<'_>) {
-        let (now, machine) = (self.now(), &mut self.hosts[host]);
-        let Some(node) = &machine.node else { return };
-        machine.rider.handle_input(machine.clock.local(now), node, input);
-        self.follow_rider(host);
-    }
-
-    /// Performs all outputs of a rider.
-    fn follow_rider(&mut self, host: HostId) {
-        while let Some(output) = self.hosts[host].rider.poll_output() {
-            match output {
-                RiderOutput::Command { token, command } => {
-                    let (token, command) = (Token(token.0 | RIDER_TOKEN), Box::new(command));
-                    self.deliver_later(Duration::ZERO, host, HostInput::Command { token, command });
-                }
-                RiderOutput::Send { to, payload } => {
-                    let loss = self.carrier().send_message(host, to, payload);
-                    self.see_lost(loss);
-                }
-                RiderOutput::Stream { id, action } => {
-                    self.carrier().stream_action(host, StreamName::Rider(id), action);
-                }
-                RiderOutput::Persist { token, bytes, replace } => {
-                    let id = PersistId(self.token().0);
-                    let result = self.hosts[host].disk.write_rider(id, &bytes, replace);
-                    self.deliver_later(LOCAL_WORK, host, HostInput::RiderPersisted { id, token, result });
-                }
-            }
         }
     }
 

@@ -1,0 +1,105 @@
+//! The riders of hosts: their inputs, outputs and wake-ups.
+
+use std::time::Duration;
+
+use tidings_core::{Command, PersistId, Time, Token};
+
+use super::World;
+use super::process::LOCAL_WORK;
+use crate::host::HostInput;
+use crate::net::HostId;
+use crate::net::stream::StreamName;
+use crate::rider::{Rider, RiderInput, RiderOutput};
+use crate::schedule::SimEvent;
+use crate::ties::Cause;
+use crate::wake::Wake;
+
+/// Tokens of riders have this bit; those of tests do not.
+pub(super) const RIDER_TOKEN: u64 = 1 << 63;
+
+/// What the riders of a run have done.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RiderActivity {
+    /// Inputs handed to them.
+    pub(crate) inputs: u64,
+    /// When one last changed the run of the members: by a command other than a request, or by ending its process.
+    pub(crate) intervened_at: Option<Time>,
+}
+
+impl<R: Rider> World<R> {
+    /// The one place where a rider is handed an input.
+    pub(super) fn notify_rider(&mut self, host: HostId, input: RiderInput<'_>) {
+        let (now, machine) = (self.now(), &mut self.hosts[host]);
+        let Some(node) = &machine.node else { return };
+        self.script_clock.host_acts(now);
+        self.riders.inputs += u64::from(Self::has_riders());
+        machine.rider.handle_input(machine.clock.local(now), node, input);
+        while let Some(output) = self.hosts[host].rider.poll_output() {
+            self.perform_for_rider(host, output);
+        }
+    }
+
+    /// Whether the hosts have riders other than `()`.
+    pub(crate) fn has_riders() -> bool {
+        std::any::TypeId::of::<R>() != std::any::TypeId::of::<()>()
+    }
+
+    fn perform_for_rider(&mut self, host: HostId, output: RiderOutput) {
+        match output {
+            RiderOutput::Command { token, command } => {
+                if !matches!(command, Command::Request(_)) {
+                    self.riders.intervened_at = Some(self.now());
+                }
+                let (token, command) = (Token(token.0 | RIDER_TOKEN), Box::new(command));
+                self.deliver_for_rider(Duration::ZERO, host, HostInput::Command { token, command });
+            }
+            RiderOutput::Send { to, payload } => {
+                let loss = self.carrier().send_message(host, to, payload);
+                self.see_lost(loss);
+            }
+            RiderOutput::Stream { id, action } => {
+                self.carrier().stream_action(host, StreamName::Rider(id), action);
+            }
+            RiderOutput::Persist { token, bytes, replace } => {
+                self.digest.bytes(&bytes);
+                let machine = &mut self.hosts[host];
+                machine.application.writes += 1;
+                let id = PersistId(machine.application.writes);
+                let result = machine.disk.write_rider(id, &bytes, replace);
+                self.deliver_for_rider(LOCAL_WORK, host, HostInput::RiderPersisted { id, token, result });
+            }
+            RiderOutput::Stop => {
+                self.riders.intervened_at = Some(self.now());
+                self.deliver_for_rider(Duration::ZERO, host, HostInput::Stop);
+            }
+            RiderOutput::Record(digest) => self.digest.word(digest.get()),
+        }
+    }
+
+    /// Schedules an input that the host's rider has caused.
+    fn deliver_for_rider(&mut self, after: Duration, host: HostId, input: HostInput) {
+        let (life, input) = (self.hosts[host].life, Box::new(input));
+        let event = SimEvent::Input { host: host as u32, life, input };
+        self.schedule.push(self.now() + after, Cause::Application(host as u32), event);
+    }
+
+    /// A wake-up that was queued for a rider has come.
+    pub(super) fn wake_rider(&mut self, host: HostId) {
+        let now = self.now();
+        match self.hosts[host].application.wake.wake(now) {
+            Wake::Void => return,
+            Wake::Later(due) => return self.wake_rider_at(due, host),
+            Wake::Now => {}
+        }
+        let Some(local) = self.begin_wake(host) else { return };
+        if self.hosts[host].rider.poll_timeout().is_some_and(|due| due <= local) {
+            self.notify_rider(host, RiderInput::Timeout);
+        }
+        self.arm(host);
+    }
+
+    pub(super) fn wake_rider_at(&mut self, due: Time, host: HostId) {
+        let host = host as u32;
+        self.schedule.push(due, Cause::Application(host), SimEvent::WakeRider { host });
+    }
+}

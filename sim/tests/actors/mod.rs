@@ -1,0 +1,33 @@
+//! Actors on simulated members.
+
+#[path = "../../examples/lease.rs"]
+mod example;
+#[path = "../../../core/examples/actors/hits.rs"]
+mod hits;
+
+mod calls;
+mod lease;
+mod replay;
+
+use std::time::Duration;
+
+use hits::Hits;
+use tidings_sim::{ActorRider, Plan};
+
+const fn secs(n: u64) -> Duration {
+    Duration::from_secs(n)
+}
+
+/// All `size` hosts count hits.
+fn with_hits(plan: Plan, size: usize) -> Plan<ActorRider<Hits>> {
+    plan.configure(|_, config| config.tags.insert("app", "hits"))
+        .actors(move |_| Hits { size, ..Hits::default() })
+}
+
+#[test]
+fn the_front_pages_show_the_actor_that_is_tested() {
+    let source = include_str!("../../../core/examples/actors/hits.rs");
+    let docs = include_str!("../../src/lib.rs").replace("//! ", "").replace("//!", "");
+    assert!(include_str!("../../README.md").contains(source), "copy hits.rs to the README");
+    assert!(docs.contains(source), "copy hits.rs to the documentation in lib.rs");
+}
