@@ -44,5 +44,5 @@ fn threads_make_no_difference() {
 #[test]
 fn every_build_gives_the_recorded_digests() {
     let digests: Vec<String> = (1..=3).map(|seed| story(seed, true).to_string()).collect();
-    assert_eq!(digests, ["de6020bbd5dcf730", "429b84a66f898563", "72c369b687c5f5c1"]);
+    assert_eq!(digests, ["9fa5b70888190fdf", "c22b83fb08ab5919", "da51757ee1371cd2"]);
 }

@@ -27,7 +27,7 @@ type Action = dyn FnOnce(&mut Context<'_, Puppet>) + Send;
 
 struct Step(Box<Action>);
 
-impl fmt::Debug for Step {
+impl Debug for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Step")
     }

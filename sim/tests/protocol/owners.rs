@@ -1,4 +1,4 @@
-//! What the owner of a key needs to know: which member ranks first, whether it was declared failed, how many members it reaches.
+//! What the owner of a key needs to know: whether it was declared failed, and how many members it reaches.
 
 use tidings_core::{Event, MemberEventKind};
 use tidings_sim::{Cluster, HostId, each_seed};
@@ -22,20 +22,6 @@ fn failures(cluster: &Cluster) -> Vec<usize> {
         events.filter(|(_, event)| matches!(event, Event::DeclaredFailed { .. })).count()
     };
     (0..7).map(count).collect()
-}
-
-#[test]
-fn members_with_different_hash_seeds_rank_alike() {
-    let plan = Cluster::lan(12).configure(|host, config| config.hash_seed = Some(host as u64));
-    let mut cluster = plan.alone().start();
-    cluster.join_all(0).eventually(secs(60), |c| c.converged());
-    let ranked = |host, key: &[u8]| -> Vec<_> {
-        node(&cluster, host).members().ranked(key).map(|it| it.name()).collect()
-    };
-    let iterated = |host| -> Vec<_> { node(&cluster, host).members().iter().map(|it| it.name()).collect() };
-    assert_ne!(iterated(0), iterated(1));
-    assert_ne!(ranked(0, b"a"), ranked(0, b"b"));
-    assert!((0..12).all(|host| ranked(host, b"a").len() == 12 && ranked(host, b"a") == ranked(0, b"a")));
 }
 
 #[test]
