@@ -2,8 +2,9 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+
+use tidings_tokio::files::temporary;
 
 use crate::errors::FileError;
 use crate::text;
@@ -27,7 +28,7 @@ pub(crate) fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> 
     // Preserves symbolic links.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let temporary = temporary(path);
-    let result = match write_new(&temporary, content).and_then(|()| fs::rename(&temporary, path)) {
+    let result = match tidings_tokio::files::replace(path, content) {
         Err(error) if is_fixed(path, error.kind()) => {
             sync_directory(path);
             write_in_place(path, content).map(|()| remove(&temporary))
@@ -45,10 +46,8 @@ pub(crate) fn replace_now(path: &Path, content: &[u8]) -> Result<(), FileError> 
 
 /// Syncs the directory that contains `path`.
 pub(crate) fn sync_directory(path: &Path) {
-    if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-        // Some file systems cannot sync a directory; the file itself is complete either way.
-        let _ = fs::File::open(dir).and_then(|dir| dir.sync_all());
-    }
+    // The file itself is complete either way.
+    let _ = tidings_tokio::files::sync_directory(path);
 }
 
 /// Recovers from a crash during an in-place write, if the temporary file passes `is_complete`.
@@ -79,12 +78,6 @@ pub(crate) fn set_aside(path: &Path) -> Result<PathBuf, FileError> {
     Ok(backup.into())
 }
 
-fn temporary(path: &Path) -> PathBuf {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    temporary.into()
-}
-
 /// Ignores errors: the file may not exist, and the next attempt replaces a leftover.
 fn remove(temporary: &Path) {
     let _ = fs::remove_file(temporary);
@@ -101,17 +94,6 @@ fn write_in_place(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).open(path)?;
     file.write_all(content)?;
     file.set_len(content.len() as u64)?;
-    file.sync_all()
-}
-
-fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
-    // A leftover might have other permissions or be a link.
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    file.write_all(content)?;
     file.sync_all()
 }
 

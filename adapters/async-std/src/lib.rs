@@ -26,13 +26,15 @@
 //! # }
 //! ```
 //!
+//! [`spawn_actor`] and [`actor`] do the same with an [`Actor`] in the node's task.
+//!
 //! # Features
 //! - `async-std` (default): [`spawn`] on async-std's threads. Without it there is [`node`] alone.
 //! - `tracing`: a span around each node's task; events and socket errors as `tracing` events.
 //!
 //! # What it costs
-//! One task for a node, in which its streams run too: it needs no executor but the one that polls it. Names are looked up
-//! by threads of the crate `blocking`.
+//! One task for a node, in which its streams run too: it needs no executor but the one that polls it. Names are looked up,
+//! and an actor's storage is written, by threads of the crate `blocking`.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 // The documentation links to items of all features.
@@ -44,11 +46,11 @@ use std::future::Future;
 
 pub use tidings_core as core;
 pub use tidings_tokio::{
-    CheckReply, CheckRequest, Error, Events, Handle, Joined, Notice, Options, PersistReply, PersistRequest,
-    QueryItem, QueryStream, SocketMetrics, SpawnError, mpsc,
+    ActorHandle, CheckReply, CheckRequest, Error, Events, Handle, Joined, Notice, Options, PersistReply,
+    PersistRequest, QueryItem, QueryStream, SocketMetrics, SpawnError, mpsc,
 };
 
-use tidings_core::Config;
+use tidings_core::{Actor, Config};
 
 use crate::on_async_io::Tasks;
 
@@ -89,6 +91,37 @@ pub fn node(
 ) -> Result<(Handle, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
     let tasks = Tasks::new();
     let (handle, events, task) = tidings_tokio::node(config, options, tasks.runtime())?;
+    Ok((handle, events, tasks.run(task)))
+}
+
+/// Starts a node as [`spawn`] does, with an actor in its task. It enables `registry` and `requests` in the configuration, and
+/// reads [`Options::actor_storage`] before it returns.
+///
+/// # Errors
+/// As [`spawn`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+#[cfg(feature = "async-std")]
+pub fn spawn_actor<A: Actor>(
+    config: Config,
+    options: Options,
+    actor: A,
+) -> Result<ActorHandle<A>, SpawnError> {
+    let (handle, _, task) = self::actor(config, options, actor)?;
+    async_std::task::spawn(task);
+    Ok(handle)
+}
+
+/// Creates a node for any executor as [`node`] does, with an actor in its task. It enables `registry` and `requests` in the
+/// configuration, and reads [`Options::actor_storage`] before it returns.
+///
+/// # Errors
+/// As [`node`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+pub fn actor<A: Actor>(
+    config: Config,
+    options: Options,
+    actor: A,
+) -> Result<(ActorHandle<A>, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
+    let tasks = Tasks::new();
+    let (handle, events, task) = tidings_tokio::actor(config, options, tasks.runtime(), actor)?;
     Ok((handle, events, tasks.run(task)))
 }
 

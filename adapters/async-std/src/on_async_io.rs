@@ -79,6 +79,10 @@ impl Runtime for AsyncIo {
             tasks.spawn(task).detach();
         }
     }
+
+    fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
+        blocking::unblock(work).detach();
+    }
 }
 
 #[derive(Debug)]

@@ -3,17 +3,19 @@
 #[macro_use]
 #[path = "../../../core/tests/conformance/mod.rs"]
 mod conformance;
+#[path = "../../tokio/tests/actors/mod.rs"]
+mod actors;
 #[path = "../../tokio/tests/hosted/mod.rs"]
 mod hosted;
 
 use conformance::TIMEOUT;
 use hosted::{Host, Hosted};
-use tidings_async_std::{Events, Handle, Options, spawn_with_events};
+use tidings_async_std::{Events, Handle, Options, spawn_actor, spawn_with_events};
 use tidings_core::Config;
 
-struct AsyncStd;
+struct Tested;
 
-impl Host for AsyncStd {
+impl Host for Tested {
     fn start(config: Config, options: Options) -> (Handle, Events) {
         spawn_with_events(config, options).unwrap()
     }
@@ -24,4 +26,4 @@ impl Host for AsyncStd {
     }
 }
 
-conformance!(Hosted<AsyncStd>);
+conformance!(Hosted<Tested>);

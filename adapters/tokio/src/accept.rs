@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -32,32 +32,26 @@ pub(crate) struct Acceptor<R: Runtime> {
     /// After a failure, such as having no more file descriptors, retrying at once would spin.
     is_paused: bool,
     alarm: R::Alarm,
+    runtime: R,
     counters: Arc<Counters>,
 }
 
 impl<R: Runtime> Acceptor<R> {
-    pub(crate) fn new(
-        runtime: &R,
-        listener: std::net::TcpListener,
-        open_max: usize,
-        counters: Arc<Counters>,
-    ) -> io::Result<Self> {
-        listener.set_nonblocking(true)?;
-        Ok(Acceptor {
-            listener: runtime.listener(listener)?,
+    pub(crate) fn new(runtime: R, listener: R::Listener, open_max: usize, counters: Arc<Counters>) -> Self {
+        Acceptor {
+            listener,
             permits: Arc::new(Semaphore::new(open_max)),
             pause: PAUSE_MIN,
             is_paused: false,
             alarm: runtime.alarm(),
+            runtime,
             counters,
-        })
+        }
     }
 
     /// Accepts on another socket from now on.
-    pub(crate) fn replace_socket(&mut self, runtime: &R, listener: std::net::TcpListener) -> io::Result<()> {
-        listener.set_nonblocking(true)?;
-        self.listener = runtime.listener(listener)?;
-        Ok(())
+    pub(crate) fn replace_socket(&mut self, listener: R::Listener) {
+        self.listener = listener;
     }
 
     /// Waits for the next connection. Cancel safe.
@@ -86,7 +80,7 @@ impl<R: Runtime> Acceptor<R> {
         tracing::warn!(%error, pause = ?self.pause, "accepting a connection failed");
         // The peer gave up while it waited: the next one may be fine.
         if error.kind() != io::ErrorKind::ConnectionAborted {
-            self.alarm.set(Instant::now() + self.pause);
+            self.alarm.set(self.runtime.now() + self.pause);
             self.is_paused = true;
             self.pause = (self.pause * 2).min(PAUSE_MAX);
         }
@@ -102,10 +96,9 @@ mod tests {
 
     fn acceptor(open_max: usize) -> (Acceptor<Tokio>, SocketAddr, Arc<Counters>) {
         let counters = Arc::new(Counters::default());
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = listener.local_addr().unwrap();
         let tokio = Tokio::current().unwrap();
-        (Acceptor::new(&tokio, listener, open_max, counters.clone()).unwrap(), addr, counters)
+        let bound = tokio.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        (Acceptor::new(tokio, bound.listener, open_max, counters.clone()), bound.local, counters)
     }
 
     #[tokio::test]
@@ -131,7 +124,7 @@ mod tests {
             acceptor.on_failure(&io::Error::from(io::ErrorKind::OutOfMemory));
         }
         assert_eq!(counters.snapshot().accept_errors, 10);
-        acceptor.alarm.set(Instant::now());
+        acceptor.alarm.set(acceptor.runtime.now());
         let _peer = TcpStream::connect(addr).await.unwrap();
         acceptor.next().await;
         assert_eq!(acceptor.pause, PAUSE_MIN);

@@ -7,20 +7,37 @@ use std::{fs, io};
 use tidings_core::Config;
 
 use crate::error::SpawnError;
+use crate::runtime::{Bound, Runtime};
 
 /// Ports tried when any will do, before giving up: one that is free for TCP may be taken for UDP.
 const PORTS_TRIED: usize = 16;
 
+/// Requested size of the receive buffer; halved until the OS accepts it.
+const SOCKET_BUFFER: usize = 2 << 20;
+
 /// The listening sockets, both on one port.
 #[derive(Debug)]
-pub(crate) struct Sockets {
-    pub(crate) tcp: TcpListener,
-    pub(crate) udp: UdpSocket,
-    pub(crate) local: SocketAddr,
+struct Sockets {
+    tcp: TcpListener,
+    udp: UdpSocket,
+    local: SocketAddr,
+}
+
+/// Opens the system's sockets, and passes them to a runtime.
+pub(crate) fn bind_system<R: Runtime>(runtime: &R, addr: SocketAddr) -> Result<Bound<R>, SpawnError> {
+    let Sockets { tcp, udp, local } = bind(addr)?;
+    enlarge_buffer(&udp);
+    let register = || {
+        udp.set_nonblocking(true)?;
+        tcp.set_nonblocking(true)?;
+        let datagrams = runtime.datagrams(udp)?;
+        Ok(Bound { datagrams, listener: runtime.listener(tcp)?, local, is_system: true })
+    };
+    register().map_err(SpawnError::Socket)
 }
 
 /// Opens both sockets; with port 0, on a port that is free for both.
-pub(crate) fn bind(addr: SocketAddr) -> Result<Sockets, SpawnError> {
+fn bind(addr: SocketAddr) -> Result<Sockets, SpawnError> {
     let mut tries = if addr.port() == 0 { PORTS_TRIED } else { 1 };
     loop {
         tries -= 1;
@@ -32,6 +49,15 @@ pub(crate) fn bind(addr: SocketAddr) -> Result<Sockets, SpawnError> {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && tries > 0 => {}
             Err(error) => return Err(SpawnError::Bind { network: "udp", addr: local, error }),
         }
+    }
+}
+
+/// Requests a large receive buffer: it must hold a burst until the node's next wake-up.
+fn enlarge_buffer(socket: &UdpSocket) {
+    let socket = socket2::SockRef::from(socket);
+    let mut size = SOCKET_BUFFER;
+    while size > 0 && socket.set_recv_buffer_size(size).is_err() {
+        size /= 2;
     }
 }
 

@@ -1,28 +1,48 @@
-//! The host's monotonic time as the core's, and the one timer on it.
+//! The runtime's monotonic time as the core's, and the one timer on it.
 
+use std::fmt;
 use std::time::Instant;
 
 use tidings_core::Time;
 
-use crate::runtime::Alarm;
+use crate::runtime::{Alarm, Runtime};
 
-/// Real time as the core's.
+/// A runtime's time as the core's.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     origin: Instant,
 }
 
 impl Clock {
-    pub(crate) fn start() -> Self {
-        Clock { origin: Instant::now() }
+    pub(crate) fn start(runtime: &impl Runtime) -> Self {
+        Clock { origin: runtime.now() }
     }
 
-    pub(crate) fn now(self) -> Time {
-        Time::ZERO + self.origin.elapsed()
+    pub(crate) fn now(self, runtime: &impl Runtime) -> Time {
+        Time::ZERO + runtime.now().saturating_duration_since(self.origin)
     }
 
     fn instant(self, time: Time) -> Option<Instant> {
         self.origin.checked_add(time.since(Time::ZERO))
+    }
+}
+
+/// The same clock for handles, which do not know the type of the runtime.
+pub(crate) struct SharedClock(Box<dyn Fn() -> Time + Send + Sync>);
+
+impl SharedClock {
+    pub(crate) fn new(clock: Clock, runtime: impl Runtime) -> Self {
+        SharedClock(Box::new(move || clock.now(&runtime)))
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        (self.0)()
+    }
+}
+
+impl fmt::Debug for SharedClock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SharedClock").finish_non_exhaustive()
     }
 }
 

@@ -6,6 +6,8 @@ use tidings_core::registry::check::Health;
 use tidings_core::requests::RequestCommand;
 use tidings_core::{CheckId, PersistId, ResolveId};
 
+use crate::error::Error;
+
 /// Work done outside the node's task for which the node waits.
 #[derive(Debug)]
 pub(crate) enum Completion {
@@ -24,4 +26,6 @@ pub(crate) enum Completion {
     },
     /// The application's command about a request; it has no reply.
     Request(RequestCommand),
+    /// A write to the actor's storage has ended.
+    ActorPersisted(Result<(), Error>),
 }

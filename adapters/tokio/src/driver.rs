@@ -1,5 +1,6 @@
 //! The event loop: feeds inputs to the node and executes its outputs. It knows nothing of the protocol.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -14,9 +15,11 @@ use tidings_core::{
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::accept::{Acceptor, Incoming};
+use crate::actor::{ActorWork, AnyActor};
 use crate::checks::Checks;
 use crate::clock::{Clock, Timer};
 use crate::completion::Completion;
+use crate::error::Error;
 use crate::events::{AnswerSender, Notice};
 use crate::host::{Change, Host};
 use crate::persist::Records;
@@ -36,6 +39,7 @@ const WAKES_MAX: u32 = 16;
 /// Everything the node's task owns.
 pub(crate) struct Driver<R: Runtime> {
     pub(crate) node: Node,
+    pub(crate) actor: Option<Box<dyn AnyActor>>,
     pub(crate) udp: Udp<R::Datagrams>,
     pub(crate) acceptor: Acceptor<R>,
     pub(crate) streams: Streams<R>,
@@ -47,11 +51,16 @@ pub(crate) struct Driver<R: Runtime> {
     pub(crate) changes: watch::Sender<()>,
     pub(crate) requests: mpsc::Receiver<Request>,
     pub(crate) completions: mpsc::UnboundedReceiver<Completion>,
+    pub(crate) completer: mpsc::UnboundedSender<Completion>,
     pub(crate) shared: Arc<Shared>,
     pub(crate) clock: Clock,
+    /// The time of the last input. All that follows from it happens at this time: that is how the core recognises an actor
+    /// in an endless loop.
+    pub(crate) now: Time,
     pub(crate) timer: Timer<R::Alarm>,
     pub(crate) pending: Waiters,
-    pub(crate) host: Host,
+    /// `None` on a transport that does not use the interfaces of this host.
+    pub(crate) host: Option<Host>,
     pub(crate) runtime: R,
 }
 
@@ -91,14 +100,18 @@ enum Wake<S> {
 }
 
 impl<R: Runtime> Driver<R> {
-    /// Runs the node until shutdown, or until the last handle is dropped.
-    pub(crate) async fn run(mut self) {
+    /// Runs the node until shutdown, or until the last handle is dropped. Returns why it ended.
+    pub(crate) async fn run(mut self) -> Error {
+        self.read_clock();
+        if let Some(actor) = &mut self.actor {
+            actor.start(self.now, &self.node);
+        }
         self.settle();
         let mut wakes = 0_u32;
         while self.shared.left.get().is_none() {
             let wake = self.wait().await;
-            if !self.on_wake(wake) {
-                return;
+            if let Err(end) = self.on_wake(wake) {
+                return end;
             }
             self.follow_host();
             self.settle();
@@ -108,13 +121,17 @@ impl<R: Runtime> Driver<R> {
                 yield_now().await;
             }
         }
+        Error::Stopped
     }
 
     /// Notifies the node if the address of its host has changed.
     fn follow_host(&mut self) {
-        let change = self.host.check(self.clock.now(), |sockets| {
-            self.udp.replace_socket(&self.runtime, sockets.udp)?;
-            self.acceptor.replace_socket(&self.runtime, sockets.tcp)
+        let Some(host) = &mut self.host else { return };
+        let change = host.check(self.clock.now(&self.runtime), |addr| {
+            let bound = self.runtime.bind(addr)?;
+            self.udp.replace_socket(bound.datagrams, bound.local);
+            self.acceptor.replace_socket(bound.listener);
+            Ok(())
         });
         let notice = match change {
             None => return,
@@ -145,8 +162,8 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    /// Handles a wake-up; `false`: stop.
-    fn on_wake(&mut self, wake: Wake<R::Stream>) -> bool {
+    /// Handles a wake-up; an error ends the node.
+    fn on_wake(&mut self, wake: Wake<R::Stream>) -> Result<(), Error> {
         match wake {
             Wake::Socket => self.on_socket(),
             Wake::Incoming(incoming) => {
@@ -155,7 +172,7 @@ impl<R: Runtime> Driver<R> {
                 self.input(Input::Stream { id, event: StreamEvent::Accepted { from } });
             }
             Wake::Reports => self.on_reports(),
-            Wake::Requests(0) => return false,
+            Wake::Requests(0) => return Err(Error::Stopped),
             Wake::Requests(_) => return self.on_requests(),
             Wake::Completion(completion) => match completion {
                 Some(Completion::Persisted { id, result }) => self.input(Input::Persisted { id, result }),
@@ -168,21 +185,60 @@ impl<R: Runtime> Driver<R> {
                     let token = self.pending.token();
                     self.input(Input::Command { token, command: Command::Request(command) });
                 }
-                None => unreachable!("the resolver holds a sender"),
+                Some(Completion::ActorPersisted(result)) => {
+                    result?;
+                    self.read_clock();
+                    if let Some(actor) = &mut self.actor {
+                        actor.handle_persisted();
+                    }
+                }
+                None => unreachable!("the driver holds a sender"),
             },
-            Wake::Timer => {
-                self.timer.disarm();
-                self.input(Input::Timeout);
+            Wake::Timer => self.on_timer(),
+        }
+        Ok(())
+    }
+
+    fn on_timer(&mut self) {
+        self.timer.disarm();
+        self.input(Input::Timeout);
+        self.notify_actor(|actor, now, node| actor.handle_timeout(now, node));
+    }
+
+    fn on_call(&mut self, call: Box<dyn Any + Send>) {
+        self.read_clock();
+        self.notify_actor(|actor, now, node| actor.handle_call(now, node, call));
+        self.settle();
+    }
+
+    /// The actor reads the node's state, so it first gets the outputs that led to that state.
+    fn notify_actor(&mut self, notify: impl FnOnce(&mut dyn AnyActor, Time, &Node)) {
+        if self.actor.is_some() {
+            self.publish();
+            self.execute_outputs();
+        }
+        if let Some(actor) = &mut self.actor {
+            notify(actor.as_mut(), self.now, &self.node);
+        }
+    }
+
+    fn on_actor_work(&mut self, work: ActorWork) {
+        match work {
+            ActorWork::Command { token, command } => self.follow_up(Input::Command { token, command }),
+            ActorWork::Write(write) => {
+                let completer = self.completer.clone();
+                // Sending fails only if the node has stopped.
+                self.runtime
+                    .spawn_blocking(move || drop(completer.send(Completion::ActorPersisted(write()))));
             }
         }
-        true
     }
 
     fn on_socket(&mut self) {
-        let Driver { udp, node, clock, .. } = self;
-        udp.flush();
-        let now = clock.now();
-        udp.receive(|from, payload| feed(node, now, Input::Datagram { from, payload }));
+        self.udp.flush();
+        self.read_clock();
+        let Driver { udp, node, now, .. } = self;
+        udp.receive(|from, payload| feed(node, *now, Input::Datagram { from, payload }));
     }
 
     fn on_reports(&mut self) {
@@ -207,13 +263,14 @@ impl<R: Runtime> Driver<R> {
         self.pending.reports = reports;
     }
 
-    /// Carries out requests; `false`: one of them was to stop.
-    fn on_requests(&mut self) -> bool {
+    /// Carries out requests; an error: one of them was to stop.
+    fn on_requests(&mut self) -> Result<(), Error> {
         let mut requests = std::mem::take(&mut self.pending.requests);
         for request in requests.drain(..) {
             match request {
                 Request::Command { command, waiting } => self.on_command(command, waiting),
                 Request::Inspect(inspector) => inspector(&self.node),
+                Request::Call(call) => self.on_call(call),
                 Request::LeaveAndShutdown => {
                     self.pending.stops = true;
                     if self.pending.leave.is_none() {
@@ -223,11 +280,11 @@ impl<R: Runtime> Driver<R> {
                         self.on_command(Command::Leave, waiting);
                     }
                 }
-                Request::Shutdown => return false,
+                Request::Shutdown => return Err(Error::Stopped),
             }
         }
         self.pending.requests = requests;
-        true
+        Ok(())
     }
 
     fn on_command(&mut self, command: Command, waiting: CommandWaiter) {
@@ -244,27 +301,47 @@ impl<R: Runtime> Driver<R> {
     }
 
     fn input(&mut self, input: Input<'_>) {
-        feed(&mut self.node, self.clock.now(), input);
+        self.read_clock();
+        self.follow_up(input);
     }
 
-    /// Publishes the views, executes the node's outputs, and arms the timer.
+    /// An input that follows from the last one, at the same time.
+    fn follow_up(&mut self, input: Input<'_>) {
+        feed(&mut self.node, self.now, input);
+    }
+
+    fn read_clock(&mut self) {
+        self.now = self.clock.now(&self.runtime);
+    }
+
+    /// Publishes the views, executes the outputs of node and actor, and arms the timer.
     fn settle(&mut self) {
         self.publish();
         self.execute_outputs();
         loop {
             if let Some((id, text)) = self.pending.failed.pop() {
-                self.stream(id, StreamEvent::Failed(&text));
+                self.follow_up(Input::Stream { id, event: StreamEvent::Failed(&text) });
             } else if std::mem::take(&mut self.pending.reads_clock) {
                 // A clock that was never set may stand before 1970.
-                self.input(Input::Clock(UNIX_EPOCH.elapsed().unwrap_or_default()));
-                self.input(Input::Network(self.host.network(self.node.advertised().ip())));
+                self.follow_up(Input::Clock(UNIX_EPOCH.elapsed().unwrap_or_default()));
+                if let Some(host) = &self.host {
+                    self.follow_up(Input::Network(host.network(self.node.advertised().ip())));
+                }
+            } else if let Some(actor) = &mut self.actor
+                && let Some(work) = actor.poll_work()
+            {
+                self.on_actor_work(work);
             } else {
                 break;
             }
             self.publish();
             self.execute_outputs();
         }
-        self.timer.arm(self.clock, self.node.poll_timeout());
+        let mut deadline = self.node.poll_timeout();
+        if let Some(actor) = &self.actor {
+            deadline = deadline.into_iter().chain(actor.poll_timeout()).min();
+        }
+        self.timer.arm(self.clock, deadline);
     }
 
     /// Runs before events are delivered, so that a subscriber finds each change in the view.
@@ -286,6 +363,11 @@ impl<R: Runtime> Driver<R> {
 
     fn execute_outputs(&mut self) {
         while let Some(output) = self.node.poll_output() {
+            if let Some(actor) = &mut self.actor
+                && actor.handle_output(self.now, &self.node, &output)
+            {
+                continue;
+            }
             self.execute(output);
         }
     }

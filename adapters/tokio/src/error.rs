@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use thiserror::Error;
 use tidings_core::{CommandError, ConfigError};
@@ -48,6 +49,17 @@ pub enum SpawnError {
     /// Not called from within a tokio runtime.
     #[error("a node must be spawned within a tokio runtime")]
     NoRuntime,
+    /// The file of [`Options::actor_storage`](crate::Options::actor_storage) cannot be used. It is unchanged.
+    #[error("cannot open the actor's storage {}: {}", .path.display(), os_text(.error))]
+    Storage {
+        /// The file.
+        path: PathBuf,
+        /// The OS error. Of the kind `ResourceBusy` if another node uses the file, and `InvalidData` if it is damaged.
+        error: io::Error,
+    },
+    /// A node with an actor was given another handler of requests.
+    #[error("the actor answers all requests of other members: leave `Options::requests` unset")]
+    TwoResponders,
 }
 
 /// Why a request to a running node failed.
@@ -60,9 +72,12 @@ pub enum Error {
     /// The node has been shut down.
     #[error("the node has been shut down")]
     Stopped,
-    /// The node's task panicked: a bug. The node has stopped.
+    /// The node's task panicked: a bug, here or in its actor. The node has stopped.
     #[error("the node's task panicked: {0}")]
     Panicked(String),
+    /// A write to the actor's storage failed, and the node has stopped. All that the actor had confirmed is on disk.
+    #[error("the actor's storage failed, and the node has stopped: {0}")]
+    Storage(String),
 }
 
 /// An OS error as Serf prints it: in lower case, without its number.

@@ -341,6 +341,55 @@ impl Handle {
         self.done(Command::Registry(Box::new(command))).await
     }
 
+    /// Sets a property of this member: state that it replicates to all members with a
+    /// [registry](tidings_core::config::Registry::enabled). They receive [`Event::Property`](tidings_core::Event::Property).
+    ///
+    /// ```
+    /// use tidings_core::Config;
+    /// use tidings_tokio::{Options, spawn};
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut config = Config::local("a", "127.0.0.1:0".parse()?);
+    /// config.registry.enabled = true;
+    /// let node = spawn(config, Options::default())?;
+    ///
+    /// node.set_property("load", "0.7").await?;
+    /// assert_eq!(node.property("a", "load").as_deref(), Some("0.7"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The registry is off, or the property is too large.
+    pub async fn set_property(&self, key: impl Into<String>, value: impl Into<String>) -> Result<(), Error> {
+        self.done(Command::SetProperty { key: key.into(), value: Some(value.into()) }).await
+    }
+
+    /// Deletes a property of this member.
+    ///
+    /// # Errors
+    /// As for [`set_property`](Self::set_property).
+    pub async fn delete_property(&self, key: impl Into<String>) -> Result<(), Error> {
+        self.done(Command::SetProperty { key: key.into(), value: None }).await
+    }
+
+    /// A property of any member, as far as it has been replicated to this one. Never waits.
+    #[must_use]
+    pub fn property(&self, member: &str, key: &str) -> Option<String> {
+        self.shared.registry.load().property(member, key).map(str::to_owned)
+    }
+
+    /// Estimates how many members this one reaches, itself included: see [`Node::reachable_members`]. After a partition it
+    /// falls sooner than the number of living members in the [view](Self::view).
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn reachable_members(&self) -> Result<usize, Error> {
+        let shared = self.shared.clone();
+        self.inspect(move |node| node.reachable_members(shared.clock.now())).await
+    }
+
     /// Statistics of the node's current state.
     ///
     /// # Errors
@@ -407,11 +456,11 @@ impl Handle {
         }
     }
 
-    /// Stops the node at once, without leaving. On return its sockets are closed.
+    /// Stops the node at once, without leaving. On return its sockets and its actor's storage are closed.
     /// Stopping a stopped node is fine.
     ///
     /// # Errors
-    /// [`Error::Panicked`] if the node panicked.
+    /// [`Error::Panicked`] or [`Error::Storage`] if that had ended the node.
     pub async fn shutdown(&self) -> Result<(), Error> {
         // If this fails, the node has ended already.
         let _ = self.requests.send(Request::Shutdown).await;
@@ -462,7 +511,7 @@ impl Handle {
         Ok(self.send(Request::Command { command, waiting }, receiver).await??)
     }
 
-    async fn send<T>(&self, request: Request, receiver: oneshot::Receiver<T>) -> Result<T, Error> {
+    pub(crate) async fn send<T>(&self, request: Request, receiver: oneshot::Receiver<T>) -> Result<T, Error> {
         if self.requests.send(request).await.is_ok()
             && let Ok(answer) = receiver.await
         {

@@ -1,13 +1,13 @@
 //! Follows the addresses of the host, which may change while a node runs, as with DHCP.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use tidings_core::Time;
 use tidings_core::diagnosis::HostNetwork;
 
-use crate::bind::{Sockets, best_address, bind, is_link_local};
+use crate::bind::{best_address, is_link_local};
+use crate::error::SpawnError;
 
 /// Time between two checks of the host's addresses.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -66,11 +66,11 @@ impl Host {
         if self.listening.ip().is_unspecified() { self.advertised.ip() } else { self.listening.ip() }
     }
 
-    /// Checks the address, if that is due. `listen` takes over new sockets; if it fails, the next check tries again.
+    /// Checks the address, if that is due. `listen` moves the sockets; if it fails, the next check tries again.
     pub(crate) fn check(
         &mut self,
         now: Time,
-        listen: impl FnOnce(Sockets) -> io::Result<()>,
+        listen: impl FnOnce(SocketAddr) -> Result<(), SpawnError>,
     ) -> Option<Change> {
         if now < self.next_check || self.home.is_none() {
             return None;
@@ -99,11 +99,15 @@ impl Host {
         }
     }
 
-    fn move_to(&mut self, next: IpAddr, listen: impl FnOnce(Sockets) -> io::Result<()>) -> io::Result<()> {
+    fn move_to(
+        &mut self,
+        next: IpAddr,
+        listen: impl FnOnce(SocketAddr) -> Result<(), SpawnError>,
+    ) -> Result<(), SpawnError> {
         let before = self.ip();
         if !self.listening.ip().is_unspecified() {
             let addr = SocketAddr::new(next, self.listening.port());
-            listen(bind(addr).map_err(io::Error::other)?)?;
+            listen(addr)?;
             self.listening = addr;
         }
         if self.advertised.ip() == before {

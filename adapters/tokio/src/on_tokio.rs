@@ -32,6 +32,10 @@ impl Runtime for Tokio {
     type Stream = TcpStream;
     type Alarm = TokioAlarm;
 
+    fn now(&self) -> Instant {
+        tokio::time::Instant::now().into_std()
+    }
+
     fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<UdpSocket> {
         // Only a panic shows that a runtime was built without time or I/O.
         let taken = catch_unwind(AssertUnwindSafe(|| {
@@ -64,6 +68,11 @@ impl Runtime for Tokio {
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.0.spawn(task);
+    }
+
+    /// A paused clock does not advance meanwhile, so a write to disk takes no virtual time.
+    fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
+        self.0.spawn_blocking(work);
     }
 }
 
@@ -113,9 +122,10 @@ impl Stream for TcpStream {
     }
 }
 
-/// Created when it is first set; its entry in the runtime's timer wheel is then reused.
-#[derive(Debug)]
-pub(crate) struct TokioAlarm(Option<Pin<Box<Sleep>>>);
+/// An alarm on tokio's clock, for a [`Runtime`] that has a transport of its own on tokio. The default is not set.
+// The timer is created when it is first set; its entry in the runtime's timer wheel is then reused.
+#[derive(Debug, Default)]
+pub struct TokioAlarm(Option<Pin<Box<Sleep>>>);
 
 impl Alarm for TokioAlarm {
     fn set(&mut self, moment: Instant) {

@@ -1,6 +1,7 @@
 //! Options of a node on tokio, besides its [`Config`](tidings_core::Config).
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use tidings_core::Restored;
 use tokio::sync::mpsc;
@@ -42,6 +43,9 @@ pub struct Options {
     /// The handler of requests from other members, where [`requests.enabled`](tidings_core::config::Requests::enabled) is
     /// set. Without one they are refused, as they are while the channel is full.
     pub requests: Option<mpsc::Sender<MemberRequest>>,
+    /// The file of an actor's storage, in a directory that exists; a node without an actor ignores it. One node at a time
+    /// can use it, which locks `<file>.lock` beside it. `None` (default): the actor cannot persist anything.
+    pub actor_storage: Option<PathBuf>,
 }
 
 impl Default for Options {
@@ -57,6 +61,7 @@ impl Default for Options {
             persist: None,
             checks: None,
             requests: None,
+            actor_storage: None,
         }
     }
 }

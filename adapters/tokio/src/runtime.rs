@@ -4,15 +4,25 @@
 //! that [`node`](crate::node) gives; the crate `tidings-async-std` does so. Everything else - handles,
 //! subscriptions, bounds, back-off - is here once.
 //!
+//! | the runtime has | it implements, besides the required methods |
+//! |---|---|
+//! | the system's sockets | [`Runtime::datagrams`], [`Runtime::listener`], [`Stream::socket`] |
+//! | a transport of its own: TLS, QUIC, a simulated network | [`Runtime::bind`]; its `Stream` can be a [`Pipe`](crate::memory::Pipe) |
+//! | a clock of its own | [`Runtime::now`] |
+//!
 //! These traits name a type of `socket2`, whose major version is therefore part of this interface.
 
 use std::future::Future;
-use std::io;
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::time::Instant;
+use std::{fmt, io};
 
 use bytes::BytesMut;
 use socket2::SockRef;
+
+use crate::error::SpawnError;
+#[cfg(feature = "rt")]
+pub use crate::on_tokio::TokioAlarm;
 
 /// A runtime with sockets, time and tasks. Clones are the same runtime.
 pub trait Runtime: Clone + Send + Sync + 'static {
@@ -25,17 +35,39 @@ pub trait Runtime: Clone + Send + Sync + 'static {
     /// A timer.
     type Alarm: Alarm;
 
+    /// The time on the monotonic clock of its alarms. Default: the system's.
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
+
+    /// Listens for datagrams and connections at one address; port 0: any port that is free for both.
+    ///
+    /// The default opens the system's sockets, and passes them to [`datagrams`](Self::datagrams) and
+    /// [`listener`](Self::listener). Only with those does a node follow the addresses of the host's interfaces.
+    ///
+    /// # Errors
+    /// [`SpawnError::Bind`] or [`SpawnError::Socket`]; nothing is left open.
+    fn bind(&self, addr: SocketAddr) -> Result<Bound<Self>, SpawnError> {
+        crate::bind::bind_system(self, addr)
+    }
+
     /// Takes over a socket that does not block.
     ///
     /// # Errors
     /// The OS error.
-    fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<Self::Datagrams>;
+    fn datagrams(&self, socket: std::net::UdpSocket) -> io::Result<Self::Datagrams> {
+        drop(socket);
+        Err(io::Error::other("the runtime implements neither `bind` nor `datagrams`"))
+    }
 
     /// Takes over a listening socket that does not block.
     ///
     /// # Errors
     /// The OS error.
-    fn listener(&self, listener: std::net::TcpListener) -> io::Result<Self::Listener>;
+    fn listener(&self, listener: std::net::TcpListener) -> io::Result<Self::Listener> {
+        drop(listener);
+        Err(io::Error::other("the runtime implements neither `bind` nor `listener`"))
+    }
 
     /// Opens a connection. Dropping the future cancels it.
     fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Self::Stream>> + Send + 'static;
@@ -52,6 +84,34 @@ pub trait Runtime: Clone + Send + Sync + 'static {
 
     /// Runs a task to completion, concurrently with the caller.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static);
+
+    /// Runs work that blocks, such as a write to an actor's storage. Default: on a new thread.
+    fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
+        std::thread::spawn(work);
+    }
+}
+
+/// The sockets that [`Runtime::bind`] has opened.
+pub struct Bound<R: Runtime> {
+    pub(crate) datagrams: R::Datagrams,
+    pub(crate) listener: R::Listener,
+    pub(crate) local: SocketAddr,
+    /// They are on the interfaces of this host.
+    pub(crate) is_system: bool,
+}
+
+impl<R: Runtime> Bound<R> {
+    /// Sockets that listen at `local_addr`, whose port is not 0.
+    #[must_use]
+    pub const fn new(datagrams: R::Datagrams, listener: R::Listener, local_addr: SocketAddr) -> Self {
+        Bound { datagrams, listener, local: local_addr, is_system: false }
+    }
+}
+
+impl<R: Runtime> fmt::Debug for Bound<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Bound").field("local", &self.local).finish_non_exhaustive()
+    }
 }
 
 /// A UDP socket.
@@ -101,8 +161,32 @@ pub trait Stream: Send + Sync + 'static {
     /// [`io::ErrorKind::WouldBlock`] if there is none; else the OS error.
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize>;
 
-    /// The socket itself, for its addresses and options.
-    fn socket(&self) -> SockRef<'_>;
+    /// The socket itself. Only the defaults of the three methods below call this.
+    ///
+    /// # Panics
+    /// By default: a stream implements either this method or those three.
+    fn socket(&self) -> SockRef<'_> {
+        panic!("a stream without a socket must implement `set_nodelay`, `finish` and `addresses`")
+    }
+
+    /// Sends each write at once from now on, if the transport has such an option.
+    fn set_nodelay(&self) {
+        let _ = self.socket().set_tcp_nodelay(true);
+    }
+
+    /// Closes the sending direction: the peer reads what was written, then the end of the stream.
+    ///
+    /// # Errors
+    /// The OS error.
+    fn finish(&self) -> io::Result<()> {
+        self.socket().shutdown(Shutdown::Write)
+    }
+
+    /// The local address and the peer's, for error messages.
+    fn addresses(&self) -> Option<(SocketAddr, SocketAddr)> {
+        let socket = self.socket();
+        Some((socket.local_addr().ok()?.as_socket()?, socket.peer_addr().ok()?.as_socket()?))
+    }
 }
 
 /// A resettable timer.

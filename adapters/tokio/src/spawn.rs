@@ -1,16 +1,18 @@
 //! Starting a node.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwap;
-use tidings_core::{Config, Node, Time};
-use tokio::sync::{Semaphore, broadcast, mpsc, watch};
+use tidings_core::{Actor, Config, Node, Time};
+use tokio::sync::{Semaphore, broadcast, mpsc, oneshot, watch};
 
 use crate::accept::Acceptor;
-use crate::bind::{bind, complete_advertise};
+use crate::actor::{ActorHandle, AnyActor, HostedActor};
+use crate::bind::complete_advertise;
 use crate::checks::Checks;
-use crate::clock::{Clock, Timer};
+use crate::clock::{Clock, SharedClock, Timer};
 use crate::driver::{Driver, Waiters};
 use crate::error::SpawnError;
 use crate::events::Events;
@@ -21,7 +23,7 @@ use crate::options::Options;
 use crate::persist::Records;
 use crate::requests::Requests;
 use crate::resolve::Resolver;
-use crate::runtime::Runtime;
+use crate::runtime::{Bound, Runtime};
 use crate::stream::{Limits, Streams};
 use crate::task::{Shared, supervise};
 use crate::udp::{Udp, zone};
@@ -66,33 +68,75 @@ pub fn spawn_with_events(config: Config, options: Options) -> Result<(Handle, Ev
     Ok((handle, events))
 }
 
+/// Starts a node as [`spawn`] does, with an actor in its task. It enables `registry` and `requests` in the configuration, and
+/// reads [`Options::actor_storage`] before it returns. The [crate's front page](crate#actors) has an example.
+///
+/// # Errors
+/// As [`spawn`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+#[cfg(feature = "rt")]
+pub fn spawn_actor<A: Actor>(
+    config: Config,
+    options: Options,
+    actor: A,
+) -> Result<ActorHandle<A>, SpawnError> {
+    let runtime = crate::on_tokio::Tokio::current().ok_or(SpawnError::NoRuntime)?;
+    let (handle, _, task) = self::actor(config, options, runtime.clone(), actor)?;
+    runtime.spawn(task);
+    Ok(handle)
+}
+
+/// Creates a node on any runtime as [`node`] does, with an actor in its task. It enables `registry` and `requests` in the
+/// configuration, and reads [`Options::actor_storage`] before it returns.
+///
+/// # Errors
+/// As [`node`]; also [`SpawnError::Storage`] and [`SpawnError::TwoResponders`].
+pub fn actor<R: Runtime, A: Actor>(
+    mut config: Config,
+    options: Options,
+    runtime: R,
+    actor: A,
+) -> Result<(ActorHandle<A>, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
+    if options.requests.is_some() {
+        return Err(SpawnError::TwoResponders);
+    }
+    config.registry.enabled = true;
+    config.requests.enabled = true;
+    let (handle, events, task) = create(config, options, runtime, Some(Box::new(HostedActor::new(actor))))?;
+    Ok((ActorHandle::new(handle), events, task))
+}
+
 /// Creates a node on any runtime: its handle, a subscription from the first event on, and the future that runs it.
 /// Dropping the future stops the node.
 ///
 /// # Errors
 /// See [`SpawnError`].
 pub fn node<R: Runtime>(
-    mut config: Config,
+    config: Config,
     options: Options,
     runtime: R,
 ) -> Result<(Handle, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
+    create(config, options, runtime, None)
+}
+
+fn create<R: Runtime>(
+    mut config: Config,
+    options: Options,
+    runtime: R,
+    mut actor: Option<Box<dyn AnyActor>>,
+) -> Result<(Handle, Events, impl Future<Output = ()> + Send + 'static), SpawnError> {
     config.validate()?;
     check(&config, &options)?;
-    let sockets = bind(options.bind.unwrap_or(config.advertise))?;
-    let follow = match (sockets.local.ip().is_unspecified(), &options.interface) {
-        (true, _) if config.advertise.ip().is_unspecified() => Follow::Host,
-        (false, Some(name)) => Follow::Interface(name.clone()),
-        _ => Follow::Nothing,
-    };
-    complete_advertise(&mut config, sockets.local)?;
-    let host = Host::new(follow, sockets.local, config.advertise);
-    config.port = sockets.local.port();
+    let (unlocker, unlocked) = oneshot::channel();
+    if let (Some(actor), Some(path)) = (&mut actor, &options.actor_storage) {
+        actor.open_storage(path, unlocker)?;
+    }
+    let (sockets, host) = listen(&runtime, &mut config, &options)?;
     if config.registry.enabled && config.registry.generation == 0 {
         config.registry.generation = this_run();
     }
 
     let config = Arc::new(config);
-    let clock = Clock::start();
+    let clock = Clock::start(&runtime);
     let node = Node::restore(config.clone(), seed(&options)?, Time::ZERO, &options.restored)?;
     let counters = Arc::new(Counters::default());
     let (requests, requested) = mpsc::channel(REQUESTS_MAX);
@@ -106,7 +150,7 @@ pub fn node<R: Runtime>(
         config: config.clone(),
         local_addr: sockets.local,
         events_max: options.events_max,
-        clock,
+        clock: SharedClock::new(clock, runtime.clone()),
         left: OnceLock::new(),
     });
     let (changes, changed) = watch::channel(());
@@ -114,35 +158,58 @@ pub fn node<R: Runtime>(
     let open_max = streams_max(&config).saturating_add(SPARE_SOCKETS).min(Semaphore::MAX_PERMITS);
     let driver = Driver {
         node,
-        udp: Udp::new(&runtime, sockets.udp, options.datagram_backlog_max, counters.clone())
-            .map_err(SpawnError::Socket)?,
-        acceptor: Acceptor::new(&runtime, sockets.tcp, open_max, counters).map_err(SpawnError::Socket)?,
+        actor,
+        udp: Udp::new(sockets.datagrams, sockets.local, options.datagram_backlog_max, counters.clone()),
+        acceptor: Acceptor::new(runtime.clone(), sockets.listener, open_max, counters),
         streams: Streams::new(runtime.clone(), limits(&config, &options, zone(sockets.local))),
         resolver: Resolver::new(runtime.clone(), completer.clone()),
         records: Records::new(options.persist, completer.clone()),
         checks: Checks::new(options.checks, completer.clone()),
-        between: Requests::new(options.requests, completer),
+        between: Requests::new(options.requests, completer.clone()),
         events,
         changes,
         requests: requested,
         completions,
+        completer,
         shared,
         clock,
+        now: Time::ZERO,
         timer: Timer::new(runtime.alarm()),
         host,
         runtime,
         pending: Waiters::default(),
     };
-    let task = supervise(driver.run(), ender);
+    let task = supervise(driver.run(), unlocked, ender);
     #[cfg(feature = "tracing")]
     let task = tracing::Instrument::instrument(task, tracing::info_span!("node", name = %config.name));
     Ok((handle, Events::new(subscription), task))
 }
 
+/// Opens the sockets, and completes the configuration with their address.
+fn listen<R: Runtime>(
+    runtime: &R,
+    config: &mut Config,
+    options: &Options,
+) -> Result<(Bound<R>, Option<Host>), SpawnError> {
+    let sockets = runtime.bind(options.bind.unwrap_or(config.advertise))?;
+    let follow = match (sockets.local.ip().is_unspecified(), &options.interface) {
+        (true, _) if config.advertise.ip().is_unspecified() => Follow::Host,
+        (false, Some(name)) => Follow::Interface(name.clone()),
+        _ => Follow::Nothing,
+    };
+    complete_advertise(config, sockets.local)?;
+    config.port = sockets.local.port();
+    let host = sockets.is_system.then(|| Host::new(follow, sockets.local, config.advertise));
+    Ok((sockets, host))
+}
+
 /// A number greater than that of any run before, unless the wall clock is set back.
 fn this_run() -> u64 {
+    // In virtual time a node may restart within one millisecond of the wall clock.
+    static NEXT: AtomicU64 = AtomicU64::new(0);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2)
+    NEXT.fetch_max(u64::try_from(now.as_millis()).unwrap_or(u64::MAX / 2), Ordering::Relaxed);
+    NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Checks the options against the configuration, which the core cannot do.

@@ -5,9 +5,9 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
-use std::net::{Shutdown, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use tidings_core::StreamId;
@@ -232,7 +232,7 @@ impl<R: Runtime> Worker<R> {
     /// Moves bytes both ways until the core closes the stream or it fails.
     async fn serve(mut self, stream: R::Stream) {
         // Messages are written in one piece; waiting for more would only delay them.
-        let _ = stream.socket().set_tcp_nodelay(true);
+        stream.set_nodelay();
         let mut reading = true;
         let mut answered = !self.pending.is_empty();
         let mut buffer = BytesMut::new();
@@ -280,7 +280,7 @@ impl<R: Runtime> Worker<R> {
     /// Writes what is pending and closes, both within bounds.
     async fn close(mut self, stream: &R::Stream) {
         let mut alarm = self.runtime.alarm();
-        alarm.set(Instant::now() + self.linger);
+        alarm.set(self.runtime.now() + self.linger);
         while !self.pending.is_empty() {
             tokio::select! {
                 _ = stream.writable() => if write(stream, &mut self.pending).is_err() {
@@ -289,12 +289,12 @@ impl<R: Runtime> Worker<R> {
                 () = alarm.rings() => return,
             }
         }
-        if stream.socket().shutdown(Shutdown::Write).is_err() {
+        if stream.finish().is_err() {
             return;
         }
         // Closing with bytes unread would reset the connection, and with it destroy what the peer has
         // not read yet: let it finish first.
-        alarm.set(Instant::now() + DRAIN);
+        alarm.set(self.runtime.now() + DRAIN);
         let mut scratch = BytesMut::with_capacity(1 << 10);
         loop {
             tokio::select! {
@@ -347,13 +347,11 @@ fn write(stream: &impl Stream, pending: &mut VecDeque<QueuedBytes>) -> io::Resul
 /// A broken stream in Serf's words: `read tcp LOCAL->PEER: read: reason`.
 fn failure(stream: &impl Stream, doing: &str, error: &io::Error) -> String {
     let reason = os_text(error);
-    let socket = stream.socket();
-    let addr = |addr: io::Result<socket2::SockAddr>| addr.ok()?.as_socket();
-    match (addr(socket.local_addr()), addr(socket.peer_addr())) {
-        (Some(local), Some(peer)) => {
+    match stream.addresses() {
+        Some((local, peer)) => {
             format!("{doing} tcp {}->{}: {doing}: {reason}", canonical(local), canonical(peer))
         }
-        _ => format!("{doing} tcp: {doing}: {reason}"),
+        None => format!("{doing} tcp: {doing}: {reason}"),
     }
 }
 

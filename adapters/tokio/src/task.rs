@@ -1,5 +1,6 @@
 //! The link between handles and the node's task: requests, shared state, and how the task ended.
 
+use std::any::Any;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -11,7 +12,7 @@ use tidings_core::registry::RegistryView;
 use tidings_core::{Command, CommandError, Config, Node, Reply, View};
 use tokio::sync::{oneshot, watch};
 
-use crate::clock::Clock;
+use crate::clock::SharedClock;
 use crate::error::Error;
 use crate::events::AnswerSender;
 use crate::metrics::Counters;
@@ -24,6 +25,8 @@ pub(crate) enum Request {
         waiting: CommandWaiter,
     },
     Inspect(Box<dyn FnOnce(&Node) + Send>),
+    /// A call of the actor, which knows its type.
+    Call(Box<dyn Any + Send>),
     /// Leave, then stop.
     LeaveAndShutdown,
     Shutdown,
@@ -48,26 +51,32 @@ pub(crate) struct Shared {
     pub(crate) config: Arc<Config>,
     pub(crate) local_addr: SocketAddr,
     pub(crate) events_max: usize,
-    pub(crate) clock: Clock,
+    pub(crate) clock: SharedClock,
     /// The result of the leave after which the node stopped.
     pub(crate) left: OnceLock<Result<(), CommandError>>,
 }
 
 /// Runs the node's task, and publishes how it ended once all its resources are dropped.
-pub(crate) async fn supervise(task: impl Future<Output = ()>, ended: watch::Sender<Option<Error>>) {
+///
+/// A write may outlast the task. `unlocked` ends after it, so that a new node can open the actor's storage at once.
+pub(crate) async fn supervise(
+    task: impl Future<Output = Error>,
+    unlocked: oneshot::Receiver<()>,
+    ended: watch::Sender<Option<Error>>,
+) {
     let end = {
         let mut task = pin!(task);
         std::future::poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(context))) {
-            Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(())) => Poll::Ready(Error::Stopped),
+            Ok(poll) => poll,
             Err(panic) => Poll::Ready(Error::Panicked(panic_text(panic.as_ref()))),
         })
         .await
     };
+    let _ = unlocked.await;
     ended.send_replace(Some(end));
 }
 
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
+fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message").to_owned()
 }
@@ -78,12 +87,15 @@ mod tests {
 
     use super::*;
     use crate::Handle;
+    use crate::clock::Clock;
+    use crate::on_tokio::Tokio;
 
     /// A handle to a task that is no node.
     fn handle(task: impl Future<Output = ()> + Send + 'static, requests: mpsc::Sender<Request>) -> Handle {
         let (ender, ended) = watch::channel(None);
         let config = Config::lan("a", "127.0.0.1:7946".parse().unwrap());
         let local_addr = config.advertise;
+        let runtime = Tokio::current().unwrap();
         let shared = Arc::new(Shared {
             view: ArcSwap::default(),
             registry: ArcSwap::default(),
@@ -91,11 +103,15 @@ mod tests {
             config: Arc::new(config),
             local_addr,
             events_max: 1,
-            clock: Clock::start(),
+            clock: SharedClock::new(Clock::start(&runtime), runtime),
             left: OnceLock::new(),
         });
         let events = broadcast::Sender::new(1).downgrade();
-        tokio::spawn(supervise(task, ender));
+        let task = async {
+            task.await;
+            Error::Stopped
+        };
+        tokio::spawn(supervise(task, oneshot::channel().1, ender));
         Handle { requests, events, ended, changed: watch::channel(()).1, shared }
     }
 

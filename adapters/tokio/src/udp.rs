@@ -13,16 +13,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::metrics::Counters;
-use crate::runtime::{Datagrams, Runtime};
+use crate::runtime::Datagrams;
 
 /// Datagrams taken in one wake-up, so that timers and streams are not starved.
 pub(crate) const BATCH_MAX: usize = 64;
 
 /// A datagram has at most 65,535 bytes.
 const DATAGRAM_MAX: usize = 65_536;
-
-/// Requested size of the receive buffer; halved until the OS accepts it.
-const SOCKET_BUFFER: usize = 2 << 20;
 
 /// The gossip socket.
 #[derive(Debug)]
@@ -38,34 +35,21 @@ pub(crate) struct Udp<D> {
 }
 
 impl<D: Datagrams> Udp<D> {
-    pub(crate) fn new(
-        runtime: &impl Runtime<Datagrams = D>,
-        socket: std::net::UdpSocket,
-        backlog_max: usize,
-        counters: Arc<Counters>,
-    ) -> io::Result<Self> {
-        socket.set_nonblocking(true)?;
-        enlarge_buffer(&socket);
-        let local = socket.local_addr()?;
-        Ok(Udp {
-            socket: runtime.datagrams(socket)?,
+    pub(crate) fn new(socket: D, local: SocketAddr, backlog_max: usize, counters: Arc<Counters>) -> Self {
+        Udp {
+            socket,
             buffer: vec![0; DATAGRAM_MAX].into_boxed_slice(),
             backlog: VecDeque::new(),
             backlog_max,
             is_ipv6: local.is_ipv6(),
             zone: zone(local),
             counters,
-        })
+        }
     }
 
     /// Uses another socket from now on. Datagrams that wait are dropped.
-    pub(crate) fn replace_socket(
-        &mut self,
-        runtime: &impl Runtime<Datagrams = D>,
-        socket: std::net::UdpSocket,
-    ) -> io::Result<()> {
-        *self = Udp::new(runtime, socket, self.backlog_max, self.counters.clone())?;
-        Ok(())
+    pub(crate) fn replace_socket(&mut self, socket: D, local: SocketAddr) {
+        *self = Udp::new(socket, local, self.backlog_max, self.counters.clone());
     }
 
     /// Waits until datagrams can be received, or waiting ones sent.
@@ -126,15 +110,6 @@ impl<D: Datagrams> Udp<D> {
     }
 }
 
-/// Requests a large receive buffer: it must hold a burst until the node's next wake-up.
-fn enlarge_buffer(socket: &std::net::UdpSocket) {
-    let socket = socket2::SockRef::from(socket);
-    let mut size = SOCKET_BUFFER;
-    while size > 0 && socket.set_recv_buffer_size(size).is_err() {
-        size /= 2;
-    }
-}
-
 /// The address members know: IPv4 as such, even when it came through an IPv6 socket.
 pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr {
@@ -177,12 +152,13 @@ mod tests {
 
     use super::*;
     use crate::on_tokio::Tokio;
+    use crate::runtime::Runtime as _;
 
     fn udp(bind: &str, backlog_max: usize) -> (Udp<UdpSocket>, Arc<Counters>) {
         let tokio = Tokio::current().unwrap();
         let counters = Arc::new(Counters::default());
-        let socket = std::net::UdpSocket::bind(bind).unwrap();
-        (Udp::new(&tokio, socket, backlog_max, counters.clone()).unwrap(), counters)
+        let bound = tokio.bind(bind.parse().unwrap()).unwrap();
+        (Udp::new(bound.datagrams, bound.local, backlog_max, counters.clone()), counters)
     }
 
     #[tokio::test]
@@ -239,9 +215,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_ipv6_socket_talks_to_ipv4_peers_under_their_own_addresses() {
-        let Ok(socket) = std::net::UdpSocket::bind("[::]:0") else { return };
+        let Ok(bound) = Tokio::current().unwrap().bind("[::]:0".parse().unwrap()) else { return };
         let counters = Arc::new(Counters::default());
-        let mut udp = Udp::new(&Tokio::current().unwrap(), socket, 8, counters.clone()).unwrap();
+        let mut udp = Udp::new(bound.datagrams, bound.local, 8, counters.clone());
         let peer = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
         let addr = peer.local_addr().unwrap();
         let own = SocketAddr::new("127.0.0.1".parse().unwrap(), udp.socket.local_addr().unwrap().port());

@@ -1,4 +1,6 @@
-//! End-to-end tests of nodes on the loopback interface.
+//! End-to-end tests of nodes on the loopback interface, and in memory.
+
+mod paused;
 
 use std::sync::Arc;
 use std::time::Duration;

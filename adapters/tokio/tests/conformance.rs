@@ -3,21 +3,27 @@
 #[macro_use]
 #[path = "../../../core/tests/conformance/mod.rs"]
 mod conformance;
+mod actors;
 mod hosted;
 
 use std::sync::LazyLock;
 
 use conformance::TIMEOUT;
 use hosted::{Host, Hosted};
-use tidings_core::Config;
-use tidings_tokio::{Events, Handle, Options, spawn_with_events};
+use tidings_core::{Actor, Config};
+use tidings_tokio::{ActorHandle, Events, Handle, Options, SpawnError, spawn_with_events};
 use tokio::runtime::Runtime;
 
 static TOKIO: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().unwrap());
 
-struct Tokio;
+struct Tested;
 
-impl Host for Tokio {
+fn spawn_actor<A: Actor>(config: Config, options: Options, actor: A) -> Result<ActorHandle<A>, SpawnError> {
+    let _inside = TOKIO.enter();
+    tidings_tokio::spawn_actor(config, options, actor)
+}
+
+impl Host for Tested {
     fn start(config: Config, options: Options) -> (Handle, Events) {
         let _inside = TOKIO.enter();
         spawn_with_events(config, options).unwrap()
@@ -28,4 +34,4 @@ impl Host for Tokio {
     }
 }
 
-conformance!(Hosted<Tokio>);
+conformance!(Hosted<Tested>);

@@ -1,0 +1,1 @@
+../../../core/examples/actors/hits.rs

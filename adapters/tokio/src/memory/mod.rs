@@ -1,0 +1,43 @@
+//! Connections and networks in memory: for tests in virtual time, and for transports of your own.
+//!
+//! With tokio's clock paused, members on a `Network` wait for nothing real, so time passes as fast as they compute:
+//!
+//! ```
+//! use std::time::Duration;
+//! use tidings_core::{Config, Status};
+//! use tidings_tokio::memory::Network;
+//! use tidings_tokio::{Options, node};
+//!
+//! # #[tokio::main(flavor = "current_thread", start_paused = true)]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! // In a `#[tokio::test(start_paused = true)]`:
+//! let network = Network::new();
+//! let config = |name| Config::lan(name, ([0, 0, 0, 0], 7946).into());
+//! let (a, _, task) = node(config("a"), Options::default(), network.host([10, 0, 0, 1]))?;
+//! tokio::spawn(task);
+//! let (b, _, task) = node(config("b"), Options::default(), network.host([10, 0, 0, 2]))?;
+//! tokio::spawn(task);
+//!
+//! b.join(vec!["10.0.0.1".into()], false).await?;
+//! b.shutdown().await?;
+//! tokio::time::sleep(Duration::from_secs(60)).await;
+//! assert_eq!(a.view().get("b").map(|member| member.status()), Some(Status::Failed));
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! That network neither delays nor loses anything. For faults there is `tidings-sim`.
+
+#[cfg(feature = "rt")]
+mod network;
+mod pipe;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+#[cfg(feature = "rt")]
+pub use self::network::{Host, MemoryDatagrams, MemoryListener, Network};
+pub use self::pipe::Pipe;
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

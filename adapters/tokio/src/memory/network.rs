@@ -1,0 +1,172 @@
+//! A network in memory, as a runtime on tokio's tasks and clock.
+
+use std::collections::{HashMap, VecDeque};
+use std::future::{poll_fn, ready};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use tokio::sync::{Notify, mpsc};
+
+use super::{Pipe, lock};
+use crate::error::SpawnError;
+use crate::on_tokio::{Tokio, TokioAlarm};
+use crate::runtime::{Bound, Datagrams, Listener, Runtime};
+
+/// Unread datagrams of one socket; more are dropped.
+const DATAGRAMS_MAX: usize = 1024;
+/// Connections that one socket has not accepted yet; more are refused.
+const BACKLOG_MAX: usize = 1024;
+/// The first port that is given for port 0, and the source port of all connections.
+const EPHEMERAL_PORT: u16 = 32_768;
+
+/// A network in memory, for members in one process. Clones are the same network.
+#[derive(Clone, Debug, Default)]
+pub struct Network {
+    ports: Arc<Mutex<HashMap<SocketAddr, Port>>>,
+}
+
+/// An address that is bound.
+#[derive(Debug)]
+struct Port {
+    datagrams: VecDeque<(SocketAddr, Vec<u8>)>,
+    received: Arc<Notify>,
+    connections: mpsc::Sender<(Pipe, SocketAddr)>,
+}
+
+impl Network {
+    /// A network without hosts.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The host with this address: a runtime for [`node`](crate::node) and [`actor`](crate::actor()). It resolves no names.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    #[must_use]
+    pub fn host(&self, ip: impl Into<IpAddr>) -> Host {
+        let tokio = Tokio::current().expect("a host in memory must be created within a tokio runtime");
+        Host { network: self.clone(), tokio, ip: ip.into() }
+    }
+}
+
+/// A host on a [`Network`]. A node on it listens at the host's address, or at `0.0.0.0`, which means the same.
+#[derive(Clone, Debug)]
+pub struct Host {
+    network: Network,
+    tokio: Tokio,
+    ip: IpAddr,
+}
+
+impl Runtime for Host {
+    type Datagrams = MemoryDatagrams;
+    type Listener = MemoryListener;
+    type Stream = Pipe;
+    type Alarm = TokioAlarm;
+
+    fn now(&self) -> Instant {
+        self.tokio.now()
+    }
+
+    fn bind(&self, addr: SocketAddr) -> Result<Bound<Self>, SpawnError> {
+        let refused = |error| SpawnError::Bind { network: "tcp", addr, error };
+        if !addr.ip().is_unspecified() && addr.ip() != self.ip {
+            let reason = format!("the address of this host is {}", self.ip);
+            return Err(refused(io::Error::new(io::ErrorKind::AddrNotAvailable, reason)));
+        }
+        let mut ports = lock(&self.network.ports);
+        let candidates = if addr.port() == 0 { EPHEMERAL_PORT..=u16::MAX } else { addr.port()..=addr.port() };
+        let free = candidates.map(|port| SocketAddr::new(self.ip, port)).find(|it| !ports.contains_key(it));
+        let local = free.ok_or_else(|| refused(io::ErrorKind::AddrInUse.into()))?;
+        let (connections, accepted) = mpsc::channel(BACKLOG_MAX);
+        let received = Arc::new(Notify::new());
+        ports.insert(local, Port { datagrams: VecDeque::new(), received: received.clone(), connections });
+        let datagrams = MemoryDatagrams { network: self.network.clone(), local, received };
+        Ok(Bound::new(datagrams, MemoryListener(Mutex::new(accepted)), local))
+    }
+
+    fn connect(&self, to: SocketAddr) -> impl Future<Output = io::Result<Pipe>> + Send + 'static {
+        let from = SocketAddr::new(self.ip, EPHEMERAL_PORT);
+        let (own, peers) = Pipe::pair(from, to);
+        let ports = lock(&self.network.ports);
+        let is_queued = ports.get(&to).is_some_and(|port| port.connections.try_send((peers, from)).is_ok());
+        ready(if is_queued { Ok(own) } else { Err(io::ErrorKind::ConnectionRefused.into()) })
+    }
+
+    fn look_up(
+        &self,
+        _: String,
+        _: u16,
+    ) -> impl Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'static {
+        ready(Err(io::Error::other("a network in memory has no names: use an IP address")))
+    }
+
+    fn alarm(&self) -> TokioAlarm {
+        self.tokio.alarm()
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tokio.spawn(task);
+    }
+
+    fn spawn_blocking(&self, work: impl FnOnce() + Send + 'static) {
+        self.tokio.spawn_blocking(work);
+    }
+}
+
+/// The datagram socket of a [`Host`]. Dropping it frees the port.
+#[derive(Debug)]
+pub struct MemoryDatagrams {
+    network: Network,
+    local: SocketAddr,
+    received: Arc<Notify>,
+}
+
+impl Drop for MemoryDatagrams {
+    fn drop(&mut self) {
+        lock(&self.network.ports).remove(&self.local);
+    }
+}
+
+impl Datagrams for MemoryDatagrams {
+    async fn ready(&self, _sending: bool) {
+        while lock(&self.network.ports)[&self.local].datagrams.is_empty() {
+            self.received.notified().await;
+        }
+    }
+
+    fn try_recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let next = lock(&self.network.ports).get_mut(&self.local).and_then(|port| port.datagrams.pop_front());
+        let (from, payload) = next.ok_or(io::ErrorKind::WouldBlock)?;
+        let size = payload.len().min(buffer.len());
+        buffer[..size].copy_from_slice(&payload[..size]);
+        Ok((size, from))
+    }
+
+    fn try_send_to(&self, payload: &[u8], to: SocketAddr) -> io::Result<usize> {
+        if let Some(port) = lock(&self.network.ports).get_mut(&to)
+            && port.datagrams.len() < DATAGRAMS_MAX
+        {
+            port.datagrams.push_back((self.local, payload.to_vec()));
+            port.received.notify_one();
+        }
+        Ok(payload.len())
+    }
+}
+
+/// The listening socket of a [`Host`].
+#[derive(Debug)]
+pub struct MemoryListener(Mutex<mpsc::Receiver<(Pipe, SocketAddr)>>);
+
+impl Listener for MemoryListener {
+    type Stream = Pipe;
+
+    fn accept(&self) -> impl Future<Output = io::Result<(Pipe, SocketAddr)>> + Send {
+        poll_fn(|context| {
+            lock(&self.0).poll_recv(context).map(|next| next.ok_or(io::ErrorKind::NotConnected.into()))
+        })
+    }
+}
