@@ -86,13 +86,15 @@ fn requests_and_responses_have_size_limits() {
         let number = number.to_string();
         Bytes::from("0".repeat(len - number.len()) + &number)
     };
-    for member in ["n0", "n1"] {
-        for (body, expected) in [
+    // The limit of responses is the runner's, whichever member answers, and takes long to reach.
+    for (member, count) in [("n0", 2), ("n1", 4)] {
+        let cases = [
             (padded(0, REQUEST_MAX), "0 bytes"),
             (padded(0, REQUEST_MAX + 1), "TooLarge"),
             (padded(RESPONSE_MAX, 10), "16777216 bytes"),
             (padded(RESPONSE_MAX + 1, 10), "AnswerLost"),
-        ] {
+        ];
+        for (body, expected) in cases.into_iter().take(count) {
             let mut cluster = peers();
             cluster.call(0, (member, body, secs(20)));
             cluster.run(secs(30));
