@@ -2,6 +2,7 @@
 
 #[path = "../../examples/lease.rs"]
 mod example;
+#[allow(unreachable_pub, reason = "it is written for a crate of its own")]
 #[path = "../../../core/examples/actors/hits.rs"]
 mod hits;
 
