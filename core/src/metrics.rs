@@ -80,7 +80,7 @@ pub struct Metrics {
     pub query_duplicate_responses: u64,
     /// Events, queries and intents dropped because they were too old to be remembered.
     pub too_old: u64,
-    /// Broadcasts dropped because a queue was full.
+    /// Broadcasts dropped because a queue was full, while there were other members to send them to.
     pub broadcasts_dropped: u64,
     /// Anti-entropy sessions of the registry that this node started.
     pub registry_syncs: u64,

@@ -262,6 +262,7 @@ impl Serf {
         for (class, queue) in [(Class::Intent, "Intent"), (Class::Event, "Event"), (Class::Query, "Query")] {
             let depth = swim.waiting(class);
             let dropped = swim.gossip.prune(cx, class, depth_max);
+            swim.count_dropped(cx, dropped);
             if depth >= cx.config.queues.depth_warning {
                 cx.event(crate::event::Event::QueueWarning { queue, depth, dropped });
             }

@@ -79,7 +79,8 @@ impl Swim {
                 since,
                 depth_max,
             };
-            self.rings.add(cx, &update, waiter);
+            let dropped = self.rings.add(cx, &update, waiter);
+            self.count_dropped(cx, dropped);
         }
         if queued {
             self.gossip.push_member(cx, name.clone(), bytes, waiter);
@@ -130,7 +131,7 @@ impl Swim {
         waiter: Option<Waiter>,
         depth_max: usize,
     ) {
-        let queued = !self.retire_queue(cx);
+        let (queued, mut dropped) = (!self.retire_queue(cx), 0);
         if cx.config.gossip.rings {
             let is_origin = !matches!(cx.cause, Cause::Packet(_));
             let (id, priority) = (id_of_message(&bytes), Priority::Immediate);
@@ -145,10 +146,19 @@ impl Swim {
                 since,
                 depth_max,
             };
-            self.rings.add(cx, &update, waiter);
+            dropped = self.rings.add(cx, &update, waiter);
         }
         if queued {
-            self.gossip.push(cx, class, bytes, waiter, depth_max);
+            // Both queues hold the same messages.
+            dropped = dropped.max(self.gossip.push(cx, class, bytes, waiter, depth_max));
+        }
+        self.count_dropped(cx, dropped);
+    }
+
+    /// Counts broadcasts that a full queue has dropped. While this member is alone, no member misses them.
+    pub(crate) fn count_dropped(&self, cx: &mut Context, dropped: usize) {
+        if dropped > 0 && self.others_alive() {
+            cx.metrics.broadcasts_dropped += dropped as u64;
         }
     }
 
@@ -162,6 +172,7 @@ impl Swim {
         bytes: Bytes,
         is_origin: bool,
     ) -> usize {
+        let mut dropped_on_rings = 0;
         if cx.config.gossip.rings {
             let (class, topic, priority) = (Class::Registry, Some(topic), Priority::Immediate);
             let (since, depth_max) = (None, cx.config.queues.depth_max);
@@ -175,9 +186,11 @@ impl Swim {
                 since,
                 depth_max,
             };
-            self.rings.add(cx, &update, None);
+            dropped_on_rings = self.rings.add(cx, &update, None);
         }
-        if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) }
+        let dropped = if self.retire_queue(cx) { 0 } else { self.gossip.push_change(cx, topic, bytes) };
+        self.count_dropped(cx, dropped.max(dropped_on_rings));
+        dropped
     }
 
     /// Returns whether ring gossip reaches all members. If so, clears the queue: its updates were sent on the rings

@@ -167,10 +167,10 @@ impl BroadcastQueues {
 
     /// Drops all changes of the registry: no member understands them.
     pub(crate) fn drop_changes(&mut self, cx: &mut Context) {
-        self.shorten(cx, Class::Registry, 0);
+        self.prune(cx, Class::Registry, 0);
     }
 
-    /// Queues a message of the Serf layer; drops from the end of a queue that is full.
+    /// Queues a message of the Serf layer; drops from the end of a queue that is full. Returns how many.
     pub(crate) fn push(
         &mut self,
         cx: &mut Context,
@@ -178,20 +178,13 @@ impl BroadcastQueues {
         bytes: Bytes,
         waiter: Option<Waiter>,
         depth_max: usize,
-    ) {
+    ) -> usize {
         self.insert(cx, class, bytes, None, waiter);
-        self.prune(cx, class, depth_max);
-    }
-
-    /// Truncates a queue, and counts the dropped messages as lost. Returns their number.
-    pub(crate) fn prune(&mut self, cx: &mut Context, class: Class, depth_max: usize) -> usize {
-        let dropped = self.shorten(cx, class, depth_max);
-        cx.metrics.broadcasts_dropped += dropped as u64;
-        dropped
+        self.prune(cx, class, depth_max)
     }
 
     /// Truncates a queue to `depth_max`. Returns the number of dropped messages.
-    fn shorten(&mut self, cx: &mut Context, class: Class, depth_max: usize) -> usize {
+    pub(crate) fn prune(&mut self, cx: &mut Context, class: Class, depth_max: usize) -> usize {
         let mut dropped = 0;
         while self.len(class) > depth_max {
             let last = self.queue(class).and_then(|queue| queue.order.last_key_value());
@@ -262,7 +255,7 @@ impl BroadcastQueues {
     /// Drops all broadcasts, when no member needs random gossip.
     pub(crate) fn clear(&mut self, cx: &mut Context) {
         for class in Class::ALL {
-            self.shorten(cx, *class, 0);
+            self.prune(cx, *class, 0);
         }
     }
 

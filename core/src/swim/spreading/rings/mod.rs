@@ -159,8 +159,8 @@ impl Rings {
         state.map_or(Duration::ZERO, |state| state.age.time)
     }
 
-    /// Queues an update, replacing an older one of the same topic.
-    pub(crate) fn add(&mut self, cx: &mut Context, update: &GossipUpdate, waiter: Option<Waiter>) {
+    /// Queues an update, replacing an older one of the same topic. Returns how many a full queue has dropped.
+    pub(crate) fn add(&mut self, cx: &mut Context, update: &GossipUpdate, waiter: Option<Waiter>) -> usize {
         let state = self.state(cx);
         if state.is_over(cx.now) {
             // As if the state had been freed meanwhile.
@@ -178,18 +178,20 @@ impl Rings {
         }
         state.missing.settle(update.id);
         let unsent = state.store.add(cx.now, update, Origin { from, first: update.is_origin, age });
+        let mut dropped = 0;
         if unsent && update.priority != Priority::DigestOnly {
             let queue = &mut state.waiting[update.class as usize];
             queue.push_back(update.id);
             if queue.len() > update.depth_max {
                 // Digests still advertise it.
                 queue.pop_front();
-                cx.metrics.broadcasts_dropped += 1;
+                dropped = 1;
             }
         }
         state.waiters.extend(waiter.map(|waiter| (cx.now + cx.config.gossip.interval, waiter)));
         state.schedule.on_update(cx.now, update.priority);
         state.plan(cx);
+        dropped
     }
 
     /// Records an update as known, without sending it.
