@@ -1,5 +1,6 @@
 //! The node: dispatches each input to its layer, and owns the output queue and the deadline.
 
+mod commands;
 mod registry;
 
 use alloc::boxed::Box;
@@ -7,7 +8,7 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::command::{Command, CommandError, Reply, Token};
+use crate::command::{Command, CommandError, Reply};
 use crate::config::Config;
 use crate::context::{Context, reply};
 use crate::deferred::Deferred;
@@ -16,13 +17,12 @@ use crate::input::{Input, StreamEvent, WriteId};
 use crate::metrics::{Metrics, Stats};
 use crate::output::Output;
 use crate::registry::Registry;
-use crate::registry::command::RegistryError;
-use crate::requests::{RequestError, Requests};
+use crate::requests::Requests;
 use crate::serf::Serf;
 use crate::serf::coordinates::coordinate::Coordinate;
 use crate::serf::restart::restore::Restored;
 use crate::state_cache::StateCache;
-use crate::swim::joining::join_table::{JoinOutcome, JoinRequest};
+use crate::swim::joining::join_table::JoinOutcome;
 use crate::swim::spreading::gossip::Class;
 use crate::swim::table::member::Status;
 use crate::swim::{Notice, Swim};
@@ -247,6 +247,12 @@ impl Node {
         }
     }
 
+    /// The address peers reach this node at.
+    #[must_use]
+    pub fn advertised(&self) -> SocketAddr {
+        self.swim.addr
+    }
+
     /// The estimated position of a member (this node included) in the network; `None`: unknown,
     /// or coordinates are off.
     #[must_use]
@@ -424,98 +430,6 @@ impl Node {
                 requests.iter_mut().for_each(|it| it.on_failed(cx, id, &reason));
             }
         }
-    }
-
-    fn on_command(&mut self, token: Token, command: Command) {
-        let Node { cx, config, swim, serf, registry, requests, deferred, .. } = self;
-        cx.cause = Cause::Command;
-        let result = match command {
-            Command::Join { addresses, replay } => {
-                if serf.leaving.is_leaving() {
-                    Err(CommandError::JoinAfterLeave)
-                } else {
-                    let request =
-                        JoinRequest { token, replay, first_only: false, announce: true, seeds: false };
-                    return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
-                }
-            }
-            Command::Rejoin { addresses } => {
-                let request =
-                    JoinRequest { token, replay: true, first_only: true, announce: false, seeds: false };
-                return or_reply(cx, token, |cx| swim.join(cx, request, &addresses));
-            }
-            Command::Seek(_) if serf.leaving.is_leaving() => Err(CommandError::JoinAfterLeave),
-            Command::Seek(seeds) => {
-                swim.set_seeds(cx, seeds);
-                Ok(Reply::Done)
-            }
-            Command::Leave => return serf.leave(cx, swim, token),
-            Command::AnnounceRestart => {
-                swim.announce_restart(cx);
-                return deferred.until_sent(cx, swim, token, &[Class::Member]);
-            }
-            Command::ForceLeave { node, prune } => return serf.force_leave(cx, swim, token, &node, prune),
-            Command::Remove { node, prune } => return serf.remove(cx, swim, token, &node, prune),
-            Command::Announce { name, payload, coalesce, within } => {
-                return serf.send_tracked_event(cx, swim, token, (&name, &payload, coalesce), within);
-            }
-            Command::Examine => return serf.examine(cx, swim, token),
-            Command::UserEvent { .. } | Command::Query(_) if serf.leaving.has_left() => {
-                Err(CommandError::SendAfterLeave)
-            }
-            Command::UserEvent { name, payload, coalesce } => {
-                match serf.issue_event(cx, swim, &name, &payload, coalesce) {
-                    Ok(_) => return deferred.until_sent(cx, swim, token, &[Class::Event, Class::Query]),
-                    Err(error) => Err(error),
-                }
-            }
-            Command::Query(params) => return serf.command_query(cx, swim, token, &params),
-            Command::Respond { id, payload } => serf.respond(cx, swim, id, &payload),
-            Command::UpdateTags { delete, set, replace } => {
-                return or_reply(cx, token, |cx| serf.update_tags(cx, swim, token, delete, set, replace));
-            }
-            Command::ReportMissing => {
-                serf.report_missing(cx, swim);
-                Ok(Reply::Done)
-            }
-            Command::Advertise(addr) => {
-                swim.set_addr(cx, addr);
-                serf.reconnect_now(cx, swim);
-                Ok(Reply::Done)
-            }
-            Command::Keys(keys) => return serf.command_keys(cx, swim, token, &keys),
-            Command::Encrypt(encryption) => {
-                let done = swim.packets.encrypt(cx, &encryption);
-                Arc::make_mut(config).security.clone_from(&cx.config.security);
-                done
-            }
-            Command::Registry(command) => match registry {
-                Some(registry) => return registry.on_command(cx, swim, token, *command),
-                None => Err(CommandError::Registry(RegistryError::Off)),
-            },
-            Command::SetProperty { key, value } => match registry {
-                Some(registry) => return registry.set_property(cx, token, &key, value.as_deref()),
-                None => Err(CommandError::Registry(RegistryError::Off)),
-            },
-            Command::Request(command) => match requests {
-                Some(requests) => return requests.on_command(cx, swim, token, command),
-                None => Err(CommandError::Request(RequestError::Off)),
-            },
-        };
-        reply(cx, token, result);
-    }
-
-    /// The address peers reach this node at.
-    #[must_use]
-    pub fn advertised(&self) -> SocketAddr {
-        self.swim.addr
-    }
-}
-
-/// Runs a command that replies later, and replies now if it fails at once.
-fn or_reply(cx: &mut Context, token: Token, run: impl FnOnce(&mut Context) -> Result<(), CommandError>) {
-    if let Err(error) = run(cx) {
-        reply(cx, token, Err(error));
     }
 }
 

@@ -1,4 +1,5 @@
-//! Runs the checks registered at this agent: deadlines, probes, reports, and the updates of their records.
+//! Schedules the checks registered at this agent: deadlines, probes, reports, and the updates of their records. The agent's
+//! `checks` module runs the probes.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;
