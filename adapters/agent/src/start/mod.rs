@@ -17,8 +17,8 @@ pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, S
 use crate::daemon::main_loop::{MainLoop, Outputs, report_error};
 use crate::daemon::signals::{AgentSignal, Signals};
 use crate::log::{Console, Level, Log, Syslog};
-use crate::quote::EscapedText;
 pub use crate::persist::DataError;
+use crate::quote::EscapedText;
 
 /// Time for the last output to be read.
 const LAST_OUTPUT: Duration = Duration::from_secs(1);
