@@ -297,8 +297,10 @@ fn neither_the_file_nor_the_next_write_grows_with_the_number_of_changes() {
     assert_eq!(Driver::start(Some(&driver.file)).unwrap().storage()[&b"k"[..]], vec![2; 1000]);
 }
 
+type Entries = BTreeMap<Vec<u8>, Bytes>;
+
 /// Puts and deletes, and after each the length of the file and the storage.
-fn history(changes: &[(u8, Option<u8>)]) -> (Vec<u8>, Vec<(usize, BTreeMap<Vec<u8>, Bytes>)>) {
+fn history(changes: &[(u8, Option<u8>)]) -> (Vec<u8>, Vec<(usize, Entries)>) {
     let (mut driver, mut model) = (Driver::new(), BTreeMap::new());
     let mut states = vec![(0, model.clone())];
     for &(key, value) in changes {
