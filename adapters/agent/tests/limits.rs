@@ -122,9 +122,10 @@ async fn an_unread_stream_loses_events_and_blocks_no_others() {
         busy.read_exact(&mut answers).await.unwrap();
         assert_eq!(ResponseHeader::decode(&answers[..13]).unwrap().error, "");
     }
-    let warning = warnings.live.try_recv().unwrap().text;
-    assert!(warning.contains("Dropping event to 127.0.0.1:"), "{warning}");
-    assert!(warnings.live.try_recv().is_err(), "once is enough");
+    // On a slow machine the check of the queues, every 30 s, warns of their depth too.
+    let warnings = std::iter::from_fn(|| warnings.live.try_recv().ok()).map(|line| line.text);
+    let warnings: Vec<_> = warnings.filter(|text| !text.contains("queue depth")).collect();
+    assert!(matches!(&warnings[..], [once] if once.contains("Dropping event to 127.0.0.1:")), "{warnings:?}");
 }
 
 #[tokio::test]
