@@ -51,16 +51,16 @@ use crate::config::Config;
 pub(crate) use crate::context::reply;
 use crate::context::{Context, release_if_empty};
 use crate::event::QueryId;
-use crate::input::PersistId;
 use crate::lamport::{LamportClock, LamportTime};
 use crate::serf::events::coalesce::MemberCoalescer;
 use crate::serf::events::dedup::{EventBuffer, QueryBuffer};
 use crate::serf::events::delivery::EventDelivery;
 use crate::serf::members::non_members::NonMembers;
+use crate::serf::queries::internal::KeyringWrites;
 use crate::serf::queries::large_messages::LargeMessages;
 #[cfg(feature = "testing")]
 pub(crate) use crate::serf::queries::large_messages::{OFFER, Offer, REQUEST};
-use crate::serf::queries::open_queries::{OpenQuery, PendingQuery, ReturnAddress};
+use crate::serf::queries::open_queries::{OpenQuery, PendingQuery};
 use crate::serf::restart::restore::Restored;
 use crate::serf::restart::snapshot::Snapshot;
 use crate::swim::Swim;
@@ -124,9 +124,7 @@ pub(crate) struct Serf {
     open: BTreeMap<QueryId, OpenQuery>,
     /// Queries this node may answer.
     pending: BTreeMap<QueryId, PendingQuery>,
-    /// Key operations done here that wait for the keyring to be written.
-    key_answers: BTreeMap<PersistId, ReturnAddress>,
-    next_persist: u64,
+    keyring_writes: Option<Box<KeyringWrites>>,
     member_events: Option<Box<MemberCoalescer>>,
     /// `None`: user events are delivered on arrival.
     delivery: Option<Box<EventDelivery>>,
@@ -164,8 +162,7 @@ impl Serf {
             joined: Time::ZERO,
             open: BTreeMap::new(),
             pending: BTreeMap::new(),
-            key_answers: BTreeMap::new(),
-            next_persist: 0,
+            keyring_writes: None,
             member_events: config
                 .members
                 .coalesce
@@ -198,7 +195,7 @@ impl Serf {
         }
         release_if_empty(&mut self.open);
         release_if_empty(&mut self.pending);
-        release_if_empty(&mut self.key_answers);
+        self.keyring_writes.iter_mut().for_each(|writes| release_if_empty(&mut writes.waiting));
         release_if_empty(&mut self.waits);
         self.release_large();
     }

@@ -2,6 +2,7 @@
 //! (`core/docs/serf.md#internal-queries`).
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -39,6 +40,13 @@ fn key_operation(query: &str) -> Option<&'static str> {
 /// Whether the query changes the keyring, and so carries a key.
 pub(crate) fn is_key_change(query: &str) -> bool {
     matches!(query, INSTALL_QUERY | USE_QUERY | REMOVE_QUERY)
+}
+
+/// Key operations done here that wait for the keyring to be written.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeyringWrites {
+    pub(crate) waiting: BTreeMap<PersistId, ReturnAddress>,
+    next: u64,
 }
 
 impl Serf {
@@ -164,10 +172,11 @@ impl Serf {
             _ => keyring.remove(key).map_err(|error| error.to_string()),
         };
         if result.is_ok() && cx.config.security.persist_keyring {
-            let id = WriteId::Keyring(self.next_persist).into();
-            self.next_persist += 1;
+            let writes = self.keyring_writes.get_or_insert_default();
+            let id = WriteId::Keyring(writes.next).into();
+            writes.next += 1;
             let keys = swim.packets.keyring().keys().map(Bytes::copy_from_slice).collect();
-            self.key_answers.insert(id, back.clone());
+            writes.waiting.insert(id, back.clone());
             cx.timers.set(Key::Persist(id), cx.now + cx.config.leave.broadcast_timeout);
             cx.outputs.push_back(Output::Persist(Persist::Keyring { id, keys }));
             return;
@@ -184,7 +193,7 @@ impl Serf {
         result: Result<(), String>,
     ) {
         cx.timers.cancel(&Key::Persist(id));
-        if let Some(back) = self.key_answers.remove(&id) {
+        if let Some(back) = self.keyring_writes.as_mut().and_then(|writes| writes.waiting.remove(&id)) {
             self.answer_key(cx, swim, &back, result);
         }
     }

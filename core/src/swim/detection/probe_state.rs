@@ -1,12 +1,12 @@
 //! The probe under way, and the pings sent for others.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use hashbrown::HashMap;
-
+use crate::context::release_if_empty;
 use crate::input::StreamId;
 use crate::swim::detection::probe_history::ProbeHistory;
 use crate::swim::table::member::{Identity, Incarnation};
@@ -59,12 +59,12 @@ pub(crate) struct ProbeState {
     pub(crate) history: ProbeHistory,
     /// Suspects that this node has to confirm.
     pub(crate) suspects: Vec<Name>,
-    pub(crate) forwards: HashMap<u32, ForwardedPing, foldhash::fast::FixedState>,
+    pub(crate) forwards: BTreeMap<u32, ForwardedPing>,
 }
 
 impl ProbeState {
     pub(crate) fn release_memory(&mut self) {
-        self.forwards.shrink_to(0);
+        release_if_empty(&mut self.forwards);
         self.suspects.shrink_to(0);
     }
 
