@@ -21,13 +21,18 @@ pub(super) const NODE: &str = "tidings-properties";
 const VALUE_MAX: usize = 128 << 10;
 const _: () = assert!(VALUE_MAX <= RECORD_MAX / 2);
 
-pub(super) fn is_property(key: &Key) -> bool {
-    // A member of that name keeps its ordinary instances.
-    key.kind == Kind::Service && *key.node == *NODE && key.owner != key.node
+impl Key {
+    /// Whether the record is a property, which catalogs leave out.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_property(&self) -> bool {
+        // A member of that name keeps its ordinary instances.
+        self.kind == Kind::Service && *self.node == *NODE && self.owner != self.node
+    }
 }
 
 pub(super) fn value(record: &Record) -> Option<&Text> {
-    record.service()?.meta.first().map(|(_, value)| value).filter(|_| is_property(record.key()))
+    record.service()?.meta.first().map(|(_, value)| value).filter(|_| record.key().is_property())
 }
 
 impl Registry {
@@ -44,7 +49,7 @@ impl Registry {
         }
         at_most("key of the property", id.len(), ID_MAX)?;
         let key = Key { node: NODE.into(), ..own.key(Kind::Service, id) };
-        if !is_property(&key) {
+        if !key.is_property() {
             return Err(RegistryError::Unusable {
                 what: "name of this member",
                 why: "is reserved: choose another",

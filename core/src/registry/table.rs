@@ -298,7 +298,7 @@ impl Table {
         let raised = self.floor_raised_by(&record);
         let digest = record.digest();
         self.bytes = self.bytes - held.unwrap_or_default() + bytes;
-        if properties::is_property(record.key()) {
+        if record.key().is_property() {
             let value = properties::value(&record);
             if value != self.get(record.key()).and_then(properties::value) {
                 self.changed_properties.push((record.key().clone(), value.cloned()));
@@ -368,7 +368,7 @@ impl Table {
     pub(crate) fn take_out(&mut self, key: &Key) -> Option<Record> {
         let old = self.records.remove(key.hash(self.seed), key, self.pool.as_mut());
         self.bytes -= old.as_ref().map_or(0, Record::bytes);
-        if old.is_some() && properties::is_property(key) {
+        if old.is_some() && key.is_property() {
             self.changed_properties.push((key.clone(), None));
         }
         if let (Some(sketch), Some(old)) = (&mut self.sketch, &old) {

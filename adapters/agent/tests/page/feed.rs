@@ -140,3 +140,23 @@ fn a_suspicion_and_its_refutation_are_recorded_by_both_members() {
         assert_eq!(entries[entries.len() - 1]["To"], "alive");
     }
 }
+
+#[test]
+fn properties_of_an_embedded_member_are_no_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_agent, addr) = agent(dir.path(), "alpha", &[]);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let mut config = tidings_core::Config::local("embedded", "127.0.0.1:0".parse().unwrap());
+    config.registry.enabled = true;
+    let member = runtime.block_on(async { tidings_tokio::spawn(config, Default::default()) }).unwrap();
+    put(addr, &format!("/v1/agent/join/{}", member.local_addr()), &Value::Null);
+    let mut follower = Follower::new(addr);
+    follower.until(|nodes| nodes["embedded"]["State"] == "alive");
+
+    runtime.block_on(member.set_property("shard", "7")).unwrap();
+    runtime.block_on(member.user_event("afterwards", "", false)).unwrap();
+    let changes = format!("/v1/agent/overview?index={}&wait=1s", follower.index);
+    let mut responses = std::iter::repeat_with(|| request(addr, "GET", &changes, "").text()).take(60);
+    let response = responses.find(|text| text.contains("afterwards")).unwrap();
+    assert!(!response.contains("properties") && !response.contains("shard"), "{response}");
+}

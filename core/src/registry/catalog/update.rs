@@ -9,7 +9,6 @@ use smallvec::SmallVec;
 use super::index::{HasSortKey, Sorted, set, within};
 use super::{Catalog, CatalogEntry, Claim, Node, lower};
 use crate::lamport::LamportTime;
-use crate::registry::properties::is_property;
 use crate::registry::record::{Body, Kind, Record};
 use crate::registry::service::Text;
 use crate::swim::table::member::{Member, Status};
@@ -139,7 +138,7 @@ impl Update {
     fn record(&mut self, catalog: &mut Catalog, old: Option<&Record>, new: Option<&Record>) {
         let key = new.or(old).map(Record::key);
         debug_assert!(key.is_some(), "what differs is there on one side at least");
-        let Some(key) = key.filter(|key| !is_property(key)) else { return };
+        let Some(key) = key.filter(|key| !key.is_property()) else { return };
         let at = self.at;
         let node = catalog
             .nodes

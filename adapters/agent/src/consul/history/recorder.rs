@@ -139,7 +139,7 @@ impl Recorder {
     }
 
     fn on_record(&self, old: Option<&Record>, new: Option<&Record>) {
-        let Some(key) = new.or(old).map(Record::key) else { return };
+        let Some(key) = new.or(old).map(Record::key).filter(|key| !key.is_property()) else { return };
         self.history.add_change(now(), Change { node: key.node.clone(), kind: key.kind, id: key.id.clone() });
         let (old, new) = (old.and_then(Record::check), new.and_then(Record::check));
         let (from, to) = (old.map(check_state), new.map(check_state));
