@@ -63,6 +63,8 @@ pub(super) fn read_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, Strin
     let wrong = |what: &str| format!("Failed to decode keyring file {}: {what}", path.display());
     let (keys, fault) = match serde_json::from_str::<Vec<String>>(&text) {
         Ok(keys) => (keys, no_text),
+        // The parser's message would quote the string, which is probably a key.
+        Err(_) if text.trim_start().starts_with('"') => return Err(wrong("expected a list, found a string")),
         Err(error) if salvage::is_damage(&text, &error) || no_text.is_some() => {
             (salvage::texts(&text).into_iter().map(|(_, key)| key).collect(), Some(error.to_string()))
         }
@@ -144,10 +146,11 @@ mod tests {
             (intact.replacen("Qk", "!!", 1), "illegal base64 data at input byte 0 (key 1)"),
             (format!("// ours\n{intact}"), "at line 1 column 1"),
             (intact.replacen('"', "\u{201c}", 1), "typographic quote"),
+            (" \"QkJCQkJCQkJCQkJCQkJCQg==\"".to_owned(), "expected a list, found a string"),
         ] {
             std::fs::write(&path, &text).unwrap();
             let error = read_keyring(&path).unwrap_err();
-            assert!(error.contains(expected), "{text}: {error}");
+            assert!(error.contains(expected) && !error.contains("QkJC"), "{text}: {error}");
         }
     }
 
