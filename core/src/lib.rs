@@ -207,6 +207,8 @@ pub mod diagnosis;
 pub mod discovery;
 pub mod embedding;
 #[doc(hidden)]
+pub mod federation;
+#[doc(hidden)]
 pub mod log;
 pub mod registry;
 #[doc(hidden)]

@@ -16,7 +16,7 @@ struct Rules {
 
 const CORE: Rules = Rules {
     layers: &[
-        "actor embedding testing diagnosis discovery store",
+        "actor embedding testing diagnosis discovery federation store",
         "node datagram exchange",
         "requests deferred state_cache",
         "registry",

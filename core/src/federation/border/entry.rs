@@ -1,0 +1,119 @@
+//! One question: its last answer, its readers, and how far its renewal is.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use crate::federation::attempt::Attempt;
+use crate::federation::message::{Fetch, Mode};
+use crate::federation::reading::{BorderError, Read, ReaderId, Reading, SendId};
+use crate::registry::service::Text;
+use crate::time::Time;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct EntryId(pub(super) u64);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reader {
+    pub(super) id: ReaderId,
+    /// Another member, which is sent a response; otherwise a client of this agent.
+    pub(super) is_member: bool,
+}
+
+/// What ends a reader's wait.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Need {
+    Client(Read),
+    /// A current answer with another digest, or the loss of contact: the member's own copy is then stale, too.
+    OtherThan(u64),
+}
+
+#[derive(Debug)]
+pub(super) enum Phase {
+    /// The current answer is being requested.
+    Fetching(Attempt),
+    /// A request waits at this gateway for the next change.
+    Watching { gateway: Text, since: Time },
+    /// Between two attempts. The error is that of the last; `None`: it had an answer.
+    Paused { until: Time, error: Option<BorderError> },
+}
+
+#[derive(Debug)]
+pub(super) struct Answer {
+    pub(super) body: Bytes,
+    pub(super) digest: u64,
+    pub(super) index: u64,
+    /// The last time at which the answer is known to have been current.
+    pub(super) contact: Time,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) datacenter: Text,
+    pub(super) question: Bytes,
+    /// `Current` for a copy.
+    pub(super) mode: Mode,
+    pub(super) answer: Option<Answer>,
+    pub(super) phase: Phase,
+    pub(super) sends: Vec<SendId>,
+    pub(super) readers: BTreeMap<ReaderId, (Reader, Need)>,
+    /// When it was last read.
+    pub(super) used: Time,
+    /// Its place among the border's deadlines.
+    pub(super) deadline: Time,
+    /// Pauses since a watch last lasted.
+    pub(super) pauses: u32,
+}
+
+impl Entry {
+    pub(super) fn new(now: Time, fetch: &Fetch) -> Entry {
+        Entry {
+            datacenter: fetch.datacenter.clone(),
+            question: fetch.question.clone(),
+            mode: if fetch.mode.is_copied() { Mode::Current } else { fetch.mode },
+            answer: None,
+            phase: Phase::Paused { until: now, error: None },
+            sends: Vec::new(),
+            readers: BTreeMap::new(),
+            used: now,
+            deadline: Time::MAX,
+            pauses: 0,
+        }
+    }
+
+    /// What it counts towards the limit. Questions that are passed on are bounded by the requests that carry them.
+    pub(super) fn bytes(&self) -> usize {
+        let answer = self.answer.as_ref().map_or(0, |it| it.body.len());
+        if self.mode.is_copied() { self.question.len() + answer } else { 0 }
+    }
+
+    pub(super) const fn is_current(&self) -> bool {
+        matches!(self.phase, Phase::Watching { .. })
+    }
+
+    pub(super) fn age(&self, now: Time) -> Duration {
+        self.answer.as_ref().filter(|_| !self.is_current()).map_or(Duration::ZERO, |it| now.since(it.contact))
+    }
+
+    /// The result for a reader; `None`: it must wait.
+    pub(super) fn result_for(&self, now: Time, need: Need) -> Option<Result<Reading, BorderError>> {
+        let answer = self.answer.as_ref()?;
+        let is_met = match need {
+            Need::Client(Read::Last) => true,
+            Need::Client(Read::Change(index)) => index != answer.index,
+            Need::Client(Read::Current) => self.is_current(),
+            Need::OtherThan(digest) => self.is_current() && digest != answer.digest,
+        };
+        match &self.phase {
+            _ if is_met => {
+                Some(Ok(Reading { body: answer.body.clone(), index: Some(answer.index), age: self.age(now) }))
+            }
+            Phase::Paused { error: Some(error), .. } if !matches!(need, Need::Client(Read::Change(_))) => {
+                Some(Err(error.clone()))
+            }
+            _ => None,
+        }
+    }
+}
