@@ -6,6 +6,16 @@ use core::str::FromStr;
 use bytes::Bytes;
 use thiserror::Error;
 
+/// The prefix of the entries in which agents keep their own data, such as prepared queries. They are stored, replicated
+/// and backed up like all others, but hidden from clients.
+pub const RESERVED: &[u8] = b"\0tidings/";
+
+/// Whether an operation on a prefix includes a key. A shorter prefix never includes the [`RESERVED`] ones.
+#[must_use]
+pub fn is_below(key: &[u8], prefix: &[u8]) -> bool {
+    key.starts_with(prefix) && (prefix.starts_with(RESERVED) || !key.starts_with(RESERVED))
+}
+
 /// A key with its value and metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {

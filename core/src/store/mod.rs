@@ -38,7 +38,7 @@ mod state;
 mod tests;
 
 pub use self::commit::{Change, Commit};
-pub use self::entry::{Entry, InvalidSessionId, SessionId};
+pub use self::entry::{Entry, InvalidSessionId, RESERVED, SessionId, is_below};
 pub use self::operation::{Condition, Failed, Failure, Operation};
 pub use self::session::{Behavior, LOCK_DELAY_MAX, SESSION_BYTES_MAX, Session};
 pub use self::state::{ENTRY_BYTES_MAX, Outcome, Store};

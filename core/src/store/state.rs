@@ -9,6 +9,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
+use super::entry::is_below;
 use super::keys::Keys;
 use super::{
     Behavior, Change, Commit, Condition, Entry, Failed, Failure, LOCK_DELAY_MAX, Operation,
@@ -174,7 +175,8 @@ impl Store {
                 before.push((key.clone(), self.keys.replace(key, None)));
             }
             Operation::DeleteTree { prefix } => {
-                let keys: Vec<Bytes> = self.keys.with_prefix(prefix).map(|entry| entry.key.clone()).collect();
+                let below = self.keys.with_prefix(prefix).filter(|entry| is_below(&entry.key, prefix));
+                let keys: Vec<Bytes> = below.map(|entry| entry.key.clone()).collect();
                 before.extend(keys.into_iter().map(|key| (key.clone(), self.keys.replace(&key, None))));
             }
             Operation::Get { key } => {
@@ -183,7 +185,8 @@ impl Store {
             }
             Operation::GetTree { prefix } => {
                 self.check_key(prefix)?;
-                results.extend(self.keys.with_prefix(prefix).cloned());
+                let below = self.keys.with_prefix(prefix).filter(|entry| is_below(&entry.key, prefix));
+                results.extend(below.cloned());
             }
             Operation::CheckIndex { key, index } => {
                 self.check_key(key)?;
