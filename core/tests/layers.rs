@@ -57,6 +57,7 @@ const AGENT: Rules = Rules {
         "daemon",
         "consul rpc joining",
         "blued checks dns operations",
+        "federation",
         "event_hub persist control",
         "config",
         "handlers store",

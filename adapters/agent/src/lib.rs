@@ -35,6 +35,7 @@
 //! | `operations` | commands that RPC and HTTP share, including leave and reload |
 //! | `event_hub`, `handlers`, `checks` | event streams, event handlers, health probes |
 //! | `control` | commands to the node, with their log lines |
+//! | `federation` | the border to other datacentres |
 //! | `persist` | the data directory, the snapshot and the keyring file |
 //! | `config` | turns files and flags into a validated configuration |
 //! | `store` | keys, sessions and locks, on this host or in etcd |
@@ -80,6 +81,7 @@ pub mod duration;
 #[doc(hidden)]
 pub mod errors;
 mod event_hub;
+mod federation;
 mod files;
 #[doc(hidden)]
 pub mod filter;

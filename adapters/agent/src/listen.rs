@@ -187,9 +187,14 @@ pub(crate) enum Files {
     None,
 }
 
+/// How many files this process may have open.
+pub(crate) fn files_max() -> u64 {
+    getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft)
+}
+
 /// Estimates the remaining descriptors from that of a new connection, which has the lowest free number.
 pub(crate) fn files_left(connection: &impl AsRawFd) -> Files {
-    let most = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
+    let most = files_max();
     let for_clients = most - RESERVED_FDS.min(most / 4);
     match u64::try_from(connection.as_raw_fd()) {
         Ok(number) if number < for_clients - FILES_FOR_SHORT.min(most / 8) => Files::Enough,

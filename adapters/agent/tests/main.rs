@@ -7,6 +7,7 @@ mod blued_process;
 mod command_line;
 mod containers;
 mod control;
+mod datacenters;
 mod dns;
 mod filter;
 mod from_files;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::format::Format;
 use super::service::check_service;
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpFlags, items, part, text};
+use super::web::{DatacenterFlag, HttpFlags, items, part, text};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -19,6 +19,8 @@ pub(crate) struct Flags {
     state: String,
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -33,7 +35,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         [name] => format!("/v1/health/checks/{}", part(name)),
         _ => return Err(Failure::Usage(Some("At most one service name can be given."))),
     };
-    let client = flags.web.client(terminal)?;
+    let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
     let found = client.get(&path).await?;
     let has_state = |check: &&Value| flags.state == "any" || check["Status"] == flags.state.as_str();
     let found: Vec<&Value> = items(&found).filter(has_state).collect();

@@ -1,9 +1,10 @@
 //! `join`: enters a cluster.
 
 use clap::Parser;
+use serde_json::{Value, json};
 
 use super::flags::Switch as _;
-use super::rpc::RpcFlags;
+use super::rpc::{self, RpcFlags};
 use super::terminal::{Context as _, Failure, Terminal, require_words};
 
 #[derive(Debug, Parser)]
@@ -16,6 +17,9 @@ pub(crate) struct Flags {
     /// Deliver the user events of the time before the join as well
     #[arg(long, switch = false)]
     replay: bool,
+    /// Join the pool of all datacenters' gateways; the agent must be one (-wan-bind)
+    #[arg(long, switch = false)]
+    wan: bool,
     #[command(flatten)]
     rpc: RpcFlags,
     #[arg(hide = true)]
@@ -25,7 +29,14 @@ pub(crate) struct Flags {
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     require_words(&flags.words, "At least one address to join must be specified.")?;
     let client = flags.rpc.connect(terminal).await?;
-    let joined = client.join(flags.words, flags.replay).await.context("Error joining the cluster")?;
+    let joined = if flags.wan {
+        let request = json!({ "existing": flags.words, "wan": true });
+        let answer: Value =
+            rpc::operate(&client, "join", &request).await.context("Error joining the WAN pool")?;
+        answer["num"].as_u64().unwrap_or(0)
+    } else {
+        client.join(flags.words, flags.replay).await.context("Error joining the cluster")? as u64
+    };
     if joined == 0 {
         let why = "only the agent itself answered there; name another member of the cluster";
         return Err(Failure::because("Error joining the cluster", why));

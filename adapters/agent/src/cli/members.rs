@@ -7,14 +7,16 @@ use clap::Parser;
 use serde::Serialize;
 use tidings_client::Client;
 use tidings_client::protocol::{Member, MembersFiltered};
+use tidings_core::federation::{PEERS_TAG, datacenter_of};
 
 use super::changes::changes;
 use super::flags::Switch as _;
 use super::format::Format;
 use super::interrupt::Interrupt;
-use super::rpc::RpcFlags;
+use super::rpc::{self, RpcFlags};
 use super::terminal::{Context as _, Failure, Terminal};
 use super::{table, tag};
+use crate::operations::MemberList;
 use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
@@ -43,6 +45,9 @@ pub(crate) struct Flags {
     /// Only members whose tag matches; repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
+    /// List the gateways of all datacenters instead; the agent must be one (-wan-bind)
+    #[arg(long, switch = false)]
+    wan: bool,
     /// Also print each change, until interrupted; in JSON, each line contains all members
     #[arg(long, switch = false)]
     watch: bool,
@@ -71,18 +76,35 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let client = flags.rpc.connect(terminal).await?;
     if flags.watch {
         let format = Format::parse(&flags.format)?;
-        return watch(&flags.rpc, client, &filter, format, terminal).await;
+        return watch(&flags.rpc, client, (&filter, flags.wan), format, terminal).await;
     }
-    let members = client.members_filtered(filter).await.context("Error retrieving members")?;
+    let members = list(&client, &filter, flags.wan).await?;
     let format = Format::parse(&flags.format)?;
     format.print(terminal, &Listing::of(&members), || text(&members, flags.detailed))
+}
+
+/// The members of the cluster, or of the WAN pool.
+async fn list(client: &Client, filter: &MembersFiltered, wan: bool) -> Result<Vec<Member>, Failure> {
+    const FAILED: &str = "Error retrieving members";
+    if !wan {
+        return client.members_filtered(filter.clone()).await.context(FAILED);
+    }
+    let request =
+        serde_json::json!({ "name": filter.name, "status": filter.status, "tags": filter.tags, "wan": true });
+    let list: MemberList = rpc::operate(client, "members", &request).await.context(FAILED)?;
+    let mut members: Vec<Member> = list.members.into_iter().map(Member::from).collect();
+    // Only gateways can read it.
+    members.iter_mut().for_each(|member| drop(member.tags.remove(PEERS_TAG)));
+    members
+        .sort_by_cached_key(|member| (datacenter_of(&member.name).map(str::to_owned), member.name.clone()));
+    Ok(members)
 }
 
 /// Prints each change until interrupted. Reconnects if the agent becomes unavailable.
 async fn watch(
     rpc: &RpcFlags,
     client: Client,
-    filter: &MembersFiltered,
+    (filter, wan): (&MembersFiltered, bool),
     format: Format,
     terminal: &mut Terminal<'_>,
 ) -> Result<u8, Failure> {
@@ -95,8 +117,8 @@ async fn watch(
                 Some(client) => client.clone(),
                 None => rpc.connect(terminal).await?,
             };
-            let members = client.members_filtered(filter.clone()).await;
-            Ok((client, members.context("Error retrieving members")?))
+            let members = list(&client, filter, wan).await?;
+            Ok((client, members))
         };
         let found = tokio::select! {
             () = interrupt.wait() => return Ok(0),

@@ -6,6 +6,7 @@ mod blued;
 mod changes;
 mod check;
 mod child;
+mod datacenters;
 mod deregister;
 mod discovery;
 mod doctor;
@@ -127,6 +128,7 @@ const COMMANDS: &[Command] = &[
         run: |words, _| crate::start::run(words),
     },
     client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered at the agent"),
+    client!(Own, datacenters, "datacenters", "Lists the datacenters, and the way to each"),
     client!(Own, deregister, "deregister", "Removes service instances from the agent"),
     client!(Own, doctor, "doctor", "Diagnoses cluster problems, and names the members at fault"),
     client!(Verbatim, elect, "elect", "Runs a command on one host at a time, by leader election"),

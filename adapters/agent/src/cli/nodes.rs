@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{HttpFlags, items, text, worst};
+use super::web::{DatacenterFlag, HttpFlags, items, text, worst};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -18,6 +18,8 @@ use super::web::{HttpFlags, items, text, worst};
 pub(crate) struct Flags {
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -25,7 +27,7 @@ pub(crate) struct Flags {
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     no_words(&flags.words)?;
     let format = flags.web.format()?;
-    let client = flags.web.client(terminal)?;
+    let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
     let nodes = client.get("/v1/catalog/nodes").await?;
     if format == Format::Json {
         return format.print(terminal, &nodes, String::new);

@@ -17,7 +17,7 @@ use crate::config::{Defined, Definition, DefinitionKind, parse_as};
 use crate::duration;
 use crate::listen::NOWHERE;
 use crate::quote::EscapedText;
-use crate::store::announce::SERVICE;
+use crate::store::announce::RESERVED;
 use crate::text;
 
 #[derive(Debug, Parser)]
@@ -156,7 +156,7 @@ async fn find_refusal(defined: &Defined, client: &HttpClient) -> Option<String> 
         return Some(format!("check \"{}\": {SCRIPTS_OFF}", check.id));
     }
     let mut config = Config::lan(agent["Config"]["NodeName"].as_str()?, NOWHERE);
-    config.registry.reserved = vec![SERVICE.into()];
+    config.registry.reserved = RESERVED.map(Into::into).into();
     for (what, command) in defined.commands() {
         if let Err(error) = command.validate(&config) {
             return Some(format!("{what}: {error}"));

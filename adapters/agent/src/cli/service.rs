@@ -10,7 +10,7 @@ use super::flags::Switch as _;
 use super::format::Format;
 use super::table;
 use super::terminal::{Failure, Terminal};
-use super::web::{HttpClient, HttpFlags, RequestError, items, list, part, text, worst};
+use super::web::{DatacenterFlag, HttpClient, HttpFlags, RequestError, items, list, part, text, worst};
 use crate::duration;
 use crate::quote::EscapedText;
 
@@ -38,6 +38,8 @@ pub(crate) struct Flags {
     wait: Option<Duration>,
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -52,7 +54,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         path.push_str("passing&");
     }
     path.extend(flags.tag.iter().map(|tag| format!("tag={}&", part(tag))));
-    let client = flags.web.client(terminal)?;
+    let client = flags.web.client(terminal)?.in_datacenter(&flags.datacenter);
     let found = match flags.wait {
         None => client.get(&path).await?,
         Some(wait) => wait_for_instance(&client, &path, wait).await?.ok_or_else(|| {

@@ -3,7 +3,7 @@
 use clap::Parser;
 
 use super::terminal::{Failure, Terminal, no_words};
-use super::web::{HttpFlags, list};
+use super::web::{DatacenterFlag, HttpFlags, list};
 
 #[derive(Debug, Parser)]
 #[command(
@@ -14,6 +14,8 @@ use super::web::{HttpFlags, list};
 pub(crate) struct Flags {
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -21,7 +23,8 @@ pub(crate) struct Flags {
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     no_words(&flags.words)?;
     let format = flags.web.format()?;
-    let services = flags.web.client(terminal)?.get("/v1/catalog/services").await?;
+    let services =
+        flags.web.client(terminal)?.in_datacenter(&flags.datacenter).get("/v1/catalog/services").await?;
     let all = services.as_object().into_iter().flatten();
     let rows: Vec<Vec<String>> = all.map(|(name, tags)| vec![name.clone(), list(tags)]).collect();
     format.list(terminal, &services, &rows)

@@ -63,8 +63,8 @@ impl HttpFlags {
         let security = secure.then_some(Security { ca: authorities, identity: None });
         let client = Client::new(addr, security, ANSWER_MAX);
         match token.map(|token| HeaderValue::from_str(&token)) {
-            None => Ok(HttpClient(client)),
-            Some(Ok(token)) => Ok(HttpClient(client.with_header(TOKEN, token))),
+            None => Ok(HttpClient(client, None)),
+            Some(Ok(token)) => Ok(HttpClient(client.with_header(TOKEN, token), None)),
             Some(Err(_)) => Err(Failure::Line("The token has characters that no header can hold".to_owned())),
         }
     }
@@ -125,6 +125,14 @@ impl HttpFlags {
     }
 }
 
+/// The flag of commands that can ask another datacentre.
+#[derive(Debug, Args)]
+pub(crate) struct DatacenterFlag {
+    /// Ask this datacenter instead of the agent's own
+    #[arg(long, value_name = "NAME")]
+    datacenter: Option<String>,
+}
+
 /// Adds the default port if the address has none.
 fn with_port(addr: &str) -> String {
     if addr.parse::<Ipv6Addr>().is_ok() {
@@ -139,7 +147,7 @@ fn with_port(addr: &str) -> String {
 }
 
 #[derive(Debug)]
-pub(crate) struct HttpClient(Client);
+pub(crate) struct HttpClient(Client, Option<String>);
 
 /// A raw response with any status.
 #[derive(Debug)]
@@ -224,6 +232,11 @@ pub(crate) fn part(name: &str) -> String {
 }
 
 impl HttpClient {
+    /// Directs all requests to the datacentre of the flag.
+    pub(crate) fn in_datacenter(self, flag: &DatacenterFlag) -> HttpClient {
+        HttpClient(self.0, flag.datacenter.as_deref().map(part))
+    }
+
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
         Ok(self.within(Method::GET, path, String::new(), REQUEST_TIMEOUT).await?.value)
     }
@@ -264,7 +277,9 @@ impl HttpClient {
         body: impl Into<Bytes>,
         limit: Duration,
     ) -> Result<Reply, RequestError> {
-        let response = self.0.ask(method, path, body, limit).await;
+        let joint = if path.contains('?') { '&' } else { '?' };
+        let elsewhere = self.1.as_ref().map(|name| format!("{path}{joint}dc={name}"));
+        let response = self.0.ask(method, elsewhere.as_deref().unwrap_or(path), body, limit).await;
         let reply = response.map_err(|error| {
             let advice = if error.contains("connection refused") || error.contains("connect: no such file") {
                 "; an agent serves this if it is started with -http-addr or -dev"

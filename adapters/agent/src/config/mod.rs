@@ -25,6 +25,7 @@ mod settings;
 mod tags;
 mod timings;
 mod values;
+mod wan;
 
 pub use self::control::{ControlSettings, EncryptionConfig};
 pub use self::definitions::{Defined, Definition, DefinitionKind};
@@ -46,3 +47,5 @@ pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 pub use self::tags::render_tags;
 pub use self::timings::TimingSettings;
 pub use self::values::Settings;
+pub use self::wan::WanSettings;
+pub(crate) use self::wan::{GatewayConfig, WanConfig};

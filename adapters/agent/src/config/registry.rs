@@ -17,7 +17,7 @@ use super::values::Settings;
 use crate::catalog::{Allowed, check_meta, pairs};
 use crate::go;
 use crate::store::EtcdConfig;
-use crate::store::announce::SERVICE;
+use crate::store::announce::RESERVED;
 use crate::web::{Limits, Rules};
 
 const HTTP_PORT: u16 = 8500;
@@ -102,7 +102,7 @@ pub struct RegistryConfig {
     pub limits: Limits,
     /// Does not store the output of checks.
     pub discard_output: bool,
-    /// Configuration files hold services or checks.
+    /// The configuration gives this agent records: services or checks of files, or those of a gateway.
     pub defines: bool,
     /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
@@ -144,7 +144,7 @@ impl RegistryConfig {
             allowed: allowed(settings)?,
             limits: settings.http.limits()?,
             discard_output: settings.discard_check_output,
-            defines: !settings.definitions.is_empty(),
+            defines: !settings.definitions.is_empty() || !settings.wan.bind.is_empty(),
             node_meta: settings.node_meta.clone(),
         })
     }
@@ -182,7 +182,7 @@ impl RegistryConfig {
         core.registry.enabled = true;
         core.registry.durable = self.data_dir.is_some();
         core.registry.discard_output = self.discard_output;
-        core.registry.reserved = vec![SERVICE.into()];
+        core.registry.reserved = RESERVED.map(Into::into).into();
         // An agent without a store forwards requests to one that has it.
         core.requests.enabled = true;
         let meta: Vec<(String, String)> = self.node_meta.clone().into_iter().collect();

@@ -17,6 +17,7 @@ use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
 use super::values::Settings;
+use super::wan::WanConfig;
 use super::{keys, net, row, tags};
 use crate::handlers::EventScript;
 use crate::hostname::hostname;
@@ -73,6 +74,7 @@ pub struct AgentConfig {
     pub registry: RegistryConfig,
     /// The part that a reload may change.
     pub live: ReloadableConfig,
+    pub(crate) wan: WanConfig,
 }
 
 /// The part of the configuration that a reload applies.
@@ -148,6 +150,11 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
     registry.warn_of_unused(settings, notice);
     control::warn_if_uncontrollable(settings, registry.http.is_some(), notice);
     registry.fill_core(&mut core);
+    let wan = WanConfig::new(settings)?;
+    if let (Some(node), Some(address)) = (&mut core.registry.node, wan.address) {
+        let family = if address.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" };
+        node.tagged_addresses = ["wan", family].map(|name| (name.into(), address.to_string().into())).into();
+    }
 
     let path = |text: &str| if text.is_empty() { None } else { Some(PathBuf::from(text)) };
     Ok(AgentConfig {
@@ -172,6 +179,7 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
         mdns,
         registry,
         live,
+        wan,
     })
 }
 

@@ -189,6 +189,17 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "dns_config.use_cache" => Ignored, CONSUL_ONLY;
         "dns_config.cache_max_age" => Ignored, CONSUL_ONLY;
     }
+    "Several datacenters" {
+        "wan_bind" => Text(wan.bind), "Be a gateway: listen here for those of other datacenters; port 8302 if omitted",
+            flag("wan-bind", "addr");
+        "wan_advertise" => Text(wan.advertise), "Address at which other datacenters reach this host",
+            flag("wan-advertise", "addr");
+        "wan_join" => Texts(wan.join), "Gateways of other datacenters to join, with retries", flag("wan-join", "addr");
+        "wan_encrypt" => Texts(wan.keys), "Keys that all gateways share, in base64; the first encrypts",
+            flag("wan-encrypt", "key");
+        "translate_wan_addrs" => Bool(wan.translate_addresses),
+            "Answers from other datacenters show the `wan` addresses of nodes and services";
+    }
     "Key-value store" {
         "store" => Choice(store), "Store keys, sessions and locks in the data directory, or at etcd://HOST:2379",
             flag("store", "");

@@ -15,6 +15,7 @@ use super::http::HttpSettings;
 use super::mdns::MdnsSettings;
 use super::row::{self, Setting, Slot};
 use super::timings::{self, TimingSettings};
+use super::wan::WanSettings;
 use crate::store::EtcdSettings;
 
 /// Every setting as it was given; zero, empty and `false` mean "not given".
@@ -142,6 +143,8 @@ pub struct Settings {
     pub control: ControlSettings,
     /// Auto-discovery by multicast DNS.
     pub mdns: MdnsSettings,
+    /// The border to other datacentres.
+    pub wan: WanSettings,
     /// Intervals, time-outs and limits of gossip.
     pub timings: TimingSettings,
     /// Checks may run programs, also those that clients register.

@@ -3,6 +3,7 @@
 
 use http::StatusCode;
 use serde_json::{Map, Value, json};
+use tidings_core::federation::datacenter_of;
 use tidings_core::{Member, Status};
 
 use super::ConsulApi;
@@ -37,6 +38,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
         (meta, own.map_or(0, |it| it.services().count()), own.map_or(0, |it| it.checks().count()))
     };
     let stats = node.stats().await.unwrap_or_default();
+    let datacenters = 1 + api.federation.routes().by_distance().len();
     Answer::json(json!({
         "Config": {
             "Datacenter": api.registry.datacenter,
@@ -71,7 +73,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
                 "own_records_max": config.registry.own_records_max.to_string(),
             },
             "build": { "prerelease": "", "revision": "", "version": VERSION, "tidings": OWN_VERSION },
-            "consul": { "server": "true", "leader": "true", "known_datacenters": "1" },
+            "consul": { "server": "true", "leader": "true", "known_datacenters": datacenters.to_string() },
             "serf_lan": stats::common(&stats),
         },
         "Meta": meta,
@@ -132,8 +134,14 @@ fn member(api: &ConsulApi, member: &Member) -> Value {
 
 pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
     if request.params.non_empty("wan").is_some() {
-        // There is no WAN pool, as on a Consul client agent.
-        return Answer::json(Value::Null);
+        // Only gateways are in the WAN pool, as only Consul's servers are.
+        let Some(gateway) = api.federation.gateway() else { return Answer::json(Value::Null) };
+        let in_pool = |it: &Member| {
+            let mut entry = member(api, it);
+            entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
+            entry
+        };
+        return Answer::json(gateway.node().view().iter().map(in_pool).collect());
     }
     let view = api.control.node().view();
     Answer::json(view.iter().map(|it| member(api, it)).collect())
@@ -142,13 +150,14 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
     let Request { params, argument: address, .. } = request;
     let failed = |what: String| Answer::refused(format!("1 error occurred:\n\t* {what}\n\n"));
-    if params.non_empty("wan").is_some() {
-        return failed("this agent is in one cluster only: there is no WAN pool to join".to_owned());
-    }
+    let control = match api.federation.control(&api.control, params.non_empty("wan").is_some()) {
+        Ok(control) => control,
+        Err(error) => return failed(error),
+    };
     if address.is_empty() {
         return failed("Failed to resolve : lookup : no such host".to_owned());
     }
-    match api.control.join(vec![address.to_owned()], false).await {
+    match control.join(vec![address.to_owned()], false).await {
         Ok(_) => Answer::done(),
         Err(error) => failed(format!("Failed to join {address}: {error}")),
     }
@@ -164,10 +173,11 @@ pub(super) async fn leave(api: &ConsulApi, _: &Request) -> Answer {
 
 pub(super) async fn force_leave(api: &ConsulApi, request: &Request) -> Answer {
     let Request { params, argument: name, .. } = request;
-    if api.control.node().view().get(name).is_none() {
+    let control = api.federation.control_of(&api.control, name);
+    if control.node().view().get(name).is_none() {
         return Answer::refused(format!("agent: No node found with name '{name}'"));
     }
-    match api.control.force_leave(name.to_owned(), params.has("prune")).await {
+    match control.force_leave(name.to_owned(), params.has("prune")).await {
         Ok(()) => Answer::done(),
         Err(error) => Answer::refused(error.to_string()),
     }

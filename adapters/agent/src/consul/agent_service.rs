@@ -22,7 +22,7 @@ use crate::catalog::registration::{self, RegistrationError};
 use crate::catalog::{Watch, warnings};
 use crate::filter::selectors;
 use crate::go;
-use crate::store::announce::SERVICE;
+use crate::store::announce::is_reserved;
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::{Params, Since};
 use crate::web::request::Request;
@@ -168,7 +168,7 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
             let id = &**shown.id();
             let value = json::own_service(id, shown.record().service()?);
             // Hide the store's own service: a client would take it for a foreign registration.
-            (id != SERVICE && filter.passes(&value)).then_some((id, value))
+            (!is_reserved(id) && filter.passes(&value)).then_some((id, value))
         });
         answer::written(&services.collect::<BTreeMap<_, _>>())
     });

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serde_json::json;
 use tidings_core::registry::catalog::{Catalog, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
@@ -14,7 +13,7 @@ use super::json::{self, CheckEntry};
 use super::near::Near;
 use crate::filter::selectors;
 use crate::go;
-use crate::store::announce::SERVICE;
+use crate::store::announce::is_reserved;
 use crate::web::answer::{self, Answer};
 use crate::web::params::Params;
 use crate::web::request::Request;
@@ -24,7 +23,10 @@ fn words<'a>(texts: impl Iterator<Item = &'a Text>) -> Vec<&'a str> {
 }
 
 pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
-    Answer::json(json!([api.registry.datacenter]))
+    api.federation.settled().await;
+    let routes = api.federation.routes();
+    let others = routes.by_distance().into_iter().map(|(name, _)| &**name);
+    Answer::json([&*api.registry.datacenter].into_iter().chain(others).collect())
 }
 
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
@@ -41,7 +43,7 @@ pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, 
 
 /// Whether a service appears in lists and templates. The agents' internal services are found only by name.
 pub(super) fn is_shown(service: &str) -> bool {
-    service != SERVICE
+    !is_reserved(service)
 }
 
 /// Finds a node by its exact name, or else case-insensitively, like a service.

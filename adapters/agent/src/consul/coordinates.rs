@@ -1,11 +1,13 @@
 //! `/v1/coordinate/...` (`adapters/agent/docs/http.md#status-and-coordinates`).
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::StatusCode;
 use serde_json::{Value, json};
-use tidings_core::Coordinate;
+use tidings_core::federation::datacenter_of;
+use tidings_core::{Coordinate, Member};
 use tokio::time::Instant;
 
 use super::catalog_write::as_spelt;
@@ -129,6 +131,22 @@ pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, A
 }
 
 pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
-    let own = coordinates(api, vec![api.name().to_owned()]).await;
-    Answer::json(json!([{ "Datacenter": api.registry.datacenter, "AreaID": "wan", "Coordinates": own }]))
+    let mut all = BTreeMap::<String, Vec<Value>>::new();
+    match api.federation.gateway() {
+        Some(gateway) => {
+            let pool = gateway.node().inspect(|node| {
+                let located = |it: &Member| Some((it.name().to_owned(), node.coordinate(it.name())?));
+                node.view().iter().filter_map(located).collect::<BTreeMap<_, _>>()
+            });
+            for (name, it) in pool.await.unwrap_or_default() {
+                let entry = json!({ "Node": name, "Segment": "", "Coord": json::coordinate(&it) });
+                all.entry(datacenter_of(&name).unwrap_or_default().to_owned()).or_default().push(entry);
+            }
+        }
+        None => {
+            all.insert(api.registry.datacenter.clone(), coordinates(api, vec![api.name().to_owned()]).await);
+        }
+    }
+    let entry = |(name, all)| json!({ "Datacenter": name, "AreaID": "wan", "Coordinates": all });
+    Answer::json(all.into_iter().map(entry).collect())
 }

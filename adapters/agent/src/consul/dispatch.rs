@@ -5,7 +5,7 @@ use tidings_core::registry::catalog::Catalog;
 
 use super::catalog::node_named;
 use super::routes::{self, Endpoint};
-use super::{ConsulApi, catalog_read, control, kv, txn, ui, unsupported};
+use super::{ConsulApi, across, catalog_read, control, kv, txn, ui, unsupported};
 use crate::catalog::Watch;
 use crate::log::Log;
 use crate::store::forward::ForwardResult;
@@ -88,7 +88,7 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
     if let Some(refusal) = endpoint.method.as_ref().and_then(|method| refuse_method(&request, method)) {
         return refusal;
     }
-    if let Some(refusal) = refuse_params(api, &request.params) {
+    if let Some(refusal) = refuse_params(&request.params) {
         return refusal;
     }
     // Keys are bytes; all other names are text.
@@ -96,6 +96,10 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
         return Answer::bad("the name in the path is not valid UTF-8");
     }
     let request = Request { argument: params::argument(argument), ..request };
+    if let Some(datacenter) = across::target(api, &request.params) {
+        // Boxed: it executes prepared queries, and would enlarge the future of every request.
+        return Box::pin(across::answer(api, endpoint, request, &datacenter)).await.into();
+    }
     // An in-memory store serves only this agent, and each agent reaches etcd directly.
     if endpoint.stored && (api.store_backend.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
@@ -156,11 +160,7 @@ fn refuse_method(request: &Request, method: &Method) -> Option<Answer> {
     (request.method != method).then(|| not_allowed(request, &format!("OPTIONS,{method}")))
 }
 
-fn refuse_params(api: &ConsulApi, params: &Params) -> Option<Answer> {
-    if params.non_empty("ns").is_some() {
-        return Some(Answer::bad(
-            "Bad request: Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature",
-        ));
-    }
-    params.get("dc").and_then(|dc| api.check_datacenter(dc).err())
+fn refuse_params(params: &Params) -> Option<Answer> {
+    let message = "Bad request: Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature";
+    params.non_empty("ns").map(|_| Answer::bad(message))
 }

@@ -1,33 +1,71 @@
-//! Serves store requests that agents without a store forward to this one (`store::forward`).
+//! Serves the requests of other members: for the store that this agent hosts (`store::forward`), and for other
+//! datacentres if it is a gateway (`federation`).
 
 use std::sync::Arc;
 
-use tidings_tokio::MemberRequest;
-use tokio::sync::{Semaphore, mpsc};
+use tidings_core::federation::Fetch;
+use tidings_tokio::{MemberReply, MemberRequest};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 
-use super::{ConsulApi, dispatch, routes};
+use super::{ConsulApi, dispatch, query_sync, routes};
 use crate::log::ConditionLog;
+use crate::operations::datacenters;
 use crate::store::StoreError;
 use crate::store::forward::{read_request, waiting_max, write_answer};
+use crate::web::answer::{self, Answer};
+use crate::web::request::Request;
+use crate::{federation, listen};
 
-/// Forwarded blocking queries. Their limit always leaves room for non-blocking requests.
-struct WaitLimit {
-    max: usize,
-    permits: Semaphore,
+/// Bounds on requests that may wait, so that there is always room for others.
+pub(super) struct WaitLimits {
+    /// Blocking queries at the store.
+    store: (usize, Semaphore),
+    /// Requests for other datacentres, and from them. Each holds a connection open.
+    border: (usize, Semaphore),
     conditions: ConditionLog,
 }
 
-/// Serves requests until aborted. The forwarding agent has already authenticated the client.
-pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver<MemberRequest>) {
-    let max = waiting_max(api.catalog.node().config().requests.open_max);
-    let conditions = ConditionLog::new(api.control.log().clone(), "store");
-    let limit = Arc::new(WaitLimit { max, permits: Semaphore::new(max), conditions });
+impl WaitLimits {
+    pub(super) fn new(api: &ConsulApi, open_max: u16) -> WaitLimits {
+        let limit = |max| (max, Semaphore::new(max));
+        let files = usize::try_from(listen::files_max() / 2).unwrap_or(usize::MAX);
+        WaitLimits {
+            store: limit(waiting_max(open_max)),
+            border: limit(files.min(federation::SERVED_MAX.into())),
+            conditions: ConditionLog::new(api.control.log().clone(), "store"),
+        }
+    }
+
+    /// The permit for a request of the border.
+    ///
+    /// # Errors
+    /// There are too many.
+    pub(super) fn border_permit(&self) -> Result<SemaphorePermit<'_>, String> {
+        let (max, permits) = &self.border;
+        permits.try_acquire().map_err(|_| {
+            let reason = format!(
+                "{max} requests wait at this gateway, which takes no more: add a gateway, or raise its limit of open \
+                 files (LimitNOFILE)"
+            );
+            self.conditions.on_refusal(&reason);
+            reason
+        })
+    }
+}
+
+/// Serves each request in a task of its own, until aborted.
+pub(super) async fn serve_all<F>(
+    mut requests: mpsc::Receiver<MemberRequest>,
+    serve: impl Fn(MemberRequest) -> F,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
     let mut under_way = JoinSet::new();
     loop {
         tokio::select! {
             request = requests.recv() => match request {
-                Some(request) => drop(under_way.spawn(answer(Arc::clone(&api), Arc::clone(&limit), request))),
+                Some(request) => drop(under_way.spawn(serve(request))),
                 None => return,
             },
             Some(_) = under_way.join_next() => {}
@@ -35,28 +73,59 @@ pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver
     }
 }
 
-async fn answer(api: Arc<ConsulApi>, limit: Arc<WaitLimit>, request: MemberRequest) {
-    let MemberRequest { from, body, mut reply, .. } = request;
-    let request = match read_request(&body, &from) {
-        Ok(request) => request,
-        Err(error) => return reply.refuse(format!("the request cannot be read: {error}")),
-    };
-    if !api.announces() || !routes::find(&request.path).is_some_and(|(endpoint, _)| endpoint.stored) {
+/// Serves a member of this cluster.
+pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
+    let MemberRequest { from, body, reply, .. } = request;
+    if let Ok(Some(fetch)) = Fetch::decode(&body) {
+        return match limits.border_permit() {
+            Ok(_permit) => for_other_datacenter(&api, fetch, reply).await,
+            Err(reason) => reply.refuse(reason),
+        };
+    }
+    match read_request(&body, &from) {
+        Ok(request) if request.path == datacenters::FINDINGS && api.federation.gateway().is_some() => {
+            let found =
+                datacenters::own_findings(&api.federation, api.catalog.node(), request.params.has("pool"));
+            reply.answer(write_answer(Answer::written(answer::written(&found.await))));
+        }
+        Ok(request) => for_store(&api, &limits, request, reply).await,
+        Err(error) => reply.refuse(format!("the request cannot be read: {error}")),
+    }
+}
+
+async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberReply) {
+    if api.federation.gateway().is_none() {
+        return reply.refuse("it is no gateway");
+    }
+    tokio::select! {
+        Some(fetched) = api.federation.serve(fetch) => reply.answer(fetched.encode()),
+        () = reply.withdrawn() => {}
+    }
+}
+
+/// The forwarding agent has already authenticated the client.
+async fn for_store(api: &ConsulApi, limits: &WaitLimits, request: Request, mut reply: MemberReply) {
+    if api.announces() && request.path == query_sync::PATH {
+        return reply.answer(write_answer(query_sync::serve(api, &request).await.into()));
+    }
+    let is_stored = routes::find(&request.path).is_some_and(|(endpoint, _)| endpoint.stored)
+        || query_sync::is_change(&request);
+    if !api.announces() || !is_stored {
         return reply.refuse("it has no store for that");
     }
     let waits = matches!(request.params.waiting(), Ok(Some(_)));
-    let permit = if waits { limit.permits.try_acquire().ok() } else { None };
+    let (max, permits) = &limits.store;
+    let permit = if waits { permits.try_acquire().ok() } else { None };
     if waits && permit.is_none() {
         let reason = format!(
-            "{} requests of other agents wait for changes at the agent with the store, which takes no more \
-             (timings.requests.open_max)",
-            limit.max
+            "{max} requests of other agents wait for changes at the agent with the store, which takes no more \
+             (timings.requests.open_max)"
         );
-        limit.conditions.on_refusal(&reason);
+        limits.conditions.on_refusal(&reason);
         return reply.answer(write_answer(StoreError::Busy(reason).into()));
     }
     tokio::select! {
-        answer = dispatch::answer(&api, request) => reply.answer(write_answer(answer)),
+        answer = dispatch::answer(api, request) => reply.answer(write_answer(answer)),
         // The client has hung up, or its agent is unavailable.
         () = reply.withdrawn() => {}
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde::{Serialize, Serializer};
-use tidings_core::store::{Condition, Entry, Failure, Operation, SessionId};
+use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, SessionId};
 
 use super::ConsulApi;
 use super::catalog_read;
@@ -104,6 +104,11 @@ impl<'a> From<&'a Entry> for EntryJson<'a> {
     }
 }
 
+/// Whether an entry is a client's, and not one in which agents keep their own data.
+fn is_shown(entry: &Entry) -> bool {
+    !entry.key.starts_with(RESERVED)
+}
+
 /// Entries that are encoded one at a time, as they are written.
 struct Listing<'a> {
     entries: &'a [Entry],
@@ -112,7 +117,7 @@ struct Listing<'a> {
 
 impl Serialize for Listing<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.entries.iter().map(|entry| {
+        serializer.collect_seq(self.entries.iter().filter(|entry| is_shown(entry)).map(|entry| {
             let is_binary = self.is_page && str::from_utf8(&entry.key).is_err();
             EntryJson { key_base64: is_binary.then(|| STANDARD.encode(&entry.key)), ..entry.into() }
         }))
@@ -157,7 +162,8 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
         _ if recurse => ReadTarget::Prefix(key.clone()),
         _ => ReadTarget::Key(key.clone()),
     };
-    let ReadResult { index, entries, .. } = read_store(api, params, what).await?;
+    let ReadResult { index, mut entries, .. } = read_store(api, params, what).await?;
+    entries.retain(is_shown);
     if entries.is_empty() {
         return Ok(Answer {
             status: StatusCode::NOT_FOUND,

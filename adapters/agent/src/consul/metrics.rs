@@ -42,7 +42,9 @@ impl Counted {
         ];
         let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
         gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
-        let counters = counters::counters(&core).chain(api.dns_counts.named());
+        let [wan_gauges, wan_counters] = api.federation.metrics();
+        gauges.extend(wan_gauges);
+        let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);
         let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
         let counters = counters.map(|(name, n)| (name, n, n));
         let counters = counters.chain(counters::sums(&core)).collect();

@@ -9,13 +9,15 @@
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
 //! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `control` | the operations that RPC offers too |
-//! | `forwarded` | store requests that other agents forward |
+//! | `forwarded` | requests of other agents: for the store, and for other datacentres |
+//! | `across`, `from_across` | requests for other datacentres, and from them |
 //! | `unsupported` | Consul endpoints that this agent lacks |
 //! | `ui` | the web UI under `/ui/` |
 //! | `catalog_read`, `near`, `json` | shared by handlers: filters, sorting by distance, the JSON of nodes, services and checks |
 //! | `event_log`, `history`, `query_store`, `external_coordinates` | state that only this API has |
-//! | `template` | prepared query templates |
+//! | `query_execute`, `query_sync`, `template` | prepared queries: their execution, their place in the store, templates |
 
+mod across;
 mod agent;
 mod agent_service;
 mod cache;
@@ -30,6 +32,7 @@ mod event_log;
 mod events;
 mod external_coordinates;
 mod forwarded;
+mod from_across;
 pub(crate) mod fuzz;
 mod history;
 mod host;
@@ -40,7 +43,9 @@ mod near;
 mod overview;
 mod overview_feed;
 mod query;
+mod query_execute;
 mod query_store;
+mod query_sync;
 mod routes;
 mod server;
 mod session;
@@ -60,12 +65,13 @@ use self::external_coordinates::ExternalCoordinates;
 use self::history::History;
 use self::overview_feed::LatestResponse;
 use self::query_store::Queries;
-pub(crate) use self::server::{Bound, load_certificates};
+pub(crate) use self::server::{Bound, MemberRequests, load_certificates};
 pub use self::server::{Server, Setup};
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
 use crate::dns::Counts;
+use crate::federation::Federation;
 pub use crate::operations::ReloadRequest;
 use crate::operations::{Operator, Process};
 use crate::store::StoreBackend;
@@ -91,6 +97,7 @@ pub(crate) struct ConsulApi {
     store_backend: Option<Arc<StoreBackend>>,
     /// Forwards requests to the agent that hosts the store.
     forwarder: Forwarder,
+    federation: Federation,
     process: Process,
     /// `None`: the server runs on a bare node, without an agent.
     operator: Option<Operator>,
@@ -114,9 +121,15 @@ impl ConsulApi {
         self.store_backend.as_deref().ok_or_else(unsupported::store)
     }
 
-    /// Refuses a request for another data centre. An empty name means the local one.
+    /// Refuses a write whose body names another datacentre. An empty name means the local one.
     fn check_datacenter(&self, datacenter: &str) -> Result<(), Answer> {
-        let elsewhere = !datacenter.is_empty() && datacenter != self.registry.datacenter;
-        if elsewhere { Err(Answer::refused("No path to datacenter")) } else { Ok(()) }
+        let name = datacenter.to_lowercase();
+        if name.is_empty() || name == self.registry.datacenter {
+            Ok(())
+        } else if self.federation.knows(&name) {
+            Err(across::stays_at_home("A change of the catalog", &name, None))
+        } else {
+            Err(across::no_path(self, &name))
+        }
     }
 }

@@ -1,21 +1,17 @@
 //! `/v1/query...`: prepared queries (`adapters/agent/docs/http.md#prepared-queries`).
 //!
-//! A query exists only at the agent that created it, and is persisted if there is a data directory. Failover is not
-//! supported: there is one data centre.
-
-use std::collections::BTreeMap;
+//! Queries are kept in the store if there is one (`query_sync`), and otherwise at the agent that created them.
 
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::ConsulApi;
-use super::catalog_read;
-use super::json;
-use super::near::Near;
-use super::query_store::QUERIES_MAX;
-use super::template;
+use super::query_execute::execute;
+use super::query_store::{QuerySet, put};
+use super::query_sync::{self, Place};
+use super::{ConsulApi, catalog_read, template, unsupported};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
+use crate::store::forward::ForwardResult;
 use crate::web::answer::{self, Answer};
 use crate::web::params::Params;
 use crate::web::paths::not_allowed;
@@ -24,7 +20,7 @@ use crate::web::request::Request;
 /// `/v1/query`: lists queries, or creates one.
 pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     match request.method {
-        Method::POST => create(api, &request.body).await,
+        Method::POST => create(api, request).await,
         Method::GET => {
             let all = || api.queries.all().into_values().collect();
             blocking(api, &request.params, all).await
@@ -39,12 +35,12 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
     let argument = request.argument.as_str();
     let of = |suffix: &str| argument.strip_suffix(suffix).filter(|_| request.method == Method::GET);
     if let Some(name) = of("/execute") {
-        return execute(api, &request.params, name).await;
+        return execute(api, request, name).await;
     }
     if let Some(name) = of("/explain") {
         let query = resolved(api, name)?;
         return Ok(with_index(
-            json!({ "Query": query, "Index": 0, "LastContact": 0, "KnownLeader": true, "ConsistencyLevel": "leader" }),
+            &json!({ "Query": query, "Index": 0, "LastContact": 0, "KnownLeader": true, "ConsistencyLevel": "leader" }),
             1,
         ));
     }
@@ -56,12 +52,11 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
             }
             blocking(api, &request.params, one).await
         }
-        Method::PUT => update(api, argument, &request.body).await,
+        Method::PUT => update(api, request, argument).await,
         Method::DELETE => {
-            let done = api
-                .queries
-                .change(|all, _| all.remove(argument).map(|_| ()).ok_or_else(|| missing(argument)));
-            done.await.map(|()| Answer::done()).map_err(Answer::refused)
+            let remove =
+                |all: &mut QuerySet, _| all.remove(argument).map(drop).ok_or_else(|| missing(argument));
+            change(api, request, Some(argument), Answer::done(), remove).await
         }
         _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
     }
@@ -72,7 +67,7 @@ fn unknown() -> Answer {
 }
 
 /// The query with this ID or name, or else the matching template, rendered.
-fn resolved(api: &ConsulApi, name: &str) -> Result<Value, Answer> {
+pub(super) fn resolved(api: &ConsulApi, name: &str) -> Result<Value, Answer> {
     let query = api.queries.find(name).ok_or_else(unknown)?;
     if template::is_template(&query) {
         template::rendered(&query, name).map_err(Answer::refused)
@@ -85,8 +80,8 @@ fn missing(id: &str) -> String {
     format!("Cannot modify non-existent prepared query: '{id}'")
 }
 
-fn with_index(value: Value, index: u64) -> Answer {
-    catalog_read::with_headers((index, answer::written(&value)), "leader")
+pub(super) fn with_index(value: &Value, index: u64) -> Answer {
+    catalog_read::with_headers((index, answer::written(value)), "leader")
 }
 
 /// Reads the current value; a blocking query first waits for a change.
@@ -100,52 +95,53 @@ async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) 
         let _ = tokio::time::timeout_at(end, changed.wait_for(|now| *now != index)).await;
     }
     let index = *changed.borrow();
-    Ok(with_index(reader(), index))
+    Ok(with_index(&reader(), index))
 }
 
-async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
-    let query = read(body)?;
+async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let query = read(&request.body)?;
     let id = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
     let answer = Answer::json(json!({ "ID": id }));
-    let done = api.queries.change(move |all, index| {
-        if all.len() >= QUERIES_MAX {
-            return Err(format!("this agent has reached its limit of {QUERIES_MAX} prepared queries"));
-        }
-        put(all, id, query, index, index)
-    });
-    done.await.map(|()| answer).map_err(Answer::refused)
+    change(api, request, None, answer, |all, index| put(all, &id, &query, index)).await
 }
 
-async fn update(api: &ConsulApi, id: &str, body: &[u8]) -> Result<Answer, Answer> {
-    let query = read(body)?;
-    let done = api.queries.change(|all, index| {
-        let created = all.get(id).ok_or_else(|| missing(id))?["CreateIndex"].as_u64().unwrap_or(index);
-        put(all, id.to_owned(), query, created, index)
-    });
-    done.await.map(|()| Answer::done()).map_err(Answer::refused)
-}
-
-fn put(
-    all: &mut BTreeMap<String, Value>,
-    id: String,
-    mut query: Value,
-    created: u64,
-    modified: u64,
-) -> Result<(), String> {
-    let name = query["Name"].as_str().unwrap_or_default();
-    let is_named = |other: &Value| {
-        let same = other["Name"].as_str().is_some_and(|it| it.eq_ignore_ascii_case(name));
-        // Many queries may be unnamed, but only one can be the catch-all template.
-        same && (!name.is_empty() || template::is_template(&query) && template::is_template(other))
+async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Answer, Answer> {
+    let query = read(&request.body)?;
+    let replace = |all: &mut QuerySet, index| {
+        if all.contains_key(id) { put(all, id, &query, index) } else { Err(missing(id)) }
     };
-    if all.values().any(|other| is_named(other) && other["ID"] != *id) {
-        return Err(format!("name '{name}' aliases an existing query name"));
+    change(api, request, Some(id), Answer::done(), replace).await
+}
+
+/// Applies a change where the query with this ID is, or where a new one belongs. `done`: the answer after it.
+async fn change(
+    api: &ConsulApi,
+    request: &Request,
+    id: Option<&str>,
+    done: Answer,
+    change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
+) -> Result<Answer, Answer> {
+    api.catalog.synced().await;
+    // This agent's own queries are not those of the agent that has forwarded the request.
+    let is_own = request.forwarded_by.is_none() && id.is_some_and(|id| api.queries.own().contains_key(id));
+    match query_sync::place(api) {
+        Place::Here(backend) if !is_own => query_sync::change(api, backend, change).await?,
+        Place::Elsewhere(_) if !is_own => {
+            let ForwardResult::Forwarded(answer) = api.forwarder.answer(false, request).await else {
+                return Err(unsupported::store());
+            };
+            if answer.status == StatusCode::OK {
+                // So that the client reads what it has written. After a failure the copy follows soon.
+                let _ = query_sync::load(api).await;
+            }
+            return Ok(answer);
+        }
+        _ if !is_own && id.is_some_and(|id| api.queries.shared().contains_key(id)) => {
+            return Err(unsupported::store());
+        }
+        _ => api.queries.change_own(change).await.map_err(Answer::refused)?,
     }
-    query["ID"] = json!(id);
-    query["CreateIndex"] = json!(created);
-    query["ModifyIndex"] = json!(modified);
-    all.insert(id, query);
-    Ok(())
+    Ok(done)
 }
 
 /// Parses a query, and fills in the defaults.
@@ -154,7 +150,9 @@ pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
     let mut fields = Fields::parse(body)?;
     let (name, token) = (fields.text(&["Name"])?, fields.text(&["Token"])?);
     if !fields.text(&["Session"])?.is_empty() {
-        return Err(invalid("sessions need a consistent store, which this agent does not have"));
+        return Err(invalid(
+            "a query cannot be tied to a session here: leave out Session, and delete the query when it is no longer needed",
+        ));
     }
     let mut template = fields.object(&["Template"])?.unwrap_or_default();
     let template = json!({
@@ -209,73 +207,4 @@ pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
         template::check(&query).map_err(|why| invalid(&why))?;
     }
     Ok(query)
-}
-
-async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer, Answer> {
-    let text = params.non_empty("limit").unwrap_or("0");
-    let limit = match text.parse() {
-        Ok(0) => usize::MAX,
-        Ok(limit) => limit,
-        Err(_) => return Err(Answer::bad(format!("Invalid limit {text:?}: it must be a number"))),
-    };
-    let query = resolved(api, name)?;
-    let criteria = &query["Service"];
-    let near = params.non_empty("near").or_else(|| criteria["Near"].as_str());
-    let near = Near::to(api, near.unwrap_or_default()).await;
-    let service = criteria["Service"].as_str().unwrap_or_default();
-    let only_passing = params.has("passing-only") || criteria["OnlyPassing"] == true;
-    let mut nodes: Vec<Value> = {
-        let catalog = api.catalog.catalog();
-        let mut found: Vec<_> = catalog.service(service).collect();
-        // Spreads the load of clients that use the first instance.
-        if let Some(rng) = &api.queries.rng {
-            rng.shuffle(&mut found);
-        }
-        near.sort(&mut found, |it| it.node.name());
-        found.iter().map(|it| json::value(&json::health(it, &api.registry.datacenter))).collect()
-    };
-    nodes.retain(|entry| is_healthy(entry, criteria, only_passing) && is_selected(entry, criteria));
-    nodes.truncate(limit);
-    Ok(with_index(
-        json!({
-            "Service": service,
-            "Nodes": nodes,
-            "DNS": query["DNS"],
-            "Datacenter": api.registry.datacenter,
-            "Failovers": 0,
-            "Index": 0,
-            "LastContact": 0,
-            "KnownLeader": true,
-            "ConsistencyLevel": "leader",
-        }),
-        1,
-    ))
-}
-
-/// Whether an instance is healthy, apart from ignored checks.
-fn is_healthy(entry: &Value, criteria: &Value, only_passing: bool) -> bool {
-    let ignored = criteria["IgnoreCheckIDs"].as_array();
-    let counts = |check: &&Value| ignored.is_none_or(|ids| !ids.contains(&check["CheckID"]));
-    let well =
-        |check: &Value| check["Status"] == "passing" || (!only_passing && check["Status"] != "critical");
-    entry["Checks"].as_array().into_iter().flatten().filter(counts).all(well)
-}
-
-/// Whether an instance has the required tags and meta data, and no tag excluded with `!`.
-fn is_selected(entry: &Value, criteria: &Value) -> bool {
-    let tags: Vec<String> = texts(&entry["Service"]["Tags"]).map(str::to_lowercase).collect();
-    let tagged = texts(&criteria["Tags"]).all(|tag| match tag.strip_prefix('!') {
-        Some(tag) => !tags.contains(&tag.to_lowercase()),
-        None => tags.contains(&tag.to_lowercase()),
-    });
-    let has = |found: &Value, criteria: &Value| {
-        criteria.as_object().into_iter().flatten().all(|(key, value)| found[key] == *value)
-    };
-    tagged
-        && has(&entry["Node"]["Meta"], &criteria["NodeMeta"])
-        && has(&entry["Service"]["Meta"], &criteria["ServiceMeta"])
-}
-
-fn texts(list: &Value) -> impl Iterator<Item = &str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str)
 }

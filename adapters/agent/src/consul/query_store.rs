@@ -1,85 +1,156 @@
-//! This agent's prepared queries, in memory and on disk.
+//! The prepared queries that this agent knows, in memory and on disk.
+//!
+//! They are of two kinds: this agent's copy of those in the store, and its own, which it has because there was no store
+//! when they were made. `query_sync` keeps the first up to date, and hands the second over.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::Mutex;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::template::is_template;
+use crate::errors::FileError;
 use crate::files;
 use crate::mutex::lock;
+use crate::persist::data_dir::SHARED_QUERIES;
 use crate::rng::SharedRng;
+use crate::store::first_index;
 
 pub(super) const QUERIES_MAX: usize = 4096;
 
+/// Queries by ID.
+pub(super) type QuerySet = BTreeMap<String, Value>;
+
 pub(super) struct Queries {
-    stored: Mutex<BTreeMap<String, Value>>,
+    own: Mutex<Arc<QuerySet>>,
+    shared: Mutex<Arc<QuerySet>>,
     /// The change index. It starts above that of any earlier run.
     pub(super) changed: watch::Sender<u64>,
+    /// The file of the own queries; that of the shared ones lies beside it.
     path: Option<PathBuf>,
     /// One change at a time, so that memory and disk agree.
     write_lock: tokio::sync::Mutex<()>,
+    /// One read of the store at a time, so that an older state never replaces a newer one.
+    pub(super) load_lock: tokio::sync::Mutex<()>,
     /// Without an RNG, instances are not shuffled.
     pub(super) rng: Option<SharedRng>,
 }
 
-fn own_name(query: &Value) -> &str {
+pub(super) fn name_of(query: &Value) -> &str {
     query["Name"].as_str().unwrap_or_default()
 }
 
+/// The queries of a list that have an ID.
+pub(super) fn by_id(list: impl IntoIterator<Item = Value>) -> QuerySet {
+    list.into_iter().filter_map(|query| Some((query["ID"].as_str()?.to_owned(), query))).collect()
+}
+
+fn read(path: Option<&Path>) -> Mutex<Arc<QuerySet>> {
+    let text = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
+    Mutex::new(Arc::new(by_id(serde_json::from_str::<Vec<Value>>(&text).unwrap_or_default())))
+}
+
+async fn write(path: Option<PathBuf>, queries: &QuerySet) -> Result<(), FileError> {
+    let Some(path) = path else { return Ok(()) };
+    files::replace(path, json!(queries.values().collect::<Vec<_>>()).to_string()).await
+}
+
 impl Queries {
-    /// Loads the queries from this file, if there is one.
+    /// Loads the queries from this file and the one beside it, if there are any.
     pub(super) fn new(path: Option<PathBuf>) -> Self {
-        let text = path.as_ref().and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
-        let list: Vec<Value> = serde_json::from_str(&text).unwrap_or_default();
-        let by_id = list.into_iter().filter_map(|query| Some((query["ID"].as_str()?.to_owned(), query)));
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         Queries {
-            stored: Mutex::new(by_id.collect()),
-            changed: watch::Sender::new(u64::try_from(now).unwrap_or(u64::MAX / 2)),
+            own: read(path.as_deref()),
+            shared: read(path.as_ref().map(|path| path.with_file_name(SHARED_QUERIES)).as_deref()),
+            changed: watch::Sender::new(first_index()),
             path,
             write_lock: tokio::sync::Mutex::default(),
+            load_lock: tokio::sync::Mutex::default(),
             rng: SharedRng::seeded().ok(),
         }
     }
 
-    pub(super) fn all(&self) -> BTreeMap<String, Value> {
-        lock(&self.stored).clone()
+    pub(super) fn own(&self) -> Arc<QuerySet> {
+        Arc::clone(&lock(&self.own))
+    }
+
+    pub(super) fn shared(&self) -> Arc<QuerySet> {
+        Arc::clone(&lock(&self.shared))
+    }
+
+    pub(super) fn all(&self) -> QuerySet {
+        let (shared, own) = (self.shared(), self.own());
+        shared.iter().chain(&*own).map(|(id, query)| (id.clone(), query.clone())).collect()
     }
 
     /// Finds a query by ID, then by name, then the template with the longest matching prefix. Names are
-    /// case-insensitive.
+    /// case-insensitive, and an own query hides a shared one.
     pub(super) fn find(&self, name: &str) -> Option<Value> {
         if name.is_empty() {
             return None;
         }
-        let stored = lock(&self.stored);
-        let named = |query: &&Value| own_name(query).eq_ignore_ascii_case(name);
+        let (own, shared) = (self.own(), self.shared());
+        let all = || own.values().chain(shared.values());
+        let named = |query: &&Value| name_of(query).eq_ignore_ascii_case(name);
         let covers = |query: &&Value| {
-            let begins = |head: &str| head.eq_ignore_ascii_case(own_name(query));
-            is_template(query) && name.get(..own_name(query).len()).is_some_and(begins)
+            let begins = |head: &str| head.eq_ignore_ascii_case(name_of(query));
+            is_template(query) && name.get(..name_of(query).len()).is_some_and(begins)
         };
-        let template = || stored.values().filter(covers).max_by_key(|query| own_name(query).len());
-        stored.get(name).or_else(|| stored.values().find(named)).or_else(template).cloned()
+        let template = || all().rev().filter(covers).max_by_key(|query| name_of(query).len());
+        own.get(name).or_else(|| shared.get(name)).or_else(|| all().find(named)).or_else(template).cloned()
     }
 
-    /// Applies a change once it is on disk.
-    pub(super) async fn change(
+    /// Applies a change of the own queries once it is on disk. It is given its index.
+    pub(super) async fn change_own(
         &self,
-        change: impl FnOnce(&mut BTreeMap<String, Value>, u64) -> Result<(), String>,
+        change: impl FnOnce(&mut QuerySet, u64) -> Result<(), String>,
     ) -> Result<(), String> {
         let _guard = self.write_lock.lock().await;
-        let (mut all, index) = (self.all(), *self.changed.borrow() + 1);
-        change(&mut all, index)?;
-        if let Some(path) = self.path.clone() {
-            let list: Vec<&Value> = all.values().collect();
-            files::replace(path, json!(list).to_string()).await.map_err(|error| error.to_string())?;
-        }
-        *lock(&self.stored) = all;
+        let (mut own, index) = (QuerySet::clone(&self.own()), *self.changed.borrow() + 1);
+        change(&mut own, index)?;
+        write(self.path.clone(), &own).await.map_err(|error| error.to_string())?;
+        *lock(&self.own) = Arc::new(own);
         self.changed.send_replace(index);
         Ok(())
     }
+
+    /// Replaces the copy of the store's queries.
+    ///
+    /// # Errors
+    /// The file cannot be written. The new queries are used nevertheless.
+    pub(super) async fn set_shared(&self, shared: QuerySet) -> Result<(), FileError> {
+        let _guard = self.write_lock.lock().await;
+        if *self.shared() == shared {
+            return Ok(());
+        }
+        let newest = shared.values().filter_map(|query| query["ModifyIndex"].as_u64()).max().unwrap_or(0);
+        let shared = Arc::new(shared);
+        *lock(&self.shared) = Arc::clone(&shared);
+        self.changed.send_modify(|index| *index = newest.max(*index + 1));
+        write(self.path.as_ref().map(|path| path.with_file_name(SHARED_QUERIES)), &shared).await
+    }
+}
+
+/// Adds or replaces a query, unless another has its name.
+pub(super) fn put(all: &mut QuerySet, id: &str, query: &Value, index: u64) -> Result<(), String> {
+    let name = name_of(query);
+    let is_named = |other: &Value| {
+        // Many queries may be unnamed, but only one can be the catch-all template.
+        name_of(other).eq_ignore_ascii_case(name)
+            && (!name.is_empty() || is_template(query) && is_template(other))
+    };
+    if all.values().any(|other| is_named(other) && other["ID"] != *id) {
+        return Err(format!("name '{name}' aliases an existing query name"));
+    }
+    if all.len() >= QUERIES_MAX && !all.contains_key(id) {
+        return Err(format!("this agent has reached its limit of {QUERIES_MAX} prepared queries"));
+    }
+    let created = all.get(id).unwrap_or(query)["CreateIndex"].as_u64().unwrap_or(index);
+    let mut query = query.clone();
+    query["ID"] = json!(id);
+    query["CreateIndex"] = json!(created);
+    query["ModifyIndex"] = json!(index);
+    all.insert(id.to_owned(), query);
+    Ok(())
 }

@@ -2,12 +2,13 @@
 //! `async fn(&ConsulApi, &Request) -> Answer`, or a `Result` whose error is the refusal.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use http::Method;
 
 use super::{
     ConsulApi, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
-    overview, overview_feed, query, session, status, txn, unsupported,
+    overview, overview_feed, query, query_execute, session, status, txn, unsupported,
 };
 use crate::catalog::Watch;
 use crate::web::answer::Answer;
@@ -26,7 +27,23 @@ pub(super) struct Endpoint {
     pub(super) watched: Option<fn(&str) -> Watch>,
     /// The agent with the store serves this endpoint.
     pub(super) stored: bool,
+    /// How a request for another datacentre gets there. `None`: it is refused.
+    crossing: Option<Crossing>,
 }
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Crossing {
+    /// The client reads a copy. The gateway there looks for changes at this interval, and when the catalog reports one.
+    Copied(Duration),
+    /// Each request is passed on.
+    Passed,
+}
+
+/// For answers whose changes the catalog reports. The interval only finds changed rights.
+const WATCHED: Crossing = Crossing::Copied(Duration::from_secs(10));
+const POLLED: Crossing = Crossing::Copied(Duration::from_secs(1));
+/// For answers that differ every time.
+const SELDOM: Crossing = Crossing::Copied(Duration::from_secs(30));
 
 /// `route!(METHOD "/path", handler)`
 macro_rules! route {
@@ -43,6 +60,7 @@ macro_rules! route {
             handler: |api, request| Box::pin(async move { Answer::from($handler(api, request).await) }),
             watched: None,
             stored: false,
+            crossing: None,
         }
     };
 }
@@ -53,7 +71,7 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/agent/version", agent::version),
     route!(GET "/v1/agent/host", host::host),
     route!(GET "/v1/agent/members", agent::members),
-    route!(GET "/v1/agent/overview", overview_feed::overview),
+    route!(GET "/v1/agent/overview", overview_feed::overview).crossing(POLLED),
     route!(PUT "/v1/agent/join/*", agent::join),
     route!(PUT "/v1/agent/leave", agent::leave),
     route!(PUT "/v1/agent/force-leave/*", agent::force_leave),
@@ -79,31 +97,31 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/agent/health/service/id/*", agent_service::health_by_id),
     route!(GET "/v1/agent/health/service/name/*", agent_service::health_by_name),
     route!(GET "/v1/catalog/datacenters", catalog::datacenters),
-    route!(GET "/v1/catalog/nodes", catalog::nodes).watching(|_| Watch::Nodes),
-    route!(GET "/v1/catalog/services", catalog::services).watching(|_| Watch::Services),
-    route!(GET "/v1/catalog/service/*", catalog::service).watching(service),
-    route!(GET "/v1/catalog/node/*", catalog::node).watching(node),
-    route!(GET "/v1/catalog/node-services/*", catalog::node_services).watching(node),
+    route!(GET "/v1/catalog/nodes", catalog::nodes).watching(|_| Watch::Nodes).crossing(WATCHED),
+    route!(GET "/v1/catalog/services", catalog::services).watching(|_| Watch::Services).crossing(WATCHED),
+    route!(GET "/v1/catalog/service/*", catalog::service).watching(service).crossing(WATCHED),
+    route!(GET "/v1/catalog/node/*", catalog::node).watching(node).crossing(WATCHED),
+    route!(GET "/v1/catalog/node-services/*", catalog::node_services).watching(node).crossing(WATCHED),
     route!(PUT "/v1/catalog/register", catalog_write::register),
     route!(PUT "/v1/catalog/deregister", catalog_write::deregister),
-    route!(GET "/v1/health/services", overview::services),
-    route!(GET "/v1/health/node/*", catalog::health_node).watching(node),
-    route!(GET "/v1/health/checks/*", catalog::health_of_service).watching(service),
-    route!(GET "/v1/health/state/*", catalog::health_state).watching(|_| Watch::Checks),
-    route!(GET "/v1/health/service/*", catalog::health_service).watching(service),
+    route!(GET "/v1/health/services", overview::services).crossing(POLLED),
+    route!(GET "/v1/health/node/*", catalog::health_node).watching(node).crossing(WATCHED),
+    route!(GET "/v1/health/checks/*", catalog::health_of_service).watching(service).crossing(WATCHED),
+    route!(GET "/v1/health/state/*", catalog::health_state).watching(|_| Watch::Checks).crossing(WATCHED),
+    route!(GET "/v1/health/service/*", catalog::health_service).watching(service).crossing(WATCHED),
     route!(PUT "/v1/event/fire/*", events::fire),
     route!(GET "/v1/event/list", events::list),
-    route!(GET "/v1/status/leader", status::leader),
-    route!(GET "/v1/status/peers", status::peers),
-    route!(GET "/v1/coordinate/nodes", coordinates::nodes),
-    route!(GET "/v1/coordinate/node/*", coordinates::node),
+    route!(GET "/v1/status/leader", status::leader).crossing(Crossing::Passed),
+    route!(GET "/v1/status/peers", status::peers).crossing(Crossing::Passed),
+    route!(GET "/v1/coordinate/nodes", coordinates::nodes).crossing(SELDOM),
+    route!(GET "/v1/coordinate/node/*", coordinates::node).crossing(SELDOM),
     route!(GET "/v1/coordinate/datacenters", coordinates::datacenters),
     route!(PUT "/v1/coordinate/update", coordinates::update),
     route!(ANY "/v1/query", query::queries),
-    route!(ANY "/v1/query/*", query::query),
-    route!(GET "/v1/catalog/connect/*", unsupported::mesh),
-    route!(GET "/v1/health/connect/*", unsupported::mesh),
-    route!(GET "/v1/health/ingress/*", unsupported::mesh),
+    route!(ANY "/v1/query/*", query::query).crossing(POLLED),
+    route!(GET "/v1/catalog/connect/*", unsupported::mesh).crossing(WATCHED),
+    route!(GET "/v1/health/connect/*", unsupported::mesh).crossing(WATCHED),
+    route!(GET "/v1/health/ingress/*", unsupported::mesh).crossing(WATCHED),
     route!(ANY "/v1/agent/token/*", unsupported::acl),
     route!(ANY "/v1/acl/*", unsupported::acl),
     route!(ANY "/v1/kv", kv::keys),
@@ -131,6 +149,20 @@ impl Endpoint {
     const fn stored(mut self) -> Endpoint {
         self.stored = true;
         self
+    }
+
+    const fn crossing(mut self, crossing: Crossing) -> Endpoint {
+        self.crossing = Some(crossing);
+        self
+    }
+
+    /// How this request crosses to another datacentre. Of prepared queries only the execution does.
+    pub(super) fn crossing_of(&self, request: &Request) -> Option<Crossing> {
+        self.crossing.filter(|crossing| match crossing {
+            Crossing::Copied(_) if self.method.is_none() => query_execute::is_execution(request),
+            Crossing::Copied(_) => request.method == Method::GET,
+            Crossing::Passed => true,
+        })
     }
 
     /// The rest of a matching path, still percent-encoded.

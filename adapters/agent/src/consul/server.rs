@@ -4,25 +4,27 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use tidings_core::config::Requests;
 use tidings_tokio::MemberRequest;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::ConsulApi;
 use super::cache::Cache;
 use super::entry_cache::EntryCache;
 use super::event_log::EventLog;
 use super::external_coordinates::ExternalCoordinates;
-use super::forwarded;
+use super::forwarded::{self, WaitLimits, serve_all};
 use super::history::{self, History};
 use super::overview_feed::LatestResponse;
 use super::query_store::Queries;
+use super::{ConsulApi, dispatch, from_across, query_sync};
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
 use crate::dns::{self, Counts};
 use crate::errors::ListenError;
+use crate::federation::Federation;
 use crate::listen::{self, RpcListener};
 use crate::operations::{Operator, Process, ReloadRequest};
 use crate::persist::data_dir::QUERIES;
@@ -65,7 +67,7 @@ impl Bound {
         operator: &Operator,
         dns: Option<&dns::Server>,
         store: store::StoreHandle,
-        forwarded: Option<mpsc::Receiver<MemberRequest>>,
+        members: MemberRequests,
     ) -> std::io::Result<Server> {
         let setup = Setup {
             config: registry.http.clone().unwrap_or_else(HttpConfig::unserved),
@@ -80,7 +82,32 @@ impl Bound {
             store,
         };
         let listener = self.listener.map(Listener::new).transpose()?;
-        Server::start_with(listener, setup, forwarded, Some(operator.clone()))
+        Server::start_with(listener, setup, members, Some(operator.clone()), dns)
+    }
+}
+
+/// The requests between members that the server takes part in.
+pub(crate) struct MemberRequests {
+    /// Those of this cluster's members, if this agent hosts the store or is a gateway.
+    pub(crate) home: Option<mpsc::Receiver<MemberRequest>>,
+    /// Those of other datacentres, if it is a gateway.
+    pub(crate) across: Option<mpsc::Receiver<MemberRequest>>,
+    /// The store's share of the node's requests.
+    pub(crate) bounds: Requests,
+}
+
+impl MemberRequests {
+    fn serve(self, api: &Arc<ConsulApi>) -> impl Iterator<Item = JoinHandle<()>> + use<> {
+        let shared = (Arc::clone(api), Arc::new(WaitLimits::new(api, self.bounds.open_max)));
+        let home = self.home.map(|requests| {
+            let (api, limits) = shared.clone();
+            tokio::spawn(serve_all(requests, move |it| forwarded::answer(api.clone(), limits.clone(), it)))
+        });
+        let across = self.across.map(|requests| {
+            let (api, limits) = shared;
+            tokio::spawn(serve_all(requests, move |it| from_across::answer(api.clone(), limits.clone(), it)))
+        });
+        home.into_iter().chain(across)
     }
 }
 
@@ -132,15 +159,19 @@ impl Server {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start(listener: TcpListener, setup: impl Into<Setup>) -> std::io::Result<Server> {
-        Server::start_with(Some(Listener::Tcp(listener)), setup.into(), None, None)
+        let setup: Setup = setup.into();
+        let bounds = setup.directory.node().config().requests.clone();
+        let members = MemberRequests { home: None, across: None, bounds };
+        Server::start_with(Some(Listener::Tcp(listener)), setup, members, None, None)
     }
 
-    /// Like [`start`](Self::start), with an optional listener, forwarded requests and the agent's operations.
+    /// Like [`start`](Self::start), with an optional listener, other members' requests, and the agent's other parts.
     fn start_with(
         listener: Option<Listener>,
         setup: Setup,
-        forwarded: Option<mpsc::Receiver<MemberRequest>>,
+        members: MemberRequests,
         operator: Option<Operator>,
+        dns: Option<&dns::Server>,
     ) -> std::io::Result<Server> {
         let addr = listener.as_ref().map_or(Ok(listen::NOWHERE), Listener::local_addr)?;
         let Setup {
@@ -160,12 +191,14 @@ impl Server {
         let events = EventLog::new();
         tasks.push(tokio::spawn(events.clone().follow(directory.clone())));
         let history = History::new(history::now());
-        // Without a socket no client can read it.
-        if listener.is_some() {
+        // Without a socket only other datacentres can read it.
+        if listener.is_some() || members.across.is_some() {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
-        let forwarder = Forwarder::new(directory.clone(), control.log().clone());
+        let forwarder = Forwarder::new(directory.clone(), &members.bounds, control.log().clone());
+        let alone = || Federation::new(directory.node(), None, &registry.datacenter, false);
+        let federation = operator.as_ref().map_or_else(alone, |it| it.federation.clone());
         let api = Arc::new(ConsulApi {
             config,
             registry,
@@ -182,12 +215,19 @@ impl Server {
             external_coordinates: ExternalCoordinates::default(),
             store_backend: store.0,
             forwarder,
+            federation,
             process: process.clone(),
             operator,
         });
-        tasks.extend(
-            forwarded.map(|requests| tokio::spawn(forwarded::answer_all(Arc::clone(&api), requests))),
-        );
+        tasks.extend(members.serve(&api));
+        tasks.push(tokio::spawn(query_sync::follow(Arc::clone(&api))));
+        if let Some(dns) = dns {
+            let api = Arc::clone(&api);
+            dns.use_api(api.federation.clone(), move |request| {
+                let api = Arc::clone(&api);
+                Box::pin(async move { dispatch::answer(&api, request).await })
+            });
+        }
         tasks.extend(listener.map(|listener| serve(listener, api, limits, style, certificates.clone())));
         Ok(Server { addr, tasks, process, certificates })
     }

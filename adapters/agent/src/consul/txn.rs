@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
-use tidings_core::store::{Condition, Operation};
+use tidings_core::store::{Condition, Operation, RESERVED};
 
 use super::kv::{EntryJson, NO_UUID, number};
 use super::txn_registry::{self, Step};
@@ -174,7 +174,8 @@ fn step(at: usize, value: Value, parsed: &mut TransactionRequest) -> Result<(), 
 
 /// An operation on keys, and whether its verb is one that writes.
 fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
-    let (verb, key) = (fields.text(&["Verb"])?, Bytes::from(fields.text(&["Key"])?));
+    let (verb, text) = (fields.text(&["Verb"])?, fields.text(&["Key"])?);
+    let key = Bytes::from(text.clone());
     let value = value(&fields.text(&["Value"])?)?;
     let flags = unsigned(&mut fields, &["Flags"])?;
     let index = unsigned(&mut fields, &["Index"])?;
@@ -184,6 +185,7 @@ fn operation(mut fields: Fields) -> Result<(Operation, bool), DecodeError> {
     let holder = session.parse();
     let no_uuid = |_| Operation::Invalid(NO_UUID.into());
     let operation = match &*verb {
+        _ if key.starts_with(RESERVED) => Operation::Invalid(format!("key {} is reserved", Quoted(&text))),
         "set" => put(key, Condition::Always),
         "cas" => put(key, Condition::Index(index)),
         "lock" | "unlock" if session.is_empty() => Operation::Invalid("missing session".into()),

@@ -44,6 +44,9 @@ pub enum StartError {
     /// The node does not start.
     #[error("{}", cause(.0))]
     Node(SpawnError),
+    /// A gateway's node in the WAN pool does not start.
+    #[error("{}", cause(.0).replace("gossip", "the WAN pool").replace("-advertise or -bind", "-wan-advertise"))]
+    Gateway(SpawnError),
     /// A port cannot be opened or served.
     #[error("Error starting {interface}: {error}")]
     Listen {
@@ -76,6 +79,7 @@ impl StartError {
                 error.hint()
             }
             StartError::Node(SpawnError::Bind { addr, error, .. }) => bind_hint("-bind", *addr, error),
+            StartError::Gateway(SpawnError::Bind { addr, error, .. }) => bind_hint("-wan-bind", *addr, error),
             StartError::Listen { interface, error: ListenError::Bind { addr, source, .. } } => {
                 bind_hint(interface.flag(), *addr, source)
             }

@@ -11,7 +11,7 @@ use super::error::ReloadError;
 use super::signals::{AgentSignal, Signals};
 use super::{Agent, telemetry};
 use crate::config::{
-    AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings,
+    AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings, WanConfig,
 };
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Log};
@@ -222,6 +222,7 @@ async fn read_again(flags: Flags, console: Console) -> Result<(ReloadableConfig,
         live.encryption.checked()?;
         // Also validates settings that need a restart, so that the next start does not fail.
         RegistryConfig::new(&settings)?;
+        WanConfig::new(&settings)?;
         Ok::<_, ConfigError>((live, settings))
     });
     Ok(read.await??)

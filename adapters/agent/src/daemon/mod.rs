@@ -17,6 +17,7 @@ mod parts;
 pub(crate) mod signals;
 mod telemetry;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,7 @@ use crate::consul;
 use crate::control::Control;
 use crate::dns;
 use crate::event_hub::Hub;
+use crate::federation::Federation;
 use crate::handlers::Handlers;
 use crate::joining::rejoin;
 use crate::listen::{self, RpcListener};
@@ -51,6 +53,7 @@ pub struct Agent {
     process: Process,
     reloads: Mutex<mpsc::Receiver<ReloadRequest>>,
     parts: Parts,
+    federation: Federation,
     handlers: Arc<Handlers>,
     dispatcher: JoinHandle<()>,
     name_lost: watch::Receiver<bool>,
@@ -93,7 +96,7 @@ impl Agent {
     async fn serve(
         config: &AgentConfig,
         log: Log,
-        parts: BoundParts,
+        mut parts: BoundParts,
         members: SnapshotMembers,
         node: Handle,
         mut events: Events,
@@ -119,12 +122,15 @@ impl Agent {
             Arc::new(Handlers::start_with(Arc::clone(&scripts), node.clone(), log.clone(), programs));
         let (reload, reloads) = mpsc::channel(1);
         let (process, reloads) = (Process::new(reload), Mutex::new(reloads));
+        let datacenter = &config.registry.datacenter;
+        let federation = Federation::new(&node, parts.gateway.take(), datacenter, config.wan.translates);
         let operator = Operator {
             control: control.clone(),
             handlers: Arc::clone(&handlers),
             scripts: Arc::clone(&scripts),
             hub: hub.clone(),
             process: process.clone(),
+            federation: federation.clone(),
         };
         let parts = parts.serve(config, &operator, rpc_addr).await?;
         let (lost, name_lost) = watch::channel(false);
@@ -143,7 +149,7 @@ impl Agent {
         let server = Server::start_with(listener, setup, Some(operator))
             .map_err(StartError::listen(Interface::Rpc))?;
         rejoin::spawn(&control, config, members);
-        Ok(Agent { control, server, process, reloads, parts, handlers, dispatcher, name_lost })
+        Ok(Agent { control, server, process, reloads, parts, federation, handlers, dispatcher, name_lost })
     }
 
     /// Commands to the agent's node.
@@ -176,6 +182,11 @@ impl Agent {
         self.parts.dns.as_ref()
     }
 
+    /// The address of the WAN pool's sockets, if this agent is a gateway.
+    pub(crate) fn wan_addr(&self) -> Option<SocketAddr> {
+        self.federation.gateway().map(|gateway| gateway.node().local_addr())
+    }
+
     /// Waits until this member loses the vote in a name conflict.
     async fn name_lost(&self) {
         let mut lost = self.name_lost.clone();
@@ -187,13 +198,16 @@ impl Agent {
 
     /// Stops the node and all parts. `left`: the node has left gracefully.
     pub async fn shutdown(self, left: bool) {
-        let Agent { control, server, parts, dispatcher, .. } = self;
+        let Agent { control, server, parts, federation, dispatcher, .. } = self;
         let log = control.log();
         log.info("agent", format_args!("requesting serf shutdown"));
         if !left {
             log.warn("serf", format_args!("Shutdown without a Leave"));
         } else {
             parts.leave(log).await;
+        }
+        if let Some(gateway) = federation.gateway() {
+            gateway.stop(left).await;
         }
         if let Err(error) = control.node().shutdown().await {
             log.error("agent", format_args!("{error}"));

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tidings_core::Config;
-use tidings_tokio::{MemberRequest, Options};
+use tidings_tokio::Options;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -16,6 +16,8 @@ use super::error::{Interface, ReloadError, ServicesError, StartError};
 use crate::catalog::{self, LiveCatalog};
 use crate::checks::ProbeQueue;
 use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
+use crate::consul::MemberRequests;
+use crate::federation::{self, Gateway};
 use crate::log::Log;
 use crate::operations::Operator;
 use crate::persist::data_dir::DataDir;
@@ -34,6 +36,9 @@ pub(super) struct BoundParts {
     rest: Option<blued::Bound>,
     dns: Option<dns::Bound>,
     store: OpenStore,
+    /// Taken by the agent's `Federation`.
+    pub(super) gateway: Option<Gateway>,
+    members: MemberRequests,
     /// `None`: the registry is off, and with it all other parts.
     checks: Option<ProbeQueue>,
     /// The agent is about to join a cluster.
@@ -60,12 +65,20 @@ impl BoundParts {
         let dns = registry.dns.as_ref().map(dns::Bound::build).transpose();
         let dns = dns.map_err(StartError::listen(Interface::Dns))?;
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
-        let store = OpenStore::build(config, data.as_ref(), options, log)?;
+        let store = OpenStore::build(config, data.as_ref(), log)?;
+        let gateway =
+            config.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
+        let (gateway, across) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
+        let home = (store.id.is_some() || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
+        let (sender, home) = home.unzip();
+        options.requests = sender;
+        let requests = MemberRequests { home, across, bounds: core.requests.clone() };
+        federation::reserve_requests(&mut core.requests, gateway.is_some());
         writer.spawn(options);
         let checks = registry.is_on().then(|| ProbeQueue::build(options));
         let has_seeds = !(config.start_join.is_empty() && config.retry_join.is_empty());
         let joins = has_seeds || !members.known.is_empty() || config.mdns.is_some();
-        Ok((BoundParts { http, rest, dns, store, checks, joins }, members))
+        Ok((BoundParts { http, rest, dns, store, gateway, members: requests, checks, joins }, members))
     }
 
     /// Attaches the parts to the running node, whose RPC server listens at `rpc_addr`.
@@ -81,14 +94,14 @@ impl BoundParts {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
         };
-        let (store_id, forwarded) = self.store.shared.unzip();
-        if let Err(error) = announce::publish(control.node(), store_id.as_deref()).await {
+        if let Err(error) = announce::publish(control.node(), self.store.id.as_deref()).await {
             log.error("store", format_args!("Failed to announce the store to other agents: {error}"));
         }
         let catalog = LiveCatalog::new(control.node().clone());
         if self.joins {
             catalog.delay_until_synced();
         }
+        parts.tasks.spawn(operator.federation.follow(catalog.clone(), log.clone()));
         parts.services = Some(ConfigServices::new(catalog.clone(), registry.data_dir.as_deref()));
         if let Some(store) = parts.store.clone() {
             parts.tasks.spawn(session_invalidation::run(catalog.clone(), store, log.clone()));
@@ -104,10 +117,11 @@ impl BoundParts {
         if let Some(dns) = self.dns {
             parts.dns = Some(dns.serve(registry, &catalog).map_err(StartError::listen(Interface::Dns))?);
         }
-        if self.http.is_some() || forwarded.is_some() {
+        // DNS asks it about prepared queries and other datacentres.
+        if self.http.is_some() || self.members.home.is_some() || parts.dns.is_some() {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
             let (http, store) = (self.http.unwrap_or_default(), StoreHandle(parts.store.clone()));
-            let server = http.serve(registry, &catalog, operator, parts.dns.as_ref(), store, forwarded);
+            let server = http.serve(registry, &catalog, operator, parts.dns.as_ref(), store, self.members);
             *slot = Some(server.map_err(StartError::listen(Interface::Http))?);
         } else {
             // Otherwise the HTTP server updates the catalog.
@@ -120,17 +134,12 @@ impl BoundParts {
 #[derive(Default)]
 struct OpenStore {
     backend: Option<Arc<StoreBackend>>,
-    /// If this agent hosts the cluster's store: its ID, and the requests that other agents forward.
-    shared: Option<(String, mpsc::Receiver<MemberRequest>)>,
+    /// The store's ID, if this agent hosts it for the cluster.
+    id: Option<String>,
 }
 
 impl OpenStore {
-    fn build(
-        config: &AgentConfig,
-        data: Option<&DataDir>,
-        options: &mut Options,
-        log: &Log,
-    ) -> Result<OpenStore, DataError> {
+    fn build(config: &AgentConfig, data: Option<&DataDir>, log: &Log) -> Result<OpenStore, DataError> {
         let mut shared = None;
         let backend = match (&config.registry.store, data) {
             (None, _) => return Ok(OpenStore::default()),
@@ -139,14 +148,12 @@ impl OpenStore {
             }
             (Some(StoreConfig::Disk), Some(data)) => {
                 let (local, id) = data.store(log)?;
-                let (sender, requests) = mpsc::channel(FORWARDED_MAX);
-                options.requests = Some(sender);
-                shared = Some((id, requests));
+                shared = Some(id);
                 StoreBackend::Local(local)
             }
             (Some(_), _) => StoreBackend::Local(Local::in_memory()),
         };
-        Ok(OpenStore { backend: Some(Arc::new(backend)), shared })
+        Ok(OpenStore { backend: Some(Arc::new(backend)), id: shared })
     }
 }
 
@@ -156,7 +163,7 @@ pub(super) struct Parts {
     /// Aborted on drop.
     tasks: JoinSet<()>,
     pub(super) http: Option<consul::Server>,
-    /// The HTTP API without a socket, for requests that other agents forward.
+    /// The HTTP API without a socket, for DNS and for other agents.
     forwarded_only: Option<consul::Server>,
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,

@@ -7,6 +7,7 @@ use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tidings_core::registry::check::Health;
 
 use super::Set;
+use super::host::{Host, Usable};
 use super::name::Name;
 use super::question::{QueryTarget, query_target};
 use super::reach::{FOLLOWED_MAX, Reached, Target};
@@ -18,8 +19,6 @@ use crate::rng::SharedRng;
 
 /// Other agents listed in the zone's NS records.
 const OTHER_SERVERS: usize = 2;
-/// The meta data entry that every agent has.
-const SEGMENT: &str = "consul-network-segment=";
 /// Meta data with this key prefix is served without its key.
 const PLAIN: &str = "rfc1035-";
 
@@ -29,12 +28,6 @@ pub(super) enum Outcome {
     Reply(Reply),
     /// The question is for the recursors; without any, this is the reply.
     NotAuthoritative(Reply),
-}
-
-/// An instance that may be served, and its health.
-pub(super) struct Usable<'a> {
-    pub(super) instance: Instance<'a>,
-    health: Health,
 }
 
 /// Whether this query type can be answered with an address.
@@ -81,31 +74,34 @@ impl Lookup<'_> {
             QueryTarget::Zone => self.apex(kind),
             QueryTarget::Between => self.nothing_of_this_type(),
             QueryTarget::Node(node) => match self.catalog.node_in_any_spelling(&node) {
-                Some(node) => self.node(name, node, kind),
+                Some(node) => self.node(name, Host::Catalog(node), kind),
                 // Names of nodes may have dots.
                 None if self.catalog.has_nodes_below(&node) => self.nothing_of_this_type(),
                 None => self.nothing(),
             },
             QueryTarget::Service { name: service, tag } => self.service(name, &service, tag.as_deref(), kind),
-            query_target @ (QueryTarget::Address(_) | QueryTarget::Server) => {
-                let mut reached = Reached::new(kind, self.records_max);
-                if is_address_query(kind) {
-                    self.follow(&query_target, 0, &mut reached);
-                }
-                self.found(reached.records(name))
-            }
-            QueryTarget::Nothing => self.nothing(),
+            target @ (QueryTarget::Address(_) | QueryTarget::Server) => self.of_address(name, &target, kind),
+            QueryTarget::Query(_) | QueryTarget::Nothing => self.nothing(),
         })
     }
 
+    /// The reply for a name that stands for an address and nothing else.
+    pub(super) fn of_address(&self, owner: &Name, target: &QueryTarget, kind: u16) -> Reply {
+        let mut reached = Reached::new(kind, self.records_max);
+        if is_address_query(kind) {
+            self.follow(target, 0, &mut reached);
+        }
+        self.found(reached.records(owner))
+    }
+
     /// NXDOMAIN: neither the name nor any below it exists.
-    fn nothing(&self) -> Reply {
+    pub(super) fn nothing(&self) -> Reply {
         Reply::negative(Rcode::NxDomain, soa(self.domain, self.config))
     }
 
     /// NODATA: the name exists, but has no records of this type. Resolvers accept neither records of another type nor
     /// an empty answer without the SOA.
-    fn nothing_of_this_type(&self) -> Reply {
+    pub(super) fn nothing_of_this_type(&self) -> Reply {
         Reply::negative(Rcode::NoError, soa(self.domain, self.config))
     }
 
@@ -160,7 +156,7 @@ impl Lookup<'_> {
         }
     }
 
-    fn node(&self, owner: &Name, node: &Node, kind: u16) -> Reply {
+    pub(super) fn node(&self, owner: &Name, node: Host<'_>, kind: u16) -> Reply {
         let mut answers = Vec::new();
         if is_address_query(kind) {
             let mut reached = Reached::new(kind, self.records_max);
@@ -179,59 +175,72 @@ impl Lookup<'_> {
     }
 
     /// A node's meta data as TXT records.
-    fn texts<'b>(&self, owner: &'b Name, node: &'b Node, ttl: u32) -> impl Iterator<Item = Record> + use<'b> {
-        let own = node.member().is_some().then(|| SEGMENT.to_owned());
-        let meta = node.info().map_or(&[][..], |info| &info.meta).iter().map(|(key, value)| {
-            if key.starts_with(PLAIN) { value.to_string() } else { format!("{key}={value}") }
-        });
-        own.into_iter().chain(meta).map(move |text| Record {
-            owner: owner.clone(),
-            ttl,
-            data: Data::Txt(text),
+    fn texts<'b>(&self, owner: &'b Name, node: Host<'b>, ttl: u32) -> impl Iterator<Item = Record> + use<'b> {
+        node.meta().map(move |(key, value)| {
+            let text = if key.starts_with(PLAIN) { value.to_owned() } else { format!("{key}={value}") };
+            Record { owner: owner.clone(), ttl, data: Data::Txt(text) }
         })
     }
 
     fn service(&self, owner: &Name, service: &str, tag: Option<&str>, kind: u16) -> Reply {
         let found = self.instances(service, tag);
         if found.is_empty() {
-            let between = match tag {
-                // Tags may have dots.
-                Some(tag) => self.has_tags_below(service, tag),
-                // `_web._tcp` lies below `_tcp`.
-                None => service.starts_with('_'),
-            };
-            return if between { self.nothing_of_this_type() } else { self.nothing() };
+            let tags = self.healthy(service).flat_map(|(instance, _)| &instance.service.tags);
+            return self.no_instances(service, tag, tags.map(|tag| tag.to_lowercase()));
         }
+        self.of_instances(owner, &found, self.config.service_ttl.of(service), kind)
+    }
+
+    /// The reply for a name without instances. `tags`: those of the service's usable instances, in lower case.
+    pub(super) fn no_instances(
+        &self,
+        service: &str,
+        tag: Option<&str>,
+        mut tags: impl Iterator<Item = String>,
+    ) -> Reply {
+        let between = match tag {
+            // Tags may have dots.
+            Some(end) => tags.any(|tag| tag.strip_suffix(end).is_some_and(|before| before.ends_with('.'))),
+            // `_web._tcp` lies below `_tcp`.
+            None => service.starts_with('_'),
+        };
+        if between { self.nothing_of_this_type() } else { self.nothing() }
+    }
+
+    /// The records of these instances, in their order.
+    pub(super) fn of_instances(&self, owner: &Name, found: &[Usable<'_>], ttl: u32, kind: u16) -> Reply {
         if kind == kind::SRV {
-            return self.locations(owner, &found, self.config.service_ttl.of(service));
+            return self.locations(owner, found, ttl);
         }
         if !is_address_query(kind) {
             return self.nothing_of_this_type();
         }
         let mut reached = Reached::new(kind, self.records_max);
-        self.follow_all(service, &found, 0, &mut reached);
+        self.follow_all(ttl, found, 0, &mut reached);
         let shortened = reached.is_full;
         let mut answers = reached.records(owner);
         answers.truncate(self.config.a_record_limit.unwrap_or(usize::MAX));
         Reply { counted: true, shortened, ..self.found(answers) }
     }
 
-    /// Whether an instance that may be used has a tag that ends in a dot and this.
-    fn has_tags_below(&self, service: &str, end: &str) -> bool {
-        let below = |tag: &str| tag.strip_suffix(end).is_some_and(|before| before.ends_with('.'));
-        let found = self.instances(service, None);
-        found.iter().any(|usable| usable.instance.service.tags.iter().any(|tag| below(&tag.to_lowercase())))
+    /// The worst health with which an instance is served.
+    pub(super) const fn worst_health(&self) -> Health {
+        if self.config.only_passing { Health::Passing } else { Health::Warning }
+    }
+
+    fn healthy(&self, service: &str) -> impl Iterator<Item = (Instance<'_>, Health)> {
+        let all = self.catalog.service(service).map(|instance| (instance, instance.health()));
+        all.filter(|(_, health)| *health <= self.worst_health())
     }
 
     /// The instances of a service that may be used, shuffled.
     pub(super) fn instances(&self, service: &str, tag: Option<&str>) -> Vec<Usable<'_>> {
-        let worst = if self.config.only_passing { Health::Passing } else { Health::Warning };
-        let tagged = |instance: &Instance<'_>| {
+        let tagged = |(instance, _): &(Instance<'_>, Health)| {
             tag.is_none_or(|tag| instance.service.tags.iter().any(|own| own.to_lowercase() == tag))
         };
-        let instances = self.catalog.service(service).filter(tagged);
-        let usable = instances.map(|instance| Usable { health: instance.health(), instance });
-        let mut found: Vec<_> = usable.filter(|usable| usable.health <= worst).collect();
+        let usable =
+            self.healthy(service).filter(tagged).map(|(instance, health)| Usable::of(instance, health));
+        let mut found: Vec<_> = usable.collect();
         self.rng.shuffle(&mut found);
         found
     }
@@ -242,12 +251,10 @@ impl Lookup<'_> {
         let (mut known, mut targets, mut nodes) = (Set::default(), Set::default(), Set::default());
         let (mut followed, mut room) = (0, self.records_max * RECORD_MIN);
         for usable in found {
-            let Usable { instance, health } = usable;
-            let Some((target, target_addr)) = self.target(instance) else { continue };
-            let weights = instance.service.weights;
-            let weight = if *health == Health::Passing { weights.passing } else { weights.warning };
+            let Usable { host, port, weight, .. } = *usable;
+            let Some((target, target_addr)) = self.target(usable) else { continue };
             // Any number can be registered as a port.
-            let port = u16::try_from(instance.service.port).unwrap_or(0);
+            let port = u16::try_from(port).unwrap_or(0);
             if !known.insert((target.clone(), port, weight)) {
                 continue;
             }
@@ -275,10 +282,10 @@ impl Lookup<'_> {
             }
             if self.config.node_meta_txt
                 && reply.additionals.len() < self.records_max
-                && nodes.insert(instance.node.name())
-                && let Some(owner) = self.domain.node(instance.node.name())
+                && nodes.insert(host.name())
+                && let Some(owner) = self.domain.node(host.name())
             {
-                reply.additionals.extend(self.texts(&owner, instance.node, ttl));
+                reply.additionals.extend(self.texts(&owner, host, ttl));
             }
         }
         if reply.answers.is_empty() {
@@ -288,13 +295,13 @@ impl Lookup<'_> {
     }
 
     /// An instance's SRV target, and its address if known.
-    fn target(&self, instance: &Instance<'_>) -> Option<(Name, Option<IpAddr>)> {
-        let own = !instance.service.address.is_empty();
-        match Target::of(instance) {
+    fn target(&self, instance: &Usable<'_>) -> Option<(Name, Option<IpAddr>)> {
+        let own = !instance.address.is_empty();
+        match instance.target() {
             Target::At(addr) if own => Some((self.domain.address(addr)?, Some(addr))),
             Target::At(addr) => {
                 // A node whose name is invalid in DNS still has an address.
-                let name = self.domain.node(instance.node.name()).or_else(|| self.domain.address(addr))?;
+                let name = self.domain.node(instance.host.name()).or_else(|| self.domain.address(addr))?;
                 Some((name, Some(addr)))
             }
             Target::Named(name) => Some((name, None)),

@@ -1,7 +1,7 @@
 //! The DNS interface (`adapters/agent/docs/dns.md`): nodes and services by name, on UDP and TCP.
 //!
 //! An answer is a pure function of the catalog and the question. Catalog look-ups never wait for the network; only
-//! questions for recursors do.
+//! questions for recursors and the first one about a name of another datacentre do.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -11,6 +11,8 @@
 //! | `request` | from bytes to a question |
 //! | `zone`, `question` | which names are ours, and what they refer to |
 //! | `answer` | looks up the records for a question |
+//! | `listed` | names of other datacentres and prepared queries, from the agent's HTTP API |
+//! | `host` | nodes and instances of either source |
 //! | `reach` | addresses of nodes and instances, and their names |
 //! | `truncate`, `encode` | fits a reply into the size limit, and encodes it |
 //! | `recursor` | upstream servers for names outside the domain |
@@ -26,6 +28,8 @@ mod datagrams;
 mod decode;
 mod encode;
 pub(crate) mod fuzz;
+mod host;
+mod listed;
 pub(crate) mod multicast;
 mod name;
 mod question;

@@ -13,6 +13,8 @@ pub(super) enum QueryTarget {
     Node(String),
     /// The instances of a service, by its lower-case name, optionally filtered by tag.
     Service { name: String, tag: Option<String> },
+    /// A prepared query, by its ID or its name in lower case.
+    Query(String),
     /// An address in hexadecimal; `None` if its length is invalid.
     Address(Option<IpAddr>),
     /// This agent, as the zone's name server.
@@ -32,16 +34,29 @@ pub(super) enum QueryTarget {
 /// Determines the target of a name.
 pub(super) fn query_target(zone: &Zone, name: &Name) -> QueryTarget {
     let Some(before) = zone.labels_before(name) else { return outside(name) };
-    let mut labels: Vec<String> = Vec::with_capacity(before);
-    for label in name.labels().take(before) {
-        // Registered names are UTF-8, and a dot inside a label is not a separator.
-        match str::from_utf8(label) {
-            Ok(text) if !text.contains('.') => labels.push(text.to_lowercase()),
-            _ => return QueryTarget::Nothing,
-        }
-    }
+    let Some(labels) = lower_case(name, before) else { return QueryTarget::Nothing };
     let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
     within(&labels, &zone.datacenter).unwrap_or(QueryTarget::Nothing)
+}
+
+/// The target of a name that the catalog cannot answer: a prepared query, or anything with the name of another
+/// datacentre, which is returned, too. That datacentre may not exist.
+pub(super) fn listed_target(zone: &Zone, name: &Name) -> Option<(Option<String>, QueryTarget)> {
+    let labels = lower_case(name, zone.labels_before(name)?)?;
+    let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
+    match (within(&labels, &zone.datacenter), &labels[..]) {
+        (Some(query @ QueryTarget::Query(_)), _) => Some((None, query)),
+        (None, [.., datacenter, "dc"] | [.., datacenter]) if *datacenter != zone.datacenter => {
+            Some((Some((*datacenter).to_owned()), within(&labels, datacenter)?))
+        }
+        _ => None,
+    }
+}
+
+/// The first labels of a name. Registered names are UTF-8, and a dot inside a label is not a separator.
+fn lower_case(name: &Name, count: usize) -> Option<Vec<String>> {
+    let label = |label| Some(str::from_utf8(label).ok().filter(|text| !text.contains('.'))?.to_lowercase());
+    name.labels().take(count).map(label).collect()
 }
 
 fn within(labels: &[&str], datacenter: &str) -> Option<QueryTarget> {
@@ -65,7 +80,8 @@ fn within(labels: &[&str], datacenter: &str) -> Option<QueryTarget> {
         "node" => Some(QueryTarget::Node(parts.join("."))),
         "service" => Some(service(last, before)),
         "addr" if before.is_empty() => address(last),
-        // Prepared queries and meshes are not supported.
+        "query" => Some(QueryTarget::Query(parts.join("."))),
+        // Meshes are not supported.
         _ => None,
     }
 }
@@ -210,7 +226,7 @@ mod tests {
             ("zzzzzzzz.addr", QueryTarget::Nothing),
             ("+a010101.addr", QueryTarget::Nothing),
             ("x.0a010101.addr", QueryTarget::Nothing),
-            ("webq.query", QueryTarget::Nothing),
+            ("Web.Q.query", QueryTarget::Query("web.q".into())),
             ("web.connect", QueryTarget::Nothing),
             ("web.ingress", QueryTarget::Nothing),
             ("ns", QueryTarget::Server),
@@ -228,6 +244,26 @@ mod tests {
         let odd = |label: &[u8]| Name::of_labels([label, b"node", b"alt"]).unwrap();
         assert_eq!(query_target(&zone(), &odd(b"a.b")), QueryTarget::Nothing);
         assert_eq!(query_target(&zone(), &odd(b"\xff\xfe")), QueryTarget::Nothing);
+    }
+
+    #[test]
+    fn names_of_other_datacentres_and_of_queries_are_listed() {
+        let web = || QueryTarget::Service { name: "web".into(), tag: None };
+        for (name, expected) in [
+            ("web.service.DC2", Some((Some("dc2"), web()))),
+            ("_web._tcp.service.default.ns.dc2.dc", Some((Some("dc2"), web()))),
+            ("a.node.dc2", Some((Some("dc2"), QueryTarget::Node("a".into())))),
+            ("service.dc2", Some((Some("dc2"), QueryTarget::Between))),
+            ("dc2", Some((Some("dc2"), QueryTarget::Between))),
+            ("q.query.dc2", Some((Some("dc2"), QueryTarget::Query("q".into())))),
+            ("q.query.dc1", Some((None, QueryTarget::Query("q".into())))),
+            ("web.service", None),
+            ("web.service.dc1", None),
+            ("web.service.x.dc2", None),
+        ] {
+            let found = listed_target(&zone(), &Name::parse(&format!("{name}.alt")).unwrap());
+            assert_eq!(found, expected.map(|(dc, target)| (dc.map(str::to_owned), target)), "{name}");
+        }
     }
 
     #[test]

@@ -5,10 +5,9 @@
 
 use std::net::IpAddr;
 
-use tidings_core::registry::catalog::{Instance, Node};
-
 use super::Set;
-use super::answer::{Lookup, Usable};
+use super::answer::Lookup;
+use super::host::{Host, Usable};
 use super::name::Name;
 use super::question::{QueryTarget, query_target};
 use super::record::{Data, Record, kind};
@@ -26,25 +25,10 @@ pub(super) enum Target {
 }
 
 impl Target {
-    fn parse(text: &str) -> Target {
+    pub(super) fn parse(text: &str) -> Target {
         match text.parse() {
             Ok(addr) => Target::At(addr),
             Err(_) => Name::parse(text).map_or(Target::Nowhere, Target::Named),
-        }
-    }
-
-    pub(super) fn of_node(node: &Node) -> Target {
-        match (node.gossip_addr(), node.info()) {
-            (Some(addr), _) => Target::At(addr.ip()),
-            (None, Some(info)) => Target::parse(&info.address),
-            (None, None) => Target::Nowhere,
-        }
-    }
-
-    pub(super) fn of(instance: &Instance<'_>) -> Target {
-        match &*instance.service.address {
-            "" => Target::of_node(instance.node),
-            address => Target::parse(address),
         }
     }
 }
@@ -116,7 +100,8 @@ impl Lookup<'_> {
     pub(super) fn follow(&self, query_target: &QueryTarget, depth: usize, reached: &mut Reached) {
         let node = match query_target {
             QueryTarget::Service { name, tag } => {
-                return self.follow_all(name, &self.instances(name, tag.as_deref()), depth, reached);
+                let found = self.instances(name, tag.as_deref());
+                return self.follow_all(self.config.service_ttl.of(name), &found, depth, reached);
             }
             QueryTarget::Node(node) => self.catalog.node_in_any_spelling(node),
             QueryTarget::Server => self.catalog.node(&self.zone.agent),
@@ -127,27 +112,21 @@ impl Lookup<'_> {
             _ => None,
         };
         if let Some(node) = node {
-            self.follow_node(node, depth, reached);
+            self.follow_node(Host::Catalog(node), depth, reached);
         }
     }
 
     /// Resolves a node's address.
-    pub(super) fn follow_node(&self, node: &Node, depth: usize, reached: &mut Reached) {
+    pub(super) fn follow_node(&self, node: Host<'_>, depth: usize, reached: &mut Reached) {
         reached.ttl = reached.ttl.min(self.config.node_ttl);
-        self.reach(Target::of_node(node), depth, reached);
+        self.reach(node.target(), depth, reached);
     }
 
     /// Resolves the addresses of a service's instances.
-    pub(super) fn follow_all(
-        &self,
-        service: &str,
-        found: &[Usable<'_>],
-        depth: usize,
-        reached: &mut Reached,
-    ) {
-        reached.ttl = reached.ttl.min(self.config.service_ttl.of(service));
+    pub(super) fn follow_all(&self, ttl: u32, found: &[Usable<'_>], depth: usize, reached: &mut Reached) {
+        reached.ttl = reached.ttl.min(ttl);
         for usable in found {
-            self.reach(Target::of(&usable.instance), depth, reached);
+            self.reach(usable.target(), depth, reached);
             if reached.is_full {
                 break;
             }

@@ -1,6 +1,6 @@
 //! From the bytes of a question to those of its answer.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -8,7 +8,9 @@ use tokio::task::JoinSet;
 use super::answer::{Lookup, Outcome, is_address_query, soa};
 use super::counts::{Counts, QueryKind};
 use super::encode::Style;
+use super::listed::{Listing, LocalApi};
 use super::name::Name;
+use super::question::{QueryTarget, listed_target};
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::recursor::Recursors;
 use super::request::{Parsed, Request, parse};
@@ -29,6 +31,8 @@ pub(super) struct Responder {
     pub(super) rng: Arc<SharedRng>,
     pub(super) recursors: Arc<Recursors>,
     pub(super) counts: Arc<Counts>,
+    /// Set once the agent's HTTP API runs; never for a server without an agent.
+    pub(super) api: Arc<OnceLock<LocalApi>>,
 }
 
 /// What is to be sent back.
@@ -53,6 +57,8 @@ enum Resolution {
     Early,
     /// The question is for the recursors.
     NotAuthoritative,
+    /// The name is that of a prepared query, or lies in this other datacentre.
+    Listed(Option<String>, QueryTarget),
     /// Complete except for external names.
     Reply(Reply),
 }
@@ -93,6 +99,10 @@ impl Responder {
         let later = |request, known| Response::Later(PendingQuestion { request, transport, known });
         match outcome {
             Outcome::Reply(_) if !self.directory.is_synced() => (later(request, Resolution::Early), None),
+            Outcome::Reply(reply) if reply.rcode == Rcode::NxDomain => match self.listed(&request.name) {
+                Some(listed) => (later(request, listed), None),
+                None => (self.ready(&request, transport, reply), None),
+            },
             Outcome::Reply(reply) if others && self.foreign(&reply, request.kind).next().is_some() => {
                 (later(request, Resolution::Reply(reply)), None)
             }
@@ -105,6 +115,49 @@ impl Responder {
                 (self.ready(&request, transport, reply), counted)
             }
         }
+    }
+
+    /// How a name that the catalog lacks may still exist.
+    fn listed(&self, name: &Name) -> Option<Resolution> {
+        let federation = &self.api.get()?.federation;
+        let (datacenter, target) = listed_target(&self.zone, name)?;
+        let may_exist =
+            datacenter.as_ref().is_none_or(|name| !federation.is_settled() || federation.knows(name));
+        may_exist.then_some(Resolution::Listed(datacenter, target))
+    }
+
+    async fn reply_from_api(
+        &self,
+        pending: &PendingQuestion,
+        datacenter: Option<&str>,
+        target: &QueryTarget,
+    ) -> Reply {
+        let Some(api) = self.api.get() else { return Reply::failed(Rcode::ServFail) };
+        let listing = match api.list(datacenter, target).await {
+            Ok(listing) => listing,
+            Err(Rcode::NxDomain) => {
+                let domain = self.zone.domain_of(&pending.request.name);
+                return Reply::negative(Rcode::NxDomain, soa(domain, &self.config));
+            }
+            Err(rcode) => return Reply::failed(rcode),
+        };
+        let datacenter =
+            if let Listing::Execution(it) = &listing { Some(&*it.datacenter) } else { datacenter };
+        let PendingQuestion { request, transport, .. } = pending;
+        let Some(domain) = &datacenter
+            .or(Some(&self.zone.datacenter))
+            .and_then(|name| self.zone.domain_of(&request.name).of_datacenter(name))
+        else {
+            return Reply::failed(Rcode::ServFail);
+        };
+        let (catalog, records_max) = (&self.directory.catalog(), self.room(request, *transport).records());
+        let (zone, config, rng) = (&self.zone, &self.config, &*self.rng);
+        Lookup { catalog, zone, domain, config, rng, records_max }.listed(
+            &request.name,
+            request.kind,
+            target,
+            &listing,
+        )
     }
 
     fn ready(&self, request: &Request, transport: Transport, reply: Reply) -> Response {
@@ -139,8 +192,17 @@ impl Responder {
                 Response::Nothing => return Vec::new(),
             }
         }
+        if let Resolution::Listed(datacenter, target) = &pending.known {
+            let reply = self.reply_from_api(&pending, datacenter.as_deref(), target).await;
+            let is_complete =
+                self.recursors.is_empty() || self.foreign(&reply, pending.request.kind).next().is_none();
+            pending.known = Resolution::Reply(reply);
+            if is_complete {
+                return self.alone(pending);
+            }
+        }
         match &mut pending.known {
-            Resolution::Early | Resolution::NotAuthoritative => {
+            Resolution::Early | Resolution::NotAuthoritative | Resolution::Listed(..) => {
                 let PendingQuestion { request, transport, .. } = &pending;
                 let room = self.room(request, *transport);
                 let answer = self.recursors.forward(request, *transport, room).await;

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::counts::Counts;
 use super::datagrams::Datagrams;
+use super::listed::{LocalApi, Responding};
 use super::recursor::Recursors;
 use super::respond::{Responder, Response};
 use super::truncate::Transport;
@@ -23,7 +24,9 @@ use super::zone::Zone;
 use crate::catalog::LiveCatalog;
 use crate::config::{DnsConfig, RegistryConfig};
 use crate::errors::ListenError;
+use crate::federation::Federation;
 use crate::rng::SharedRng;
+use crate::web::Request;
 
 /// Datagrams answered before yielding to other tasks.
 const BATCH: usize = 32;
@@ -156,8 +159,8 @@ impl Server {
     pub fn start(sockets: Sockets, setup: Setup) -> io::Result<Server> {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
         let rng = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
-        let responder =
-            responder(directory, config, (&domain, &datacenter), rng, counts).map_err(io::Error::other)?;
+        let responder = responder(directory, config, (&domain, &datacenter), rng, counts, Arc::default())
+            .map_err(io::Error::other)?;
         let udp = UdpSocket::from_std(sockets.udp)?;
         let tcp = TcpListener::from_std(sockets.tcp)?;
         let addr = udp.local_addr()?;
@@ -184,9 +187,25 @@ impl Server {
         }
         let (directory, rng, counts) =
             (before.directory.clone(), Arc::clone(&before.rng), Arc::clone(&before.counts));
-        let responder = responder(directory, config, (&self.domain, &self.datacenter), rng, counts)?;
+        let responder = responder(
+            directory,
+            config,
+            (&self.domain, &self.datacenter),
+            rng,
+            counts,
+            Arc::clone(&before.api),
+        )?;
         *self.serving.responder.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(responder);
         Ok(())
+    }
+
+    /// Answers prepared queries and the names of other datacentres from now on, by requests to the agent's HTTP API.
+    pub(crate) fn use_api(
+        &self,
+        federation: Federation,
+        respond: impl Fn(Request) -> Responding + Send + Sync + 'static,
+    ) {
+        self.serving.responder().api.get_or_init(|| LocalApi { federation, respond: Box::new(respond) });
     }
 
     pub(crate) fn counts(&self) -> Arc<Counts> {
@@ -206,12 +225,13 @@ fn responder(
     (domain, datacenter): (&str, &str),
     rng: Arc<SharedRng>,
     counts: Arc<Counts>,
+    api: Arc<OnceLock<LocalApi>>,
 ) -> Result<Responder, NamesTooLong> {
     let agent = directory.node().config().name.clone();
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, rng, recursors, counts })
+    Ok(Responder { directory, zone, config, rng, recursors, counts, api })
 }
 
 struct Serving {

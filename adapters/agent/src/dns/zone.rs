@@ -66,7 +66,15 @@ impl Zone {
 
 impl Domain {
     fn new(domain: &str, datacenter: &str) -> Option<Domain> {
-        let name = Name::parse(domain)?;
+        Domain::below(Name::parse(domain)?, datacenter)
+    }
+
+    /// The same domain, for answers about another datacentre; `None`: some name is too long.
+    pub(super) fn of_datacenter(&self, datacenter: &str) -> Option<Domain> {
+        Domain::below(self.name.clone(), datacenter)
+    }
+
+    fn below(name: Name, datacenter: &str) -> Option<Domain> {
         Some(Domain {
             nodes: name.with(&format!("node.{datacenter}"))?,
             services: name.with(&format!("service.{datacenter}"))?,

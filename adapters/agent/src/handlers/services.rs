@@ -15,7 +15,7 @@ use super::input::Trigger;
 use super::queue::{Queue, QueuedEvent};
 use crate::catalog::LiveCatalog;
 use crate::consul::json;
-use crate::store::announce::SERVICE;
+use crate::store::announce::is_reserved;
 
 /// Changes within this time are one event. An instance and its checks are separate records, which may arrive apart.
 const COALESCE: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ impl Subscription {
     }
 
     fn covers(&self, name: &str) -> bool {
-        self.names.contains(name) || self.names.contains("") && name != SERVICE
+        self.names.contains(name) || self.names.contains("") && !is_reserved(name)
     }
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::{self, Diagnosis, diagnose};
 use tidings_core::{Command, Reply};
 
-use super::Operator;
+use super::{Operator, datacenters};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -42,8 +42,15 @@ pub(crate) struct Finding {
 }
 
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer, String> {
-    match operator.control.node().command(Command::Examine).await {
-        Ok(Reply::Examined(evidence)) => Ok(Answer::from(diagnose(&evidence))),
+    let home = operator.control.node().command(Command::Examine);
+    let (home, border) = tokio::join!(home, datacenters::findings(&operator));
+    match home {
+        Ok(Reply::Examined(evidence)) => {
+            let mut answer = Answer::from(diagnose(&evidence));
+            answer.findings.extend(border);
+            answer.findings.sort_by_key(|finding| finding.past);
+            Ok(answer)
+        }
         Ok(other) => Err(format!("an answer to another command: {other:?}")),
         Err(error) => Err(error.to_string()),
     }

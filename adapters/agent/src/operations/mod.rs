@@ -5,6 +5,7 @@
 //! An operation is a row of [`OPERATIONS`] and an `async fn(Operator, Request) -> Result<Answer, String>`.
 
 pub(crate) mod announce;
+pub(crate) mod datacenters;
 pub(crate) mod examine;
 pub(crate) mod handlers;
 mod keys;
@@ -29,8 +30,10 @@ use tokio::sync::{mpsc, oneshot};
 pub(crate) use self::keys::Report as KeyReport;
 pub(crate) use self::process::Process;
 pub use self::process::ReloadRequest;
+pub(crate) use self::serf::MemberList;
 use crate::control::Control;
 use crate::event_hub::Hub;
+use crate::federation::Federation;
 use crate::handlers::{EventScript, Handlers};
 
 /// Shared handles to the parts that operations use.
@@ -42,6 +45,7 @@ pub(crate) struct Operator {
     pub(crate) scripts: Arc<[EventScript]>,
     pub(crate) hub: Hub,
     pub(crate) process: Process,
+    pub(crate) federation: Federation,
 }
 
 #[derive(Debug, Error)]
@@ -114,6 +118,7 @@ macro_rules! operation {
 const OPERATIONS: &[Operation] = &[
     operation!(POST "add-handler", handlers::add),
     operation!(POST "announce", announce::run),
+    operation!(GET "datacenters", datacenters::list),
     operation!(POST "event", serf::event),
     operation!(GET "examine", examine::run),
     operation!(POST "force-leave", serf::force_leave),

@@ -60,6 +60,7 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, 
     if request.name.is_empty() {
         return Err("\"name\" is missing: the member to remove".to_owned());
     }
-    let report = operator.control.remove(request.name, request.prune).await;
+    let control = operator.federation.control_of(&operator.control, &request.name);
+    let report = control.remove(request.name, request.prune).await;
     report.map(Answer::from).map_err(|error| error.to_string())
 }

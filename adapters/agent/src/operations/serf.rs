@@ -39,7 +39,8 @@ pub(super) struct ForceLeave {
 }
 
 pub(super) async fn force_leave(operator: Operator, request: ForceLeave) -> Result<Nothing, String> {
-    done(operator.control.force_leave(request.node, request.prune).await)
+    let control = operator.federation.control_of(&operator.control, &request.node);
+    done(control.force_leave(request.node, request.prune).await)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -47,6 +48,8 @@ pub(super) async fn force_leave(operator: Operator, request: ForceLeave) -> Resu
 pub(super) struct Join {
     existing: Vec<String>,
     replay: bool,
+    /// Joins the WAN pool.
+    wan: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -58,7 +61,8 @@ pub(super) struct Joined {
 }
 
 pub(super) async fn join(operator: Operator, request: Join) -> Result<Joined, String> {
-    let joined = operator.control.join(request.existing, request.replay).await;
+    let control = operator.federation.control(&operator.control, request.wan)?;
+    let joined = control.join(request.existing, request.replay).await;
     let joined = joined.map_err(|error| error.to_string())?;
     let failures = joined.failures.into_iter().map(|failure| (failure.address, failure.reason)).collect();
     Ok(Joined { num: joined.contacted, failures })
@@ -71,6 +75,8 @@ pub(super) struct Members {
     name: Expression,
     status: Expression,
     tags: BTreeMap<String, Expression>,
+    /// Lists the WAN pool.
+    wan: bool,
 }
 
 /// A regular expression, validated when the request is parsed.
@@ -86,13 +92,13 @@ impl TryFrom<String> for Expression {
     }
 }
 
-#[derive(Debug, Serialize)]
-pub(super) struct MemberList {
-    members: Vec<Member>,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MemberList {
+    pub(crate) members: Vec<Member>,
 }
 
-#[derive(Debug, Serialize)]
-pub(super) struct Member {
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Member {
     name: String,
     addr: IpAddr,
     port: u16,
@@ -124,11 +130,29 @@ impl From<protocol::Member> for Member {
     }
 }
 
+impl From<Member> for protocol::Member {
+    fn from(member: Member) -> Self {
+        protocol::Member {
+            name: member.name,
+            addr: member.addr,
+            port: member.port,
+            status: member.status,
+            tags: member.tags,
+            protocol_min: member.protocol_min,
+            protocol_max: member.protocol_max,
+            protocol_cur: member.protocol_cur,
+            delegate_min: member.delegate_min,
+            delegate_max: member.delegate_max,
+            delegate_cur: member.delegate_cur,
+        }
+    }
+}
+
 pub(super) async fn members(operator: Operator, request: Members) -> Result<MemberList, String> {
-    let Members { name: Expression(name), status: Expression(status), tags } = request;
+    let Members { name: Expression(name), status: Expression(status), tags, wan } = request;
     let tags = tags.into_iter().map(|(key, Expression(value))| (key, value)).collect();
     let filter = Filter::new(&MembersFiltered { name, status, tags })?;
-    let view = operator.control.node().view();
+    let view = operator.federation.control(&operator.control, wan)?.node().view();
     let members = view.iter().filter(|member| filter.passes(member)).map(|it| to_protocol(it).into());
     Ok(MemberList { members: members.collect() })
 }

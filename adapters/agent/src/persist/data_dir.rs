@@ -22,6 +22,8 @@ use crate::store::local::Local;
 
 /// The file of prepared queries in a data directory.
 pub(crate) const QUERIES: &str = "queries.json";
+/// This agent's copy of the prepared queries in the store, for a start while the store is unavailable.
+pub(crate) const SHARED_QUERIES: &str = "shared-queries.json";
 /// The file of Blued apps.
 pub(crate) const APPS: &str = "apps.json";
 

@@ -183,6 +183,9 @@ fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
     if let Some(dns) = agent.dns() {
         line("DNS addr", &format!("'{}'", dns.addr()));
     }
+    if let Some(wan) = agent.wan_addr() {
+        line("WAN addr", &format!("'{wan}'"));
+    }
     if let Some(dir) = &config.registry.data_dir {
         line("Data directory", &format!("'{}'", dir.display()));
     }

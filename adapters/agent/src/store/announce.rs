@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use tidings_core::federation::GATEWAY_SERVICE;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
 use tidings_tokio::{Error, Handle};
@@ -15,6 +16,13 @@ use crate::catalog::LiveCatalog;
 pub(crate) const SERVICE: &str = "tidings-store";
 /// The metadata key of the store's ID.
 const ID: &str = "store";
+
+/// The instances by which agents announce a role. Clients can neither register nor list them.
+pub(crate) const RESERVED: [&str; 2] = [SERVICE, GATEWAY_SERVICE];
+
+pub(crate) fn is_reserved(name: &str) -> bool {
+    RESERVED.contains(&name)
+}
 
 /// Announces that this agent hosts the store with this ID, or none.
 ///
@@ -30,7 +38,7 @@ pub(crate) async fn publish(node: &Handle, store: Option<&str>) -> Result<(), Er
 }
 
 /// The agents that have a store, by name. This one is among them if it announces its own.
-pub(super) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
+pub(crate) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
     let view = catalog.node().view();
     let me = &*catalog.node().config().name;
     let catalog = catalog.catalog();

@@ -43,6 +43,27 @@ pub(crate) struct Request {
     pub(crate) forwarded_by: Option<String>,
 }
 
+impl Request {
+    /// A request that the agent makes itself.
+    pub(crate) fn of_agent(method: Method, path: String) -> Request {
+        Request {
+            method,
+            path,
+            argument: String::new(),
+            params: Params::default(),
+            body: Vec::new(),
+            as_text: false,
+            as_metrics: false,
+            forwarded_by: None,
+        }
+    }
+
+    /// A read of another path, on behalf of the same client.
+    pub(crate) fn get(&self, path: String) -> Request {
+        Request::of_agent(Method::GET, path)
+    }
+}
+
 /// An HTTP API that a listener serves.
 pub(crate) trait Api: Send + Sync + 'static {
     /// The log for refused clients.

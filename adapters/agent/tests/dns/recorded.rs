@@ -79,6 +79,10 @@ async fn repeat(case: &Value, server: SocketAddr, wrong: &mut Vec<String>) {
     }
 }
 
+async fn prepare(agent: &Agent, query: &str) {
+    assert_eq!(send(agent.http().unwrap().addr(), "POST", "/v1/query", &[], query).await.status, 200);
+}
+
 /// Waits until an agent lists the same services as another.
 async fn agree(one: &Agent, other: &Agent) {
     loop {
@@ -108,9 +112,12 @@ async fn names_are_looked_up_as_recorded() {
     let maintenance = "/v1/agent/service/maintenance";
     for case in lines(SETUP) {
         let path = case["path"].as_str().unwrap();
-        // What comes later in the recording, and prepared queries.
-        if !(path.starts_with(maintenance) || path == "/v1/query") {
-            put(at(&case), path, &case["request_body"].to_string()).await;
+        let body = case["request_body"].to_string();
+        if path == "/v1/query" {
+            prepare(at(&case), &body).await;
+        } else if !path.starts_with(maintenance) {
+            // Maintenance comes later in the recording.
+            put(at(&case), path, &body).await;
         }
     }
     agree(alpha, bravo).await;
@@ -142,6 +149,7 @@ async fn register_more(agent: &Agent) {
     ] {
         put(agent, "/v1/agent/service/register", body).await;
     }
+    prepare(agent, r#"{"Name":"pq","Service":{"Service":"web"}}"#).await;
 }
 
 #[tokio::test]

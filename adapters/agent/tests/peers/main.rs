@@ -14,6 +14,7 @@ mod bad_gossip;
 mod bad_rpc;
 mod bad_start;
 mod conflict;
+mod datacenters;
 mod doctor;
 mod encryption;
 mod events;

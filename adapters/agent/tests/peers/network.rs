@@ -25,7 +25,7 @@ fn ip_of(host: &str) -> String {
 }
 
 /// Whether a command succeeds; its output is dropped.
-fn succeeds(command: &mut Command) -> bool {
+pub(crate) fn succeeds(command: &mut Command) -> bool {
     let quiet = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     quiet.status().is_ok_and(|status| status.success())
 }

@@ -5,7 +5,7 @@ use clap::Parser;
 use super::super::flags::Switch as _;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::HttpFlags;
+use super::super::web::{DatacenterFlag, HttpFlags};
 use super::key;
 use crate::quote::EscapedText;
 
@@ -27,6 +27,8 @@ pub(crate) struct Flags {
     modify_index: Option<u64>,
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -49,7 +51,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     if word.is_empty() || !flags.recurse && key(word).is_empty() {
         return wrong("The key is empty. To delete all keys, use -recurse /");
     }
-    let (store, key) = (Store::new(flags.web.client(terminal)?), key(word));
+    let (store, key) = (Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter)), key(word));
     let is_deleted = if flags.recurse {
         store.wait(terminal, store.delete_below(key)).await?
     } else {

@@ -8,7 +8,7 @@ use super::super::format::Format;
 use super::super::store::{Entry, Store};
 use super::super::table;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::HttpFlags;
+use super::super::web::{DatacenterFlag, HttpFlags};
 use super::key;
 use crate::quote::EscapedText;
 
@@ -39,6 +39,8 @@ pub(crate) struct Flags {
     raw: bool,
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -51,7 +53,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         [] | [_] => return Err(Failure::Usage(Some("A key must be given."))),
         _ => return Err(Failure::Usage(Some("One key must be given; put one with spaces in quotes."))),
     };
-    let store = Store::new(flags.web.client(terminal)?);
+    let store = Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter));
     if flags.keys {
         let keys = store.wait(terminal, store.keys(key, &flags.separator)).await?;
         return show_keys(format, terminal, &keys);

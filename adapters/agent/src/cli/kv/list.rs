@@ -5,7 +5,7 @@ use clap::Parser;
 use super::super::flags::Switch as _;
 use super::super::store::Store;
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::HttpFlags;
+use super::super::web::{DatacenterFlag, HttpFlags};
 use super::get::show_keys;
 use super::key;
 
@@ -23,6 +23,8 @@ pub(crate) struct Flags {
     separator: String,
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<String>,
 }
@@ -34,7 +36,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
         [word] => key(word),
         _ => return Err(Failure::Usage(Some("One prefix can be given; put one with spaces in quotes."))),
     };
-    let store = Store::new(flags.web.client(terminal)?);
+    let store = Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter));
     let separator = if flags.recurse { "" } else { &flags.separator };
     let mut keys = store.wait(terminal, store.keys(prefix, separator)).await?;
     // A folder may be named without the slash at its end.

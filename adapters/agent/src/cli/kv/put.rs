@@ -11,7 +11,7 @@ use clap::Parser;
 use super::super::flags::Switch as _;
 use super::super::store::{Condition, Store, VALUE_MAX};
 use super::super::terminal::{Failure, Terminal};
-use super::super::web::HttpFlags;
+use super::super::web::{DatacenterFlag, HttpFlags};
 use super::key;
 use crate::errors::reason;
 use crate::quote::EscapedText;
@@ -50,6 +50,8 @@ pub(crate) struct Flags {
     release: bool,
     #[command(flatten)]
     web: HttpFlags,
+    #[command(flatten)]
+    datacenter: DatacenterFlag,
     #[arg(hide = true)]
     words: Vec<OsString>,
 }
@@ -97,7 +99,7 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     } else {
         value
     };
-    let store = Store::new(flags.web.client(terminal)?);
+    let store = Store::new(flags.web.client(terminal)?.in_datacenter(&flags.datacenter));
     let is_written = store.wait(terminal, store.put(key.as_bytes(), value, flags.flags, condition)).await?;
     let key = EscapedText(key);
     let (done, refused) = match condition {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::Time;
-use tidings_core::store::{Change, Commit, Entry, Operation, Outcome, SessionId, Store};
+use tidings_core::store::{Change, Commit, Entry, Operation, Outcome, RESERVED, SessionId, Store, is_below};
 use tidings_net::etcd::calls::{
-    TXN_MAX, delete, delete_below, nothing_newer, one, put, there, txn, unchanged,
+    TXN_MAX, delete, delete_below, end_of, nothing_newer, one, put, there, txn, unchanged,
 };
-use tidings_net::etcd::messages::{RangeRequest, Request, TxnRequest};
+use tidings_net::etcd::messages::{DeleteRangeRequest, RangeRequest, Request, TxnRequest};
 use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
@@ -148,7 +148,7 @@ impl Backend {
             .filter_map(|it| if let Operation::DeleteTree { prefix } = it { Some(prefix) } else { None })
             .filter(|prefix| !written(prefix))
             .collect();
-        let mut writes: Vec<Request> = trees.iter().map(|prefix| delete_below(layout.key(prefix))).collect();
+        let mut writes: Vec<Request> = trees.iter().flat_map(|prefix| self.delete_tree(prefix)).collect();
         for change in &commit.changes {
             let (key, holder) = match change {
                 Change::Put(entry) => {
@@ -159,7 +159,7 @@ impl Backend {
                     (&entry.key, entry.session)
                 }
                 Change::Delete { key, .. } => {
-                    if !trees.iter().any(|prefix| key.starts_with(prefix)) {
+                    if !trees.iter().any(|prefix| is_below(key, prefix)) {
                         writes.push(delete(layout.key(key)));
                     }
                     (key, None)
@@ -175,6 +175,16 @@ impl Backend {
             }
         }
         writes
+    }
+
+    /// Deletes the keys with a prefix, around the reserved ones.
+    fn delete_tree(&self, prefix: &[u8]) -> Vec<Request> {
+        let (tree, reserved) = (self.layout.key(prefix), self.layout.key(RESERVED));
+        if prefix.starts_with(RESERVED) || !RESERVED.starts_with(prefix) {
+            return vec![delete_below(tree)];
+        }
+        let ranges = [(tree.clone(), reserved.clone()), (end_of(&reserved), end_of(&tree))];
+        ranges.map(|(key, range_end)| Request::Delete(DeleteRangeRequest { key, range_end })).into()
     }
 }
 

@@ -19,7 +19,7 @@ const JSON: &str = "json";
 const TEXT: &str = "text";
 
 /// Encodes a request with these parameters. The token is already checked, and is not forwarded.
-pub(super) fn write_request(request: &Request, params: &Params) -> Bytes {
+pub(crate) fn write_request(request: &Request, params: &Params) -> Bytes {
     let query = params.name("", &["token"]);
     let mut out = Vec::with_capacity(request.body.len() + request.path.len() + query.len() + 64);
     let mut w = Writer::new(&mut out, Dialect::Gossip);
@@ -81,7 +81,7 @@ pub(super) fn is_reading(bytes: &Bytes) -> bool {
 }
 
 /// Reads an answer. Its body is not copied.
-pub(super) fn read_answer(bytes: &Bytes) -> Result<Answer, Malformed> {
+pub(crate) fn read_answer(bytes: &Bytes) -> Result<Answer, Malformed> {
     let mut answer = Answer::new(StatusCode::OK, Body::Empty);
     let (mut kind, mut body) = (EMPTY, Bytes::new());
     Reader::new(bytes).fields(ANSWER, |field, r| {

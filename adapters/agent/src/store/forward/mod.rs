@@ -12,14 +12,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Method;
 use tidings_core::CommandError;
+use tidings_core::config::Requests;
 use tidings_core::registry::service::Text;
 use tidings_core::requests::RequestError;
 use tidings_tokio::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use self::message::{is_reading, read_answer, write_request};
-pub(crate) use self::message::{read_request, write_answer};
+use self::message::is_reading;
+pub(crate) use self::message::{read_answer, read_request, write_answer, write_request};
 use self::shared::{JoinWindow, ReadHandle, SharedReads};
 use super::StoreError;
 use super::announce::{SERVICE, holders};
@@ -87,8 +88,8 @@ struct Inner {
 }
 
 impl Forwarder {
-    pub(crate) fn new(catalog: LiveCatalog, log: Log) -> Self {
-        let bounds = &catalog.node().config().requests;
+    /// `bounds`: the store's share of the node's requests.
+    pub(crate) fn new(catalog: LiveCatalog, bounds: &Requests, log: Log) -> Self {
         let requests_max = bounds.per_member_max.min(bounds.open_max);
         let waiting_max = waiting_max(requests_max);
         let others_max = usize::from(requests_max).saturating_sub(waiting_max);

@@ -1,0 +1,119 @@
+//! Settings of the border to other datacentres (`adapters/agent/docs/datacenters.md#settings`).
+
+use std::net::{IpAddr, SocketAddr};
+
+use bytes::Bytes;
+use tidings_core::Config;
+use tidings_core::federation::wan_config;
+
+use super::error::ConfigError;
+use super::values::Settings;
+use super::{keys, net};
+
+/// The port of the WAN pool, as in Consul.
+const PORT: u16 = 8302;
+
+/// WAN settings as given; empty and `false` mean unset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WanSettings {
+    /// Address to listen on for the gateways of all datacentres; empty: this agent is no gateway.
+    pub bind: String,
+    /// The address at which other datacentres reach this host.
+    pub advertise: String,
+    /// Gateways to join.
+    pub join: Vec<String>,
+    /// The keys of the WAN pool in base64. The first encrypts.
+    pub keys: Vec<String>,
+    /// Answers from other datacentres show the `wan` addresses of nodes and services.
+    pub translate_addresses: bool,
+}
+
+/// The validated WAN settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct WanConfig {
+    pub(crate) gateway: Option<GatewayConfig>,
+    /// The `wan` address of this node in the catalog.
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) translates: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GatewayConfig {
+    pub(crate) bind: SocketAddr,
+    advertise: SocketAddr,
+    pub(crate) seeds: Vec<String>,
+    keys: Vec<Bytes>,
+}
+
+impl WanConfig {
+    /// # Errors
+    /// The first invalid setting.
+    pub(crate) fn new(settings: &Settings) -> Result<WanConfig, ConfigError> {
+        let wan = &settings.wan;
+        let address = |key, text: &str, port| {
+            let addr =
+                Some(text).filter(|text| !text.is_empty()).map(|text| net::resolve_with_port(text, port));
+            let invalid = |error| format!("Invalid address in '{key}': {error}");
+            addr.transpose().map_err(invalid).map_err(ConfigError::setting(key))
+        };
+        let bind = address("wan_bind", &wan.bind, PORT)?;
+        let advertise = address("wan_advertise", &wan.advertise, bind.map_or(PORT, |bind| bind.port()))?;
+        let gateway = match bind {
+            Some(bind) => Some(GatewayConfig::new(settings, bind, advertise.unwrap_or(bind))?),
+            None if wan.join.is_empty() && wan.keys.is_empty() => None,
+            None => {
+                let key = if wan.join.is_empty() { "wan_encrypt" } else { "wan_join" };
+                let reason = format!(
+                    "'{key}' is for gateways: set -wan-bind, too, or leave it out. Other agents find their gateways \
+                     without any setting"
+                );
+                return Err(ConfigError::Setting { key, reason });
+            }
+        };
+        let address = advertise.map(|addr| addr.ip()).filter(|ip| !ip.is_unspecified());
+        Ok(WanConfig { gateway, address, translates: wan.translate_addresses })
+    }
+}
+
+impl GatewayConfig {
+    fn new(settings: &Settings, bind: SocketAddr, advertise: SocketAddr) -> Result<Self, ConfigError> {
+        let wrong = |key, reason: String| ConfigError::Setting { key, reason };
+        let key = |text: &String| match keys::decode_key(text) {
+            Ok(key) if matches!(key.len(), 16 | 24 | 32) => Ok(key),
+            Ok(key) => Err(format!("it has {} bytes, not 16, 24 or 32", key.len())),
+            Err(error) => Err(error),
+        };
+        let keys: Result<Vec<Bytes>, String> = settings.wan.keys.iter().map(key).collect();
+        let keys = keys.map_err(|why| {
+            wrong("wan_encrypt", format!("Invalid key in 'wan_encrypt': {why}; `tidings keygen` makes one"))
+        })?;
+        if keys.is_empty() && !bind.ip().is_loopback() {
+            let reason = format!(
+                "any host that reaches {bind} could read this datacenter's catalog: set -wan-encrypt to a key that all \
+                 gateways share (`tidings keygen` makes one)"
+            );
+            return Err(wrong("wan_bind", reason));
+        }
+        if keys::decode_key(&settings.encrypt_key).is_ok_and(|gossip| keys.contains(&gossip)) {
+            let reason = "'wan_encrypt' is the same key as 'encrypt_key', so the gateways of every datacenter could \
+                          join this cluster: make another with `tidings keygen`";
+            return Err(wrong("wan_encrypt", reason.to_owned()));
+        }
+        if settings.datacenter.is_empty() {
+            let reason = "a gateway needs the name of its datacenter, which no other may have: set -datacenter \
+                          (agents without it are \"dc1\")";
+            return Err(wrong("wan_bind", reason.to_owned()));
+        }
+        Ok(GatewayConfig { bind, advertise, seeds: settings.wan.join.clone(), keys })
+    }
+
+    /// The configuration of the node in the WAN pool, beside this one at home.
+    pub(crate) fn core(&self, lan: &Config, datacenter: &str) -> Config {
+        let mut core = wan_config(&lan.name, datacenter, self.advertise);
+        core.security.keys.clone_from(&self.keys);
+        core.members.reconnect_timeout = lan.members.reconnect_timeout;
+        core.members.tombstone_timeout = lan.members.tombstone_timeout;
+        core
+    }
+}

@@ -1,0 +1,170 @@
+//! Requests with the `dc` of another datacentre (`adapters/agent/docs/datacenters.md#what-crosses`), at the agent that
+//! the client asks. The gateway there answers them in `from_across`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use tidings_core::federation::{BorderError, Fetch, Mode, Read, Reading};
+use tokio::time::{sleep, timeout, timeout_at};
+
+use super::routes::{Crossing, Endpoint};
+use super::{ConsulApi, history, query_execute};
+use crate::quote::Quoted;
+use crate::store::forward::{read_answer, write_request};
+use crate::web::answer::{Answer, Body};
+use crate::web::params::Params;
+use crate::web::request::Request;
+
+/// The parameter by which a question requests `wan` addresses.
+pub(super) const TRANSLATE: &str = "wan-addresses";
+/// Parameters that do not change a copy. Distances mean nothing across datacentres, so `near` is among them.
+const AT_HOME: &[&str] = &[
+    "index",
+    "wait",
+    "hash",
+    "near",
+    "stale",
+    "consistent",
+    "cached",
+    "max_stale",
+    "dc",
+    "pretty",
+    TRANSLATE,
+];
+/// Delay for a request with another agent's index. Without it, a client behind a load balancer would busy-loop.
+const PAUSE: Duration = Duration::from_millis(100);
+/// Time to learn the address that a refusal recommends.
+const ADVICE_TIME: Duration = Duration::from_secs(2);
+
+/// The other datacentre that a request is for, in lower case.
+pub(super) fn target(api: &ConsulApi, params: &Params) -> Option<String> {
+    let name = params.non_empty("dc")?;
+    (!name.eq_ignore_ascii_case(&api.registry.datacenter)).then(|| name.to_lowercase())
+}
+
+pub(super) async fn answer(
+    api: &ConsulApi,
+    endpoint: &Endpoint,
+    request: Request,
+    datacenter: &str,
+) -> Result<Answer, Answer> {
+    api.federation.settled().await;
+    if !api.federation.knows(datacenter) {
+        return Err(no_path(api, datacenter));
+    }
+    match endpoint.crossing_of(&request) {
+        Some(Crossing::Copied(_)) if query_execute::is_execution(&request) => {
+            query_execute::across(api, &request, datacenter).await
+        }
+        Some(Crossing::Copied(_)) => copied(api, &request, datacenter).await,
+        Some(Crossing::Passed) => passed(api, &request, datacenter).await,
+        None => {
+            let member = timeout(ADVICE_TIME, member_of(api, &request, datacenter)).await.ok().flatten();
+            Err(stays_at_home(&format!("{} {}", request.method, Quoted(&request.path)), datacenter, member))
+        }
+    }
+}
+
+/// Consul's error for a datacentre without a route. Clients compare its text, so the reason is in a header.
+pub(super) fn no_path(api: &ConsulApi, datacenter: &str) -> Answer {
+    let routes = api.federation.routes();
+    let reason = if routes.get(datacenter).is_some() {
+        format!("datacenter {datacenter:?} has no live gateway, or this one has none that reaches it")
+    } else {
+        let others = routes.by_distance().into_iter().map(|(name, _)| &**name);
+        let known: Vec<&str> = [&*api.registry.datacenter].into_iter().chain(others).collect();
+        let name: String = datacenter.escape_default().take(80).collect();
+        format!("datacenter \"{name}\" is unknown; these are known: {}", known.join(", "))
+    };
+    Answer::refused(BorderError::NoPath.to_string()).with("x-tidings-warning", reason)
+}
+
+/// The refusal of a request that does not cross.
+pub(super) fn stays_at_home(what: &str, datacenter: &str, member: Option<String>) -> Answer {
+    let such_as = member.map(|host| format!(", such as the one on {host}")).unwrap_or_default();
+    Answer::bad(format!(
+        "{what} is not passed to other datacenters, and nothing was done: send it to an agent of {datacenter}{such_as}"
+    ))
+}
+
+/// The IP address of a live member of another datacentre.
+async fn member_of(api: &ConsulApi, client: &Request, datacenter: &str) -> Option<String> {
+    let answer = passed(api, &client.get("/v1/status/leader".into()), datacenter).await.ok()?;
+    let Body::Written(json) = answer.body else { return None };
+    Some(serde_json::from_slice::<std::net::SocketAddr>(json.plain()).ok()?.ip().to_string())
+}
+
+/// Answers from the copy, which a blocking query waits for.
+pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
+    let consistency = request.params.consistency().map_err(Answer::bad)?;
+    let waiting = request.params.waiting().map_err(Answer::bad)?;
+    let question = question(api, request, request.params.clone().without(AT_HOME));
+    let read = |read| api.federation.read(datacenter, question.clone(), read);
+    let now = if consistency == "consistent" { Read::Current } else { Read::Last };
+    let mut reading = read(now).await;
+    if let Some((index, end)) = waiting.and_then(|waiting| Some((waiting.index()?, waiting.end()))) {
+        match reading.as_ref().ok().and_then(|it| it.index) {
+            Some(current) if current == index => {
+                reading = match timeout_at(end, read(Read::Change(index))).await {
+                    Ok(changed) => changed,
+                    Err(_) => read(now).await,
+                };
+            }
+            Some(current) if current < index => sleep(PAUSE).await,
+            _ => {}
+        }
+    }
+    let Reading { body, index, age, .. } = reading.map_err(|error| failure(api, datacenter, &error))?;
+    let mut answer = decoded(api, &body)?;
+    if let Some(index) = index {
+        answer = answer
+            .with("x-consul-index", index)
+            .with("x-consul-knownleader", age.is_zero())
+            .with("x-consul-lastcontact", age.as_millis())
+            .with("x-consul-effective-consistency", consistency);
+    }
+    if request.path == "/v1/agent/overview" {
+        answer = answer.with("x-tidings-time", history::now());
+    }
+    Ok(if age.is_zero() { answer } else { answer.with("age", age.as_secs()) })
+}
+
+/// Passes a request on as it is.
+async fn passed(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
+    let mode = match request.params.waiting() {
+        _ if request.method != Method::GET => Mode::Write,
+        Ok(Some(_)) => Mode::Wait,
+        _ => Mode::Read,
+    };
+    let question = question(api, request, request.params.clone().without(&["dc", "pretty"]));
+    let reading =
+        api.federation.pass(Fetch { datacenter: datacenter.into(), question, mode, is_urgent: false });
+    decoded(api, &reading.await.map_err(|error| failure(api, datacenter, &error))?.body)
+}
+
+fn question(api: &ConsulApi, request: &Request, params: Params) -> Bytes {
+    write_request(request, &if api.federation.translates() { params.with(TRANSLATE, "") } else { params })
+}
+
+fn decoded(api: &ConsulApi, body: &Bytes) -> Result<Answer, Answer> {
+    let unreadable =
+        |error| Answer::refused(format!("the answer of the other datacenter cannot be read: {error}"));
+    let mut answer = read_answer(body).map_err(unreadable)?;
+    // Another datacentre must not set cookies or redirect this agent's clients.
+    answer
+        .headers
+        .retain(|(name, _)| ["x-consul-", "x-tidings-"].iter().any(|it| name.as_str().starts_with(it)));
+    if matches!(answer.body, Body::Other(..)) {
+        answer = answer.with("x-content-type-options", "nosniff").with("content-security-policy", "sandbox");
+    }
+    Ok(if api.federation.translates() { answer.with("x-consul-translate-addresses", true) } else { answer })
+}
+
+fn failure(api: &ConsulApi, datacenter: &str, error: &BorderError) -> Answer {
+    match error {
+        BorderError::NoPath => no_path(api, datacenter),
+        BorderError::Busy(..) => Answer::error(StatusCode::TOO_MANY_REQUESTS, error.to_string()),
+        _ => Answer::refused(error.to_string()),
+    }
+}

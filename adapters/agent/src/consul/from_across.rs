@@ -1,0 +1,152 @@
+//! A gateway answers the gateways of other datacentres, as its HTTP interface would.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::StatusCode;
+use serde_json::Value;
+use tidings_core::federation::{Fetch, Fetched, Mode, Outcome, digest};
+use tidings_tokio::MemberRequest;
+use tokio::time::{sleep, timeout};
+
+use super::across::{TRANSLATE, stays_at_home};
+use super::forwarded::WaitLimits;
+use super::routes::{self, Crossing};
+use super::{ConsulApi, dispatch, history};
+use crate::store::forward::{read_request, write_answer};
+use crate::web::EncodedJson;
+use crate::web::answer::{self, Answer, Body};
+use crate::web::params;
+use crate::web::request::Request;
+
+/// Headers that differ between two equal answers. The client's agent sets its own.
+const VOLATILE: [&str; 5] = [
+    "x-consul-index",
+    "x-consul-knownleader",
+    "x-consul-lastcontact",
+    "x-consul-effective-consistency",
+    "x-tidings-time",
+];
+
+pub(super) async fn answer(api: Arc<ConsulApi>, limits: Arc<WaitLimits>, request: MemberRequest) {
+    let MemberRequest { from, body, mut reply, .. } = request;
+    let _permit = match limits.border_permit() {
+        Ok(permit) => permit,
+        Err(reason) => return reply.refuse(reason),
+    };
+    let fetch = match Fetch::decode(&body) {
+        Ok(Some(fetch)) => fetch,
+        Ok(None) => return reply.refuse("the request names no datacenter"),
+        Err(error) => return reply.refuse(format!("the request cannot be read: {error}")),
+    };
+    let datacenter = api.registry.datacenter.as_str().into();
+    tokio::select! {
+        outcome = outcome(&api, &from, fetch) => reply.answer(Fetched { datacenter, outcome }.encode()),
+        () = reply.withdrawn() => {}
+    }
+}
+
+async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
+    let unavailable = |reason| Outcome::Unavailable { reason, age: Duration::ZERO };
+    let own = &api.registry.datacenter;
+    if *fetch.datacenter != **own {
+        return unavailable(format!("this gateway belongs to datacenter {own:?}"));
+    }
+    let mut request = match read_request(&fetch.question, from) {
+        Ok(request) => request,
+        Err(error) => return unavailable(format!("the question cannot be read: {error}")),
+    };
+    // A gateway answers for its own datacentre only, so that no question can circle.
+    request.params = request.params.without(&["dc"]);
+    let found = routes::find(&request.path);
+    // The other datacentre has checked this, but may be of another version, or hostile.
+    match (found.and_then(|(endpoint, _)| endpoint.crossing_of(&request)), fetch.mode) {
+        (Some(Crossing::Copied(interval)), Mode::Current | Mode::Change(_)) => {
+            let watch = found.and_then(|(endpoint, rest)| Some(endpoint.watched?(&params::argument(rest))));
+            let mut changed = watch.map(|watch| api.catalog.watch(watch));
+            request.params = request.params.without(&["index", "wait", "hash"]);
+            loop {
+                match copy(api, request.clone()).await {
+                    Outcome::Answer(body) if fetch.mode == Mode::Change(digest(&body)) => {}
+                    outcome => return outcome,
+                }
+                match &mut changed {
+                    Some(changed) => drop(timeout(interval, changed.changed()).await),
+                    None => sleep(interval).await,
+                }
+            }
+        }
+        (Some(Crossing::Passed), Mode::Read | Mode::Wait | Mode::Write) => {
+            let answer = dispatch::answer(api, request).await;
+            Outcome::Transient(write_answer(answer.with("x-tidings-time", history::now())))
+        }
+        _ => Outcome::Transient(write_answer(stays_at_home("This request", own, None))),
+    }
+}
+
+/// The current answer, in a form that changes only with its content.
+async fn copy(api: &ConsulApi, request: Request) -> Outcome {
+    let translates = request.params.has(TRANSLATE);
+    let mut answer = dispatch::answer(api, request).await;
+    answer.headers.retain(|(name, _)| !VOLATILE.contains(&name.as_str()));
+    if translates && let Body::Written(json) = &answer.body {
+        answer.body = Body::Written(EncodedJson::new(translated(json.plain())));
+    }
+    let is_kept = matches!(answer, Answer { status: StatusCode::OK | StatusCode::NOT_FOUND, .. });
+    if is_kept { Outcome::Answer(write_answer(answer)) } else { Outcome::Transient(write_answer(answer)) }
+}
+
+/// JSON in which each node and instance has its `wan` address, if it has one.
+fn translated(json: &Bytes) -> Bytes {
+    let Ok(mut value) = serde_json::from_slice(json) else { return json.clone() };
+    translate(&mut value);
+    answer::written(&value)
+}
+
+fn translate(value: &mut Value) {
+    let object = match value {
+        Value::Array(list) => return list.iter_mut().for_each(translate),
+        Value::Object(object) => object,
+        _ => return,
+    };
+    // The catalog's flat entries have both: the node's fields, and the instance's with a prefix.
+    for prefix in ["", "Service"] {
+        let field = |name: &str| format!("{prefix}{name}");
+        match object.get(&field("TaggedAddresses")).and_then(|all| all.get("wan")).cloned() {
+            Some(Value::Object(wan)) => object.extend(wan.into_iter().map(|(name, it)| (field(&name), it))),
+            Some(Value::String(wan)) if !wan.is_empty() => drop(object.insert(field("Address"), wan.into())),
+            _ => {}
+        }
+    }
+    object.values_mut().for_each(translate);
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn nodes_and_instances_get_their_wan_addresses() {
+        let (node, wan) =
+            (json!({"wan": "192.0.2.1"}), json!({"wan": {"Address": "192.0.2.2", "Port": 443}}));
+        let mut value = json!([
+            {"Node": {"Address": "10.0.0.1", "TaggedAddresses": node},
+             "Service": {"Address": "10.0.0.2", "Port": 80, "TaggedAddresses": wan}},
+            {"Address": "10.0.0.1", "TaggedAddresses": node,
+             "ServiceAddress": "10.0.0.2", "ServicePort": 80, "ServiceTaggedAddresses": wan},
+            {"Address": "10.0.0.3", "TaggedAddresses": null},
+        ]);
+        translate(&mut value);
+        let expected = json!([
+            {"Node": {"Address": "192.0.2.1", "TaggedAddresses": node},
+             "Service": {"Address": "192.0.2.2", "Port": 443, "TaggedAddresses": wan}},
+            {"Address": "192.0.2.1", "TaggedAddresses": node,
+             "ServiceAddress": "192.0.2.2", "ServicePort": 443, "ServiceTaggedAddresses": wan},
+            {"Address": "10.0.0.3", "TaggedAddresses": null},
+        ]);
+        assert_eq!(value, expected);
+    }
+}

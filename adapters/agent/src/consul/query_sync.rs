@@ -1,0 +1,294 @@
+//! Prepared queries in the store, and every agent's copy of them.
+//!
+//! Each is a [reserved](tidings_core::store::RESERVED) entry. One more entry, the version, gets a new value with each
+//! change, which is conditional on it: so names stay unique, whichever agent writes. An agent with a store watches that
+//! entry. The others hold no request open: the store's agent gossips the version as a property, and they fetch the
+//! queries when it changes.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+use tidings_core::store::{Condition, Operation, RESERVED};
+use tokio::time::{Instant, sleep};
+
+use super::ConsulApi;
+use super::query_store::{QuerySet, by_id, name_of, put};
+use crate::catalog::Watch;
+use crate::store::announce::{SERVICE, holders};
+use crate::store::forward::ForwardResult;
+use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
+use crate::web::answer::{self, Answer, Body};
+use crate::web::request::Request;
+
+/// The path at which the store's agent gives the queries to other members, and takes theirs. HTTP does not serve it.
+pub(super) const PATH: &str = "/member/store/queries";
+/// The key of the version. The key of a query is this, a slash and its ID.
+const VERSION: &[u8] = b"\0tidings/queries";
+const _: () = assert!(VERSION.len() > RESERVED.len());
+/// The property with the version. An agent of an earlier release lacks it, and cannot store queries.
+const PROPERTY: &str = "tidings.queries";
+/// The version of a store that never had a query.
+const NO_VERSION: &str = "none";
+/// Bytes of all queries in the store: every agent holds them.
+const BYTES_MAX: usize = 8 << 20;
+/// Queries and bytes that are handed over in one transaction.
+const BATCH: (usize, usize) = (32, 512 << 10);
+/// Attempts of a change while other agents write, too.
+const ATTEMPTS: usize = 16;
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const WATCH_TIME: Duration = Duration::from_secs(10 * 60);
+
+/// Where this cluster's queries are stored.
+pub(super) enum Place<'a> {
+    /// This agent reads and writes the store itself.
+    Here(&'a StoreBackend),
+    /// Another agent has it, at this version.
+    Elsewhere(String),
+    Nowhere,
+}
+
+pub(super) fn place(api: &ConsulApi) -> Place<'_> {
+    if let Some(backend) = &api.store_backend {
+        return Place::Here(backend);
+    }
+    let version =
+        holders(&api.catalog, false).first().and_then(|it| api.catalog.node().property(it, PROPERTY));
+    version.map_or(Place::Nowhere, Place::Elsewhere)
+}
+
+/// Whether a request creates, replaces or deletes a query.
+pub(super) fn is_change(request: &Request) -> bool {
+    request.method != Method::GET && (request.path == "/v1/query" || request.path.starts_with("/v1/query/"))
+}
+
+struct Stored {
+    queries: QuerySet,
+    version: String,
+    /// The index of the version's entry; 0: there is none.
+    index: u64,
+}
+
+async fn read_stored(backend: &StoreBackend) -> Result<Stored, Answer> {
+    let mut entries = backend.read(ReadTarget::Prefix(VERSION.into()), None, false).await?.entries;
+    let version = entries.first().is_some_and(|entry| entry.key == VERSION).then(|| entries.remove(0));
+    Ok(Stored {
+        queries: by_id(entries.iter().filter_map(|entry| serde_json::from_slice(&entry.value).ok())),
+        version: version.as_ref().map_or(NO_VERSION.into(), |it| String::from_utf8_lossy(&it.value).into()),
+        index: version.map_or(0, |entry| entry.modify_index),
+    })
+}
+
+/// Applies a change to the queries in this agent's store. It is given its index, and may be called again.
+pub(super) async fn change(
+    api: &ConsulApi,
+    backend: &StoreBackend,
+    change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
+) -> Result<(), Answer> {
+    let _guard = api.queries.load_lock.lock().await;
+    for _ in 0..ATTEMPTS {
+        let Stored { queries: before, index, .. } = read_stored(backend).await?;
+        let mut after = before.clone();
+        change(&mut after, first_index().max(*api.queries.changed.borrow() + 1)).map_err(Answer::refused)?;
+        let version = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
+        let mut operations = writes(&before, &after)?;
+        if !operations.is_empty() {
+            let condition = Condition::Index(index);
+            operations.push(Operation::Put {
+                key: VERSION.into(),
+                value: version.into(),
+                flags: 0,
+                condition,
+            });
+            if backend.transact(operations).await?.is_err() {
+                continue;
+            }
+        }
+        keep(api, after).await;
+        return Ok(());
+    }
+    Err(Answer::refused("other agents keep changing prepared queries, and nothing was done: try again"))
+}
+
+fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer> {
+    let key = |id: &str| Bytes::from([VERSION, b"/", id.as_bytes()].concat());
+    let deleted = before.keys().filter(|id| !after.contains_key(*id));
+    let mut operations: Vec<_> = deleted.map(|id| Operation::Delete { key: key(id), index: None }).collect();
+    let (mut bytes, mut is_written) = (0, false);
+    for (id, query) in after {
+        let value = answer::written(query);
+        bytes += value.len();
+        if before.get(id) != Some(query) {
+            is_written = true;
+            operations.push(Operation::Put { key: key(id), value, flags: 0, condition: Condition::Always });
+        }
+    }
+    if is_written && bytes > BYTES_MAX {
+        let message = format!("all prepared queries together may have {} MiB: delete some", BYTES_MAX >> 20);
+        return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, message));
+    }
+    Ok(operations)
+}
+
+async fn keep(api: &ConsulApi, queries: QuerySet) {
+    if let Err(error) = api.queries.set_shared(queries).await {
+        api.control
+            .log()
+            .error("store", format_args!("Failed to save the copy of prepared queries: {error}"));
+    }
+}
+
+/// Brings this agent's copy up to date, and returns its version.
+pub(super) async fn load(api: &ConsulApi) -> Result<String, Answer> {
+    let _guard = api.queries.load_lock.lock().await;
+    let (queries, version) = match &api.store_backend {
+        Some(backend) => read_stored(backend).await.map(|stored| (stored.queries, stored.version))?,
+        None => {
+            let mut all = ask_store(api, Request::of_agent(Method::GET, PATH.into())).await?;
+            let queries = serde_json::from_value::<Vec<Value>>(all["Queries"].take()).unwrap_or_default();
+            (by_id(queries), all["Version"].as_str().unwrap_or_default().to_owned())
+        }
+    };
+    keep(api, queries).await;
+    Ok(version)
+}
+
+async fn ask_store(api: &ConsulApi, request: Request) -> Result<Value, Answer> {
+    match api.forwarder.answer(false, &request).await {
+        ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
+            serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))
+        }
+        ForwardResult::Forwarded(refusal) => Err(refusal),
+        ForwardResult::Here | ForwardResult::NoStore => Err(super::unsupported::store()),
+    }
+}
+
+/// Answers another member at [`PATH`].
+pub(super) async fn serve(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let backend = api.store_backend()?;
+    if request.method == Method::GET {
+        let Stored { queries, version, .. } = read_stored(backend).await?;
+        return Ok(Answer::json(
+            json!({ "Version": version, "Queries": queries.values().collect::<Vec<_>>() }),
+        ));
+    }
+    let offered: Vec<Value> =
+        serde_json::from_slice(&request.body).map_err(|it| Answer::bad(it.to_string()))?;
+    adopt(api, backend, &by_id(offered.into_iter().take(BATCH.0))).await?;
+    Ok(Answer::json(Value::Null))
+}
+
+/// Adds those queries to the store whose IDs and names are free.
+async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> Result<(), Answer> {
+    change(api, backend, |all, index| {
+        for (id, query) in offered {
+            if !all.contains_key(id) && query["Service"].is_object() {
+                let _ = put(all, id, query, query["ModifyIndex"].as_u64().unwrap_or(index).min(index));
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: the IDs of earlier calls.
+async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Answer> {
+    let own = api.queries.own();
+    let mut pending =
+        own.iter().filter(|(id, _)| !offered.contains(*id)).collect::<Vec<_>>().into_iter().peekable();
+    while pending.peek().is_some() {
+        let (mut batch, mut bytes) = (QuerySet::new(), 0);
+        while let Some((id, query)) = pending.next_if(|_| batch.len() < BATCH.0 && bytes < BATCH.1) {
+            bytes += answer::written(query).len();
+            batch.insert(id.clone(), query.clone());
+        }
+        match &api.store_backend {
+            Some(backend) => adopt(api, backend, &batch).await?,
+            None => {
+                let body = answer::written(&batch.values().collect::<Vec<_>>()).into();
+                ask_store(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
+                load(api).await?;
+            }
+        }
+        let shared = api.queries.shared();
+        let drop_taken = |own: &mut QuerySet, _| {
+            // One that a client has changed meanwhile stays.
+            own.retain(|id, query| !shared.contains_key(id) || batch.get(id) != Some(query));
+            Ok(())
+        };
+        api.queries.change_own(drop_taken).await.map_err(Answer::refused)?;
+        for (id, query) in batch.iter().filter(|(id, _)| !shared.contains_key(*id)) {
+            let (name, why) = (name_of(query), "the store has another of that name, or is full");
+            let advice = "Delete it here to use that of the store";
+            let line =
+                format_args!("Prepared query {name:?} ({id}) stays at this agent alone: {why}. {advice}");
+            api.control.log().warn("store", line);
+        }
+        offered.extend(batch.into_keys());
+    }
+    Ok(())
+}
+
+/// Keeps this agent's copy up to date, until aborted.
+pub(super) async fn follow(api: Arc<ConsulApi>) {
+    let (mut known, mut offered) = (None::<String>, HashSet::new());
+    let (mut properties, mut holder) =
+        (api.catalog.node().changes(), api.catalog.watch(Watch::Service(SERVICE.into())));
+    loop {
+        let result = match place(&api) {
+            Place::Here(backend) => follow_backend(&api, backend, &mut offered).await,
+            Place::Elsewhere(version) if known.as_ref() != Some(&version) => {
+                // A store that never had a query need not be asked.
+                let loaded = if version == NO_VERSION && api.queries.shared().is_empty() {
+                    Ok(())
+                } else {
+                    load(&api).await.map(drop)
+                };
+                loaded.map(|()| known = Some(version))
+            }
+            place => {
+                let handed = match place {
+                    Place::Nowhere => Ok(()),
+                    _ => hand_over(&api, &mut offered).await,
+                };
+                if handed.is_ok() {
+                    tokio::select! {
+                        Ok(()) = properties.changed() => {}
+                        Ok(()) = holder.changed() => {}
+                        else => return,
+                    }
+                }
+                handed
+            }
+        };
+        if result.is_err() {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Loads the queries of this agent's store after each change. Returns only if the store fails.
+async fn follow_backend(
+    api: &ConsulApi,
+    backend: &StoreBackend,
+    offered: &mut HashSet<String>,
+) -> Result<(), Answer> {
+    let (mut since, mut known) = (None, None);
+    loop {
+        let read = backend.read(ReadTarget::Key(VERSION.into()), since, false).await?;
+        let value = Some(read.entries.first().map(|entry| entry.value.clone()));
+        if value != known {
+            let version = load(api).await?;
+            if api.announces() {
+                let set = api.catalog.node().set_property(PROPERTY, version).await;
+                set.map_err(|error| Answer::refused(error.to_string()))?;
+            }
+            hand_over(api, offered).await?;
+            known = value;
+        }
+        since = Some(WaitOptions { index: read.index, end: Instant::now() + WATCH_TIME });
+    }
+}

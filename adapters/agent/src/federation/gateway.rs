@@ -1,0 +1,255 @@
+//! A gateway's second node, a member of the WAN pool.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tidings_core::federation::{GATEWAY_SERVICE, PEERS_TAG, Routes, peers_tag, strangers};
+use tidings_core::registry::command::RegistryCommand;
+use tidings_core::registry::service::Service;
+use tidings_core::{Command, Config, Event, JoinFailure, MemberEventKind, Seeds, SeedsTried, Status};
+use tidings_tokio::{Handle, MemberRequest, Notice, Options, SpawnError};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use super::Federation;
+use crate::catalog::{LiveCatalog, Watch};
+use crate::config::GatewayConfig;
+use crate::control::Control;
+use crate::log::{ConditionLog, Log};
+use crate::mutex::lock;
+
+/// Pause between attempts to join while this gateway is alone.
+const SEEK_INTERVAL: Duration = Duration::from_secs(5);
+/// Coordinates change without an event, so the routes are read at this interval, too.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after the start for which questions about unknown datacentres wait for the first join.
+const JOIN_TIME: Duration = Duration::from_secs(3);
+/// Time for the other gateways to learn of a leave.
+const LEAVE_TIME: Duration = Duration::from_secs(2);
+/// Capacity of the queue of other gateways' requests; further ones are refused.
+const REQUESTS_MAX: usize = 4096;
+
+pub(crate) struct Gateway {
+    node: Handle,
+    control: Control,
+    seeds: Vec<String>,
+    log: Log,
+    /// The configured seeds that the last round could not join.
+    join_failures: Mutex<Vec<JoinFailure>>,
+}
+
+/// What the node and the cluster at home were last given.
+#[derive(Default)]
+struct Published {
+    peers: String,
+    seeds: Vec<String>,
+    routes: Option<Routes>,
+    strangers: Vec<String>,
+}
+
+impl Gateway {
+    /// Opens the port. The node contacts no other before [`run`](Self::run). Also returns the requests of other
+    /// gateways.
+    ///
+    /// # Errors
+    /// The port cannot be opened, or the name is too long.
+    pub(crate) fn start(
+        config: &GatewayConfig,
+        lan: &Config,
+        datacenter: &str,
+        log: &Log,
+    ) -> Result<(Gateway, mpsc::Receiver<MemberRequest>), SpawnError> {
+        let (sender, requests) = mpsc::channel(REQUESTS_MAX);
+        let mut options = Options::default();
+        options.bind = Some(config.bind);
+        options.requests = Some(sender);
+        let node = tidings_tokio::spawn(config.core(lan, datacenter), options)?;
+        let (seeds, join_failures) = (config.seeds.clone(), Mutex::default());
+        let control = Control::new(node.clone(), log.clone(), BTreeMap::new(), None);
+        Ok((Gateway { node, control, seeds, log: log.clone(), join_failures }, requests))
+    }
+
+    /// The node in the WAN pool.
+    pub(crate) const fn node(&self) -> &Handle {
+        &self.node
+    }
+
+    /// Operators' commands to that node.
+    pub(crate) const fn control(&self) -> &Control {
+        &self.control
+    }
+
+    pub(crate) fn join_failures(&self) -> Vec<JoinFailure> {
+        lock(&self.join_failures).clone()
+    }
+
+    /// Stops the node. With `leaves` the other datacentres stop asking this gateway at once.
+    pub(crate) async fn stop(&self, leaves: bool) {
+        if leaves {
+            let _ = timeout(LEAVE_TIME, self.node.leave()).await;
+        }
+        // It has nothing to write to disk.
+        let _ = self.node.shutdown().await;
+    }
+
+    /// Joins the pool, and keeps the routes and their announcement up to date.
+    pub(super) async fn run(&self, federation: &Federation, catalog: &LiveCatalog) {
+        let (mut events, mut pool) = (self.node.subscribe(), self.node.changes());
+        let mut home = catalog.watch(Watch::Service(GATEWAY_SERVICE.into()));
+        let conditions = ConditionLog::new(self.log.clone(), "wan");
+        // Other datacentres must not be answered from an empty catalog.
+        catalog.synced().await;
+        let (mut published, mut is_joined, began) = (Published::default(), false, Instant::now());
+        let mut ticks = interval(REFRESH_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            if self.refresh(federation, catalog, &mut published).await.is_err() {
+                return federation.settle();
+            }
+            if is_joined || published.seeds.is_empty() || began.elapsed() >= JOIN_TIME {
+                federation.settle();
+            }
+            tokio::select! {
+                _ = ticks.tick() => {}
+                Ok(()) = pool.changed() => {}
+                Ok(()) = home.changed() => {}
+                Some(notice) = events.next() => if let Notice::Event(event) = notice {
+                    is_joined |= matches!(&*event, Event::SeedsTried(_));
+                    self.on_event(&event, &conditions);
+                },
+            }
+        }
+    }
+
+    /// # Errors
+    /// The node in the pool has stopped.
+    async fn refresh(
+        &self,
+        federation: &Federation,
+        catalog: &LiveCatalog,
+        published: &mut Published,
+    ) -> Result<(), tidings_tokio::Error> {
+        let routes = self.node.inspect(Routes::of_pool).await?;
+        federation.0.driver.set_routes(routes.clone());
+        federation.read_home(catalog);
+        let (me, datacenter) = (&*catalog.node().config().name, federation.datacenter());
+        let home = federation.home_gateways();
+        let peers =
+            peers_tag(datacenter, home.iter().filter(|it| it.is_alive).map(|it| &*it.name).chain([me]));
+        if peers != published.peers {
+            let set = vec![(PEERS_TAG.to_owned(), peers.clone())];
+            let (node, command) =
+                (self.node.clone(), Command::UpdateTags { delete: Vec::new(), set, replace: false });
+            // The reply waits for the broadcast, which the routes must not.
+            tokio::spawn(async move { node.command(command).await });
+            tokio::task::yield_now().await;
+            published.peers = peers;
+        }
+        let seeds: Vec<String> = self.seeds.iter().cloned().chain(addresses_at_home(catalog)).collect();
+        // A node that has left refuses seeds.
+        if seeds != published.seeds && self.node.seek(Seeds::new(&seeds, SEEK_INTERVAL)).await.is_ok() {
+            published.seeds = seeds;
+        }
+        self.warn_of_strangers(catalog, datacenter, &mut published.strangers);
+        if published.routes.as_ref().is_none_or(|before| routes.differ_from(before)) {
+            self.log_changes(&published.routes.take().unwrap_or_default(), &routes);
+            self.announce(catalog.node(), &routes).await;
+            published.routes = Some(routes);
+        }
+        Ok(())
+    }
+
+    async fn announce(&self, lan: &Handle, routes: &Routes) {
+        let addr = self.node.advertised();
+        let (address, port) = (addr.ip().to_string().into(), addr.port().into());
+        let service = Some(Service { address, port, ..routes.announcement() });
+        let announced = lan.register(RegistryCommand::Announce { id: GATEWAY_SERVICE.into(), service }).await;
+        let is_member = || lan.view().local().is_some_and(|it| it.status() == Status::Alive);
+        if let Err(error) = announced
+            && is_member()
+        {
+            self.log.error("wan", format_args!("Failed to announce this gateway to its cluster: {error}"));
+        }
+    }
+
+    fn log_changes(&self, before: &Routes, now: &Routes) {
+        for (name, route) in now.by_distance() {
+            match route.state() {
+                state if before.get(name).is_some_and(|it| it.state() == state) => {}
+                "up" => self.log.info("wan", format_args!("Datacenter {name} is reachable")),
+                _ if route.is_disputed => self.log.warn(
+                    "wan",
+                    format_args!(
+                        "Datacenter {name} is not asked: the gateways of several clusters claim that name"
+                    ),
+                ),
+                _ => self.log.warn("wan", format_args!("Datacenter {name} has no live gateway")),
+            }
+        }
+    }
+
+    fn warn_of_strangers(&self, catalog: &LiveCatalog, datacenter: &str, known: &mut Vec<String>) {
+        let (wan, lan) = (self.node.view(), catalog.node().view());
+        let now: Vec<String> =
+            strangers(&wan, &lan, datacenter).iter().map(|it| it.name().to_owned()).collect();
+        for name in now.iter().filter(|name| !known.contains(name)) {
+            let text = "claims the name of this datacenter, but is no member of this cluster";
+            self.log
+                .warn("wan", format_args!("Gateway {name:?} {text}: each cluster needs its own -datacenter"));
+        }
+        *known = now;
+    }
+
+    fn on_event(&self, event: &Event, conditions: &ConditionLog) {
+        match event {
+            Event::Members(event) => {
+                let what = match event.kind {
+                    MemberEventKind::Join => "has joined",
+                    MemberEventKind::Leave => "has left",
+                    MemberEventKind::Failed => "has failed",
+                    _ => return,
+                };
+                for member in &event.members {
+                    self.log.info("wan", format_args!("Gateway {:?} at {} {what}", member.name(), member.addr()));
+                }
+            }
+            Event::SeedsTried(round) => self.on_round(round),
+            Event::Refused(refused) => {
+                conditions.on_refusal(&format!("Refused {}: {}", refused.source.ip(), refused.reason));
+            }
+            Event::Conflict { existing, addr } => conditions.on_refusal(&format!(
+                "Gateway {:?} is at {}, and another at {addr} claims its name: each cluster needs its own -datacenter",
+                existing.name(),
+                existing.addr()
+            )),
+            _ => {}
+        }
+    }
+
+    /// Logs each failure once, however often it repeats.
+    fn on_round(&self, round: &SeedsTried) {
+        let mut known = lock(&self.join_failures);
+        for failure in
+            round.failures.iter().filter(|it| !known.iter().any(|known| known.address == it.address))
+        {
+            let advice =
+                "retrying; check that it is a gateway's -wan-bind, and that both have the same -wan-encrypt";
+            self.log.warn("wan", format_args!("{failure}; {advice}"));
+        }
+        known.clone_from(&round.failures);
+    }
+}
+
+/// The WAN addresses of this cluster's other live gateways. Through them a gateway finds the pool without `-wan-join`.
+fn addresses_at_home(catalog: &LiveCatalog) -> Vec<String> {
+    let (view, catalog) = (catalog.node().view(), catalog.catalog());
+    let others = Routes::announced(&view, &catalog).into_iter().map(|(member, _)| member);
+    let address = |name: &str| {
+        let service = catalog.node(name)?.service(GATEWAY_SERVICE)?.record().service()?;
+        Some(SocketAddr::new(service.address.parse().ok()?, service.port.try_into().ok()?).to_string())
+    };
+    let others = others.filter(|it| it.status() == Status::Alive && it.name() != view.local_name());
+    others.filter_map(|member| address(member.name())).collect()
+}

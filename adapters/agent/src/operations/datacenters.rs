@@ -1,0 +1,174 @@
+//! Other datacentres: their list, and what `doctor` finds wrong with the border
+//! (`adapters/agent/docs/datacenters.md#when-something-is-wrong`).
+
+use std::time::Duration;
+
+use http::Method;
+use serde::{Deserialize, Serialize};
+use tidings_core::diagnosis::diagnose;
+use tidings_core::federation::strangers;
+use tidings_core::{Command, Reply};
+use tidings_tokio::Handle;
+use tokio::task::JoinSet;
+
+use super::Operator;
+use super::examine::Finding;
+use super::serf::Nothing;
+use crate::federation::Federation;
+use crate::store::forward::{read_answer, write_request};
+use crate::web::answer::Body;
+use crate::web::params::Params;
+use crate::web::request::Request;
+
+/// The path at which a gateway gives its findings to other members. HTTP does not serve it.
+pub(crate) const FINDINGS: &str = "/member/gateway/findings";
+/// Time for a gateway to accept that request, and to answer it.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(2);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Answer {
+    /// This one first, then by distance.
+    pub(crate) datacenters: Vec<Datacenter>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Datacenter {
+    pub(crate) name: String,
+    /// `local`, `up`, `down` or `disputed`.
+    pub(crate) state: String,
+    /// The estimated round trip, in milliseconds.
+    pub(crate) round_trip: u64,
+    /// The live gateways that this agent would ask; of its own datacentre, all that are alive.
+    pub(crate) gateways: Vec<String>,
+}
+
+pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, String> {
+    let federation = &operator.federation;
+    federation.settled().await;
+    let home = federation.home_gateways().into_iter().filter(|gateway| gateway.is_alive);
+    let own = Datacenter {
+        name: federation.datacenter().to_owned(),
+        state: "local".to_owned(),
+        round_trip: 0,
+        gateways: home.map(|gateway| gateway.name.to_string()).collect(),
+    };
+    let routes = federation.routes();
+    let others = routes.by_distance().into_iter().map(|(name, route)| Datacenter {
+        name: name.to_string(),
+        state: route.state().to_owned(),
+        round_trip: route.round_trip.as_millis().try_into().unwrap_or(u64::MAX),
+        gateways: route.gateways.iter().map(ToString::to_string).collect(),
+    });
+    Ok(Answer { datacenters: [own].into_iter().chain(others).collect() })
+}
+
+/// What this cluster's gateways find wrong. Each has its own view of the pool; the first also examines it.
+pub(super) async fn findings(operator: &Operator) -> Vec<Finding> {
+    let (federation, lan) = (&operator.federation, operator.control.node());
+    let home = federation.home_gateways();
+    let alive: Vec<_> = home.iter().filter(|gateway| gateway.is_alive).map(|it| it.name.clone()).collect();
+    if alive.is_empty() && !home.is_empty() {
+        let members = home.iter().map(|gateway| gateway.name.to_string()).collect();
+        let seen = "All gateways of this datacenter have failed: other datacenters cannot be asked.";
+        return vec![finding(
+            "gateway",
+            members,
+            seen.into(),
+            "Start one of them, or another agent with -wan-bind.",
+        )];
+    }
+    let mut requests = JoinSet::new();
+    for (nth, gateway) in alive.into_iter().enumerate() {
+        let (federation, lan) = (federation.clone(), lan.clone());
+        requests.spawn(async move {
+            if *gateway == *lan.config().name {
+                return (nth, own_findings(&federation, &lan, nth == 0).await);
+            }
+            // The examination of the cluster itself reports a gateway that does not answer.
+            let found = tokio::time::timeout(ANSWER_TIMEOUT, findings_of(&lan, &gateway, nth == 0)).await;
+            (nth, found.ok().flatten().unwrap_or_default())
+        });
+    }
+    let mut reports = requests.join_all().await;
+    reports.sort_by_key(|(nth, _)| *nth);
+    let mut merged: Vec<Finding> = Vec::new();
+    for found in reports.into_iter().flat_map(|(_, found)| found) {
+        match merged.iter_mut().find(|it| (&it.members, &it.seen) == (&found.members, &found.seen)) {
+            Some(same) => same.by.extend(found.by),
+            None => merged.push(found),
+        }
+    }
+    merged
+}
+
+async fn findings_of(lan: &Handle, gateway: &str, examines: bool) -> Option<Vec<Finding>> {
+    let request = Request::of_agent(Method::GET, FINDINGS.to_owned());
+    let body = write_request(&request, &Params::parse(if examines { "pool" } else { "" }));
+    let response = lan.ask_member(gateway, body, ACCEPT_TIMEOUT).await.ok()?.whole().await.ok()?;
+    let Body::Written(json) = read_answer(&response).ok()?.body else { return None };
+    serde_json::from_slice(json.plain()).ok()
+}
+
+/// What this gateway finds wrong. `examines`: also with the reports of all members of the pool.
+pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines: bool) -> Vec<Finding> {
+    let Some(gateway) = federation.gateway() else { return Vec::new() };
+    let (wan, own) = (gateway.node(), federation.datacenter());
+    let mut found = Vec::new();
+    for member in strangers(&wan.view(), &lan.view(), own) {
+        let seen = format!(
+            "The gateway at {} claims the name of this datacenter, {own}, but is no member of this cluster.",
+            member.addr()
+        );
+        let advice = "Give its cluster another -datacenter; or, if it belongs here, join it to this cluster.";
+        found.push(finding("datacenter-name", vec![member.name().to_owned()], seen, advice));
+    }
+    for (name, route) in
+        federation.routes().by_distance().into_iter().filter(|(_, it)| it.gateways.is_empty())
+    {
+        let members = vec![name.to_string()];
+        found.push(if route.is_disputed {
+            let seen = "The gateways of several clusters claim this name, so none is asked.";
+            finding("datacenter-name", members, seen.into(), "Give each cluster its own -datacenter.")
+        } else {
+            let advice = "Check its gateways and the link, by UDP and TCP. If it is closed for good, remove each \
+                          gateway with `tidings force-leave -prune NODE.DATACENTER` at a gateway.";
+            finding("datacenter", members, "No gateway of this datacenter is alive.".into(), advice)
+        });
+    }
+    for failure in gateway.join_failures() {
+        let advice = "Check that it is a gateway's -wan-bind, open for UDP and TCP, and that both have the same \
+                      -wan-encrypt.";
+        let seen = format!("It cannot be joined: {}.", failure.reason);
+        found.push(finding("wan-join", vec![failure.address], seen, advice));
+    }
+    found.iter_mut().for_each(|finding| finding.by = vec![wan.config().name.clone()]);
+    if examines && let Ok(Reply::Examined(evidence)) = wan.command(Command::Examine).await {
+        let in_pool = |it: Finding| Finding {
+            trouble: format!("wan-{}", it.trouble),
+            advice: for_wan(&it.advice),
+            ..it
+        };
+        found.extend(diagnose(&evidence).findings.into_iter().map(Finding::from).map(in_pool));
+    }
+    found
+}
+
+/// Advice about a cluster, with the flags of the WAN pool.
+fn for_wan(advice: &str) -> String {
+    let flags = [" -bind", " -advertise", " -encrypt", " -join"];
+    flags.iter().fold(advice.to_owned(), |advice, flag| advice.replace(flag, &format!(" -wan{}", &flag[1..])))
+}
+
+fn finding(trouble: &str, members: Vec<String>, seen: String, advice: &str) -> Finding {
+    Finding {
+        trouble: trouble.to_owned(),
+        members,
+        seen,
+        by: Vec::new(),
+        advice: advice.to_owned(),
+        past: false,
+    }
+}
