@@ -18,6 +18,7 @@ const FILES: &[(&str, &str)] = files![
     "api.js",
     "bad.svg",
     "cluster.js",
+    "datacenter.js",
     "dom.js",
     "feed.js",
     "format.js",

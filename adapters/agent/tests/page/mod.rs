@@ -3,6 +3,7 @@
 
 mod browser;
 mod cluster;
+mod datacenters;
 mod feed;
 mod large;
 mod store;

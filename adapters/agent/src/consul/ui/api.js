@@ -33,10 +33,16 @@ export const token = {
   },
 };
 
-/** The address of the API as this browser reaches it, for commands to copy. */
-export const urlOf = (path) => new URL(`.${path}`, ROOT).href;
+/** The other data centre that the page shows; `null`: the agent's own. */
+export const elsewhere = new URLSearchParams(location.search).get("dc")?.toLowerCase() || null;
 
-async function send(path, { method, body, signal, timeout }) {
+/** The address of the API as this browser reaches it, for commands to copy. */
+export function urlOf(path, atHome = false) {
+  const datacenter = elsewhere && !atHome ? `${path.includes("?") ? "&" : "?"}dc=${encodeURIComponent(elsewhere)}` : "";
+  return new URL(`.${path}${datacenter}`, ROOT).href;
+}
+
+async function send(path, { method, body, signal, timeout, atHome }) {
   // A header takes bytes, and a token may have any character.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token.get() ?? ""));
   const headers = bytes ? { "X-Consul-Token": bytes } : {};
@@ -46,7 +52,8 @@ async function send(path, { method, body, signal, timeout }) {
   const signals = [signal, late.signal, timeout && AbortSignal.timeout(10 * timeout)].filter(Boolean);
   try {
     // Without `no-store` a browser queues equal requests of several tabs behind each other.
-    return await fetch(urlOf(path), { method, body, headers, cache: "no-store", signal: AbortSignal.any(signals) });
+    const url = urlOf(path, atHome);
+    return await fetch(url, { method, body, headers, cache: "no-store", signal: AbortSignal.any(signals) });
   } catch (error) {
     throw signal?.aborted ? error : new Error("the agent does not respond");
   } finally {

@@ -1,7 +1,8 @@
 // Keeps the cluster up to date with one blocking query.
 
-import { blockingQuery, pause, untilHidden } from "./api.js";
+import { blockingQuery, elsewhere, pause, untilHidden } from "./api.js";
 import { applyNodes, cluster } from "./cluster.js";
+import { foreignClockOffset } from "./datacenter.js";
 import { redraw } from "./dom.js";
 import { applyHistory, setClock, stopClock } from "./history.js";
 
@@ -17,9 +18,11 @@ async function update(index, signal) {
   const holds = !document.hidden && !connection.error;
   const response = await blockingQuery("/v1/agent/overview", index, holds, { signal });
   const overview = await response.json();
-  connection.updated = Number(response.headers.get("X-Tidings-Time"));
-  connection.error = null;
-  setClock(connection.updated);
+  // The copy of another data centre's answer outlasts a cut.
+  const age = Number(response.headers.get("X-Consul-LastContact"));
+  connection.updated = Number(response.headers.get("X-Tidings-Time")) + foreignClockOffset() - age;
+  connection.error = age ? new Error(`data centre ${elsewhere} cannot be reached`) : null;
+  (age ? stopClock : setClock)(connection.updated);
   cluster.agent = overview.Agent ?? cluster.agent;
   applyNodes(overview);
   applyHistory(overview);

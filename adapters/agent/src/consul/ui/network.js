@@ -1,6 +1,6 @@
 // Round-trip times and a map, from the network coordinates that agents measure while they probe each other.
 
-import { get, pause } from "./api.js";
+import { elsewhere, get, pause } from "./api.js";
 import { cluster, rank } from "./cluster.js";
 import { h, memo, redraw } from "./dom.js";
 import { milliseconds, share } from "./format.js";
@@ -50,7 +50,7 @@ export function roundTrip(name) {
 
 export function roundTripText(name) {
   const time = roundTrip(name);
-  return time === null ? (name === cluster.agent.Name ? "this agent" : "") : milliseconds(time);
+  return time === null ? (name === cluster.agent.Name ? (elsewhere ? "the gateway" : "this agent") : "") : milliseconds(time);
 }
 
 /** The direction in which points spread most, by power iteration. Starting from the previous one keeps the map from flipping. */

@@ -3,8 +3,9 @@
 // A view is a function `(name, signal)` that is called when the user opens it; `signal` aborts when the user leaves.
 // It returns the function that describes its content, at each redraw.
 
-import { token } from "./api.js";
+import { elsewhere, token } from "./api.js";
 import { cluster } from "./cluster.js";
+import { datacenterChooser, followDatacenters } from "./datacenter.js";
 import { h, onRedraw, patch, redraw } from "./dom.js";
 import { connection, followCluster } from "./feed.js";
 import { clock, number } from "./format.js";
@@ -26,15 +27,15 @@ const TABS = [
   { title: "Services", path: "services", all: servicesView, one: serviceView },
   { title: "Nodes", path: "nodes", all: nodesView, one: nodeView },
   { title: "Events", path: "events", all: eventsView },
-  { title: "Keys", path: "kv", all: keysView },
-  { title: "Locks", path: "locks", alias: "sessions", all: locksView },
-];
+  { title: "Keys", path: "kv", all: keysView, atHome: true },
+  { title: "Locks", path: "locks", alias: "sessions", all: locksView, atHome: true },
+].filter((tab) => !(tab.atHome && elsewhere));
 
 let current = null;
 
 function openView() {
   const { view, name } = currentRoute();
-  const tab = TABS.find((it) => it.path === view || it.alias === view);
+  const tab = TABS.find((it) => it.path === view || it.alias === view) ?? TABS[0];
   const key = `${view}/${name}`;
   // Only a filter has changed.
   if (current?.key === key) {
@@ -62,6 +63,7 @@ function topBar(wrong) {
       "div",
       button("Skip to content", focusHeading, { class: "skip" }),
       h("a.brand", { href: "#/overview" }, "Tidings"),
+      datacenterChooser(),
       h("nav", { "aria-label": "Main" }, TABS.map(tab)),
       cluster.agent && searchBox(),
     ),
@@ -111,7 +113,7 @@ function footer() {
   return h(
     "footer",
     dotted(
-      ["Served by ", nodeLink(Name)],
+      [elsewhere ? "As seen by gateway " : "Served by ", nodeLink(Name)],
       h("span.word", `data centre ${Datacenter}`),
       h("span.word", `Tidings ${Version}`),
       token.get() !== null && button("Forget the token", token.forget),
@@ -176,3 +178,4 @@ openView();
 redraw();
 followCluster();
 followCoordinates();
+followDatacenters();

@@ -1,5 +1,6 @@
 // One search over services, nodes, tags, addresses and keys: a combobox that `/` reaches.
 
+import { elsewhere } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h, redraw } from "./dom.js";
 import { byName, count, matcher } from "./format.js";
@@ -83,7 +84,7 @@ async function loadKeys() {
 
 function oninput(event) {
   Object.assign(search, { text: event.target.value, isOpen: true, chosen: 0 });
-  if (!search.keys) {
+  if (!search.keys && !elsewhere) {
     loadKeys();
   }
 }

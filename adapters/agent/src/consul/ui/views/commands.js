@@ -1,6 +1,6 @@
 // Commands to copy: the next steps in an empty cluster, and how to find a service.
 
-import { token, urlOf } from "../api.js";
+import { elsewhere, token, urlOf } from "../api.js";
 import { cluster } from "../cluster.js";
 import { h } from "../dom.js";
 import { shellWord } from "../format.js";
@@ -14,7 +14,7 @@ const curl = (path, ...options) =>
 
 /** The command line takes a host and a port, and so cannot pass a proxy under another path. */
 function addressFlag() {
-  const { protocol, host, port, pathname } = new URL(urlOf("/"));
+  const { protocol, host, port, pathname } = new URL(urlOf("/", true));
   const address = protocol === "https:" ? `https://${host}${port ? "" : ":443"}` : `${host}${port ? "" : ":80"}`;
   return pathname !== "/" || address === "127.0.0.1:8500" ? "" : ` -http-addr=${shellWord(address)}`;
 }
@@ -25,6 +25,7 @@ const tokenNote = () =>
   token.get() !== null && h("p.soft.small", "Set ", h("code.word", "TIDINGS_HTTP_TOKEN"), " to the token first.");
 
 export const registerStep = () =>
+  !elsewhere &&
   step(
     "Register a service, with a check of its port:",
     `tidings register${addressFlag()} -name=web -port=8080 -tcp=127.0.0.1:8080`,
@@ -65,7 +66,8 @@ export function nextSteps() {
 export function lookUpCard(kind, name) {
   const { DNSPort, Domain } = cluster.agent;
   // DNS cannot serve other names.
-  const hasDnsName = DNSPort && /^\w[\w-]{0,62}$/.test(name);
+  const hasDnsName = !elsewhere && DNSPort && /^\w[\w-]{0,62}$/.test(name);
+  const follow = elsewhere ? `service -datacenter=${shellWord(elsewhere)}` : "watch";
   return card(
     kind,
     "Find it from a program",
@@ -75,8 +77,8 @@ export function lookUpCard(kind, name) {
         `dig @${shellWord(location.hostname.replace(/[[\]]/g, ""))} -p ${DNSPort} ${shellWord(`${name}.service.${Domain}`)} SRV`,
       ),
     command(curl(`/v1/health/service/${encodeURIComponent(name)}?passing`)),
-    command(`tidings watch${addressFlag()} ${name.startsWith("-") ? "-- " : ""}${shellWord(name)}`),
+    command(`tidings ${follow}${addressFlag()} ${name.startsWith("-") ? "-- " : ""}${shellWord(name)}`),
     tokenNote(),
-    !DNSPort && h("p.soft.small", "This agent serves no DNS: ", h("code.word", "-dns-addr"), " turns it on."),
+    !elsewhere && !DNSPort && h("p.soft.small", "This agent serves no DNS: ", h("code.word", "-dns-addr"), " turns it on."),
   );
 }

@@ -1,5 +1,6 @@
 // Events and queries as they pass, among all else that the agent has recorded.
 
+import { elsewhere } from "../api.js";
 import { cluster } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, matcher } from "../format.js";
@@ -39,9 +40,9 @@ export function eventsView(_, signal) {
       heading("Events", coverage()),
       h(
         "div.cards",
-        h("div.stack.c5.aside", sendEvent(), sendQuery()),
+        !elsewhere && h("div.stack.c5.aside", sendEvent(), sendQuery()),
         h(
-          "section.card.c7",
+          elsewhere ? "section.card" : "section.card.c7",
           { "aria-label": "Record" },
           h("div.filters", textFilter("Filter entries", "Name, node or payload"), choiceFilter("kind", "Kind", counts)),
           shown.length ? journal(shown) : none,

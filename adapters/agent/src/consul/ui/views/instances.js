@@ -1,6 +1,6 @@
 // Instances with their checks, as the pages of a service and of a node list them.
 
-import { get, request } from "../api.js";
+import { elsewhere, get, request } from "../api.js";
 import { cluster, rank } from "../cluster.js";
 import { h, memo, redraw } from "../dom.js";
 import { clock } from "../format.js";
@@ -91,7 +91,7 @@ function instanceRow(instance, ofNode) {
             checks.map((it) => checkItem(node, it, !it.ServiceID)),
           )
         : h("p.soft.small", "no checks"),
-      node.name === cluster.agent.Name && maintenanceButton(instance),
+      !elsewhere && node.name === cluster.agent.Name && maintenanceButton(instance),
     ],
   );
 }

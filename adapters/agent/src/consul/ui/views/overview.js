@@ -1,5 +1,6 @@
 // The first page: problems, figures, the last hour, the worst services and the network.
 
+import { elsewhere } from "../api.js";
 import { cluster, countStates, sortedServices } from "../cluster.js";
 import { h } from "../dom.js";
 import { count, duration, milliseconds, number, share, shareOf } from "../format.js";
@@ -132,10 +133,10 @@ export function overviewView() {
   return (problems) => {
     const services = sortedServices();
     return [
-      verdict(problems, doctorButton()),
+      verdict(problems, !elsewhere && doctorButton()),
       doctorCard(),
-      nextSteps(),
-      h("div.tiles", nodesTile(), servicesTile(services), roundTripTile(), eventsTile(), storeTile()),
+      !elsewhere && nextSteps(),
+      h("div.tiles", nodesTile(), servicesTile(services), roundTripTile(), eventsTile(), !elsewhere && storeTile()),
       h(
         "div.cards",
         memberTimeline(".c7", "Nodes over time"),
