@@ -24,7 +24,7 @@
 //! # Modules
 //!
 //! The API is [`start`], [`config`], [`control`] and [`log`]. The other modules are internals, hidden from the
-//! documentation. The program calls `cli::run`. Each module uses those below it:
+//! documentation. The program calls `cli::run_process`. Each module uses those below it:
 //!
 //! | module | purpose |
 //! |---|---|
@@ -51,6 +51,7 @@
 //! | add a setting | a row in `config/settings.rs` |
 //! | add an HTTP endpoint | a row in `consul/routes.rs`, and its handler |
 //! | add a command for both RPC and HTTP | a row in `operations/mod.rs` |
+//! | add a metric | its value in `consul/metrics.rs` or `counters/mod.rs`, and a row in `counters/table.rs` |
 //! | add a command to the command line | a row in `cli/mod.rs` |
 //! | add a store backend | a variant of `StoreBackend` in `store/mod.rs`, selected in `daemon/parts.rs` |
 //! | add a server | a `Bound` with `build` and `serve` as in `dns/server.rs`, called in `daemon/parts.rs` |
@@ -103,6 +104,7 @@ mod rng;
 #[doc(hidden)]
 pub mod rpc;
 mod socket;
+mod spelling;
 pub mod start;
 #[doc(hidden)]
 pub mod store;

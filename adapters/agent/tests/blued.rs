@@ -553,7 +553,8 @@ async fn routers_are_taken_over_from_the_command_line() {
     let (status, sent) = run(&["sync"], alpha).await;
     assert_eq!(status, Some(1));
     assert!(
-        sent.starts_with("At least one member to sync must be specified.\n\nUsage: tidings sync"),
+        sent.starts_with("Usage: tidings sync")
+            && sent.ends_with("\n\nAt least one member to sync must be specified.\n"),
         "{sent}"
     );
     let (status, sent) = run(&["apps"], old).await;

@@ -52,15 +52,17 @@ fn our_own_variables_come_before_those_of_serf_and_after_the_flags() {
 
 #[test]
 fn every_command_explains_its_flags_with_their_defaults() {
-    let (_, _, usage) = run(&["-h"], &[]);
+    let (_, usage, _) = run(&["help"], &[]);
     let commands = usage.lines().filter_map(|line| line.strip_prefix("    "));
     let commands: Vec<&str> = commands.filter_map(|line| line.split("  ").next()).collect();
     assert!(commands.len() >= 14, "{usage}");
     for command in commands.into_iter().filter(|command| *command != "agent") {
-        let words: Vec<&str> = command.split(' ').chain(["--help"]).collect();
-        let (exit, stdout, stderr) = run(&words, &[]);
-        assert_eq!((exit, stdout.as_str()), (0, ""), "{command}");
-        assert!(stderr.starts_with(&format!("Usage: tidings {command}")), "{stderr}");
+        let words: Vec<&str> = ["help"].into_iter().chain(command.split(' ')).collect();
+        let (exit, help, stderr) = run(&words, &[]);
+        assert_eq!((exit, stderr.as_str()), (0, ""), "{command}");
+        assert!(help.starts_with(&format!("Usage: tidings {command}")), "{help}");
+        let (exit, stdout, stderr) = run(&[&words[1..], &["--help"]].concat(), &[]);
+        assert_eq!((exit, (stdout + &stderr).trim_end()), (0, help.trim_end()));
         let over_http = [
             "deregister",
             "elect",
@@ -83,7 +85,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
             }
             _ => ("--rpc-addr <ADDR>", "127.0.0.1:7373"),
         };
-        assert!(stderr.contains(flag) && stderr.contains(default), "{stderr}");
+        assert!(help.contains(flag) && help.contains(default), "{help}");
     }
 }
 
@@ -91,13 +93,13 @@ fn every_command_explains_its_flags_with_their_defaults() {
 fn words_before_the_command_are_no_commands() {
     assert_eq!(run(&["--", "members"], &[]).0, 127);
     assert_eq!(run(&["", "-x"], &[]).0, 127);
-    assert_eq!(run(&["help", "members"], &[]).0, 127);
+    assert_eq!(run(&["help", "membrs"], &[]).0, 127);
     let (exit, stdout, stderr) = run(&["membrs"], &[]);
     assert_eq!((exit, stdout.as_str()), (127, ""));
-    assert!(stderr.starts_with("Unknown command \"membrs\"; did you mean members?\n\nUsage: "), "{stderr}");
+    assert!(stderr.ends_with("\n\nUnknown command \"membrs\"; did you mean members?\n"), "{stderr}");
     let (exit, stdout, stderr) = run(&["-x", "members"], &[]);
     assert_eq!((exit, stdout.as_str()), (1, ""));
-    assert!(stderr.starts_with("Invalid flags before the subcommand."), "{stderr}");
+    assert!(stderr.contains("\n\nInvalid flags before the subcommand."), "{stderr}");
     let (exit, stdout, _) = run(&["event", "x", "-v"], &[]);
     assert_eq!((exit, stdout.lines().nth(1)), (0, Some("Agent Protocol: 5 (Understands back to: 2)")));
 }
@@ -111,17 +113,15 @@ fn some_commands_have_names_of_two_words() {
             "Usage: tidings kv <command> [<args>]\n\nAvailable commands are:\n    kv delete  ",
         ),
         (&["kv", "-h"], 0, "Usage: tidings kv <command>"),
-        (
-            &["kv", "gte"],
-            127,
-            "Unknown command \"kv gte\"; did you mean kv get?\n\nUsage: tidings kv <command>",
-        ),
+        (&["help", "kv"], 0, "Usage: tidings kv <command>"),
+        (&["kv", "gte"], 127, "Usage: tidings kv <command>"),
         (&["kv", "get", "-h"], 0, "Usage: tidings kv get [options]"),
         (&["lock", "-h", "a", "b"], 0, "Usage: tidings lock [options]"),
     ] {
         let (status, stdout, stderr) = run(words, &[]);
-        assert_eq!((status, stdout.as_str()), (exit, ""), "{words:?}");
-        assert!(stderr.starts_with(message), "{words:?}: {stderr}");
+        let (printed, other) = if exit == 0 { (stdout, stderr) } else { (stderr, stdout) };
+        assert_eq!((status, other.as_str()), (exit, ""), "{words:?}");
+        assert!(printed.starts_with(message), "{words:?}: {printed}");
     }
 }
 

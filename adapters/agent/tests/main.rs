@@ -9,6 +9,7 @@ mod containers;
 mod control;
 mod dns;
 mod filter;
+mod first_steps;
 mod from_files;
 mod fuzz;
 mod golden;

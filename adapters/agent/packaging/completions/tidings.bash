@@ -54,7 +54,7 @@ _tidings_flags() {
     esac
 }
 
-# Values of a command's flag: words, "<file>", "<dir>", "<any>" or, for a switch, nothing.
+# Values of a command's flag: words, "<file>", "<dir>", "<name>", "<any>" or, for a switch, nothing.
 _tidings_values() {
     case $1:$2 in
     'agent:advertise') echo '<any>' ;;
@@ -195,7 +195,7 @@ _tidings_values() {
     'lock:token') echo '<any>' ;;
     'lock:try') echo '<any>' ;;
     'members:format') echo 'text json' ;;
-    'members:name') echo '<any>' ;;
+    'members:name') echo '<name>' ;;
     'members:role') echo '<any>' ;;
     'members:rpc-addr') echo '<any>' ;;
     'members:rpc-auth') echo '<any>' ;;
@@ -214,7 +214,7 @@ _tidings_values() {
     'pass:note') echo '<any>' ;;
     'pass:token') echo '<any>' ;;
     'query:format') echo 'text json' ;;
-    'query:node') echo '<any>' ;;
+    'query:node') echo '<name>' ;;
     'query:relay-factor') echo '<any>' ;;
     'query:rpc-addr') echo '<any>' ;;
     'query:rpc-auth') echo '<any>' ;;
@@ -315,10 +315,29 @@ _tidings_second() {
     esac
 }
 
+# Adds the members, services or keys that the agent knows. They come from the network, so they are quoted, and never
+# passed to compgen, which would expand them.
+_tidings_names() {
+    local line=${COMP_LINE:0:COMP_POINT} words typed name
+    # Unlike COMP_WORDS, this leaves -flag=host:port in one piece. The dot makes an empty last word count.
+    read -a words <<<"$line."
+    typed=${words[-1]%.}
+    unset 'words[-1]'
+    # Bash replaces only what follows the last equals sign or colon.
+    local value=${typed/#-*=/}
+    local head=${value%"${value##*[:=]}"}
+    while IFS= read -r name; do
+        [[ $name == */ ]] && compopt -o nospace 2>/dev/null
+        printf -v name %q "${name#"$head"}"
+        COMPREPLY+=("$name")
+    done < <("${words[0]}" __complete "${words[@]:1}" "$typed" 2>/dev/null)
+}
+
 _tidings_fill() {
     case $1 in
     '<file>') mapfile -t COMPREPLY < <(compgen -f -- "$2"); compopt -o filenames 2>/dev/null ;;
     '<dir>') mapfile -t COMPREPLY < <(compgen -d -- "$2"); compopt -o filenames 2>/dev/null ;;
+    '<name>') _tidings_names ;;
     '<any>') ;;
     *) mapfile -t COMPREPLY < <(compgen -W "$1" -- "$2") ;;
     esac
@@ -365,9 +384,11 @@ _tidings() {
     fi
     case $command in
     'kv import'|'register') _tidings_fill '<file>' "$cur" ;;
-    watch) _tidings_fill 'service' "$cur" ;;
+    watch) _tidings_fill 'service' "$cur" ;;&
+    'force-leave'|'health'|'kv delete'|'kv export'|'kv get'|'kv list'|'kv put'|'lock'|'rtt'|'service'|'sync'|'watch') _tidings_names ;;
+    help) _tidings_fill "$_tidings_commands" "$cur" ;;
     esac
 }
 
-_tidings_commands='agent apps deregister doctor elect event fail force-leave handlers handlers health info join keygen keys kv leave lock members monitor nodes pass query reachability register reload routers rtt service services session sync tags top version warn watch'
+_tidings_commands='agent apps deregister doctor elect event fail force-leave handlers handlers health help info join keygen keys kv leave lock members monitor nodes pass query reachability register reload routers rtt service services session sync tags top version warn watch'
 complete -F _tidings tidings

@@ -16,7 +16,16 @@ function __tidings_first
     test (count (commandline -opc)) -eq 1
 end
 
+# The members, services or keys that the agent knows.
+function __tidings_names
+    set -l words (commandline -opc)
+    set -l typed (commandline -ct | string unescape)
+    command -q $words[1]; and command $words[1] __complete $words[2..-1] "$typed" 2>/dev/null
+end
+
 complete -c tidings -f
+complete -c tidings -n __tidings_first -a help -d 'Explains a command'
+complete -c tidings -n '__tidings_second help' -a '(complete -C "tidings ")'
 complete -c tidings -n __tidings_first -a agent -d 'Runs a Tidings agent'
 complete -c tidings -n __tidings_first -a apps -d 'Lists the apps registered at the agent'
 complete -c tidings -n __tidings_first -a deregister -d 'Removes service instances from the agent'
@@ -177,6 +186,7 @@ complete -c tidings -n '__tidings_is force-leave' -o prune -d 'Forget the member
 complete -c tidings -n '__tidings_is force-leave' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is force-leave' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is force-leave' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is force-leave' -a '(__tidings_names)'
 
 # handlers
 complete -c tidings -n '__tidings_is handlers' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -205,6 +215,7 @@ complete -c tidings -n '__tidings_is health' -o http-ca-file -r -F -d 'PEM file 
 complete -c tidings -n '__tidings_is health' -o state -x -a 'any passing warning critical' -d 'Only checks in this state: any, passing, warning or critical [default: any]'
 complete -c tidings -n '__tidings_is health' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is health' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is health' -a '(__tidings_names)'
 
 # info
 complete -c tidings -n '__tidings_is info' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -242,6 +253,7 @@ complete -c tidings -n '__tidings_is kv delete' -o modify-index -x -d 'Index of 
 complete -c tidings -n '__tidings_is kv delete' -o recurse -d 'Delete all keys with the prefix; `/` deletes every key [default: false]'
 complete -c tidings -n '__tidings_is kv delete' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is kv delete' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is kv delete' -a '(__tidings_names)'
 
 # kv export
 complete -c tidings -n '__tidings_is kv export' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -249,6 +261,7 @@ complete -c tidings -n '__tidings_is kv export' -o http-addr -x -d 'Address of t
 complete -c tidings -n '__tidings_is kv export' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv export' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is kv export' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is kv export' -a '(__tidings_names)'
 
 # kv get
 complete -c tidings -n '__tidings_is kv get' -o base64 -d 'Values in base64 [default: false]'
@@ -262,6 +275,7 @@ complete -c tidings -n '__tidings_is kv get' -o recurse -d 'All keys that begin 
 complete -c tidings -n '__tidings_is kv get' -o separator -x -d 'Separator for -keys; empty: no truncation [default: /]'
 complete -c tidings -n '__tidings_is kv get' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is kv get' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is kv get' -a '(__tidings_names)'
 
 # kv import
 complete -c tidings -n '__tidings_is kv import' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -280,6 +294,7 @@ complete -c tidings -n '__tidings_is kv list' -o recurse -d 'Include keys in sub
 complete -c tidings -n '__tidings_is kv list' -o separator -x -d 'Folder separator [default: /]'
 complete -c tidings -n '__tidings_is kv list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is kv list' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is kv list' -a '(__tidings_names)'
 
 # kv put
 complete -c tidings -n '__tidings_is kv put' -o acquire -d 'Lock the key for the session [default: false]'
@@ -294,6 +309,7 @@ complete -c tidings -n '__tidings_is kv put' -o release -d 'Unlock the key, whic
 complete -c tidings -n '__tidings_is kv put' -o session -x -d 'Session for -acquire and -release'
 complete -c tidings -n '__tidings_is kv put' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is kv put' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is kv put' -a '(__tidings_names)'
 
 # leave
 complete -c tidings -n '__tidings_is leave' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
@@ -314,11 +330,12 @@ complete -c tidings -n '__tidings_is lock' -o token -x -d 'Token for the HTTP AP
 complete -c tidings -n '__tidings_is lock' -o try -x -d 'Old form of -timeout'
 complete -c tidings -n '__tidings_is lock' -o verbose -d 'Print progress on stderr [default: false]'
 complete -c tidings -n '__tidings_is lock' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is lock' -a '(__tidings_names)'
 
 # members
 complete -c tidings -n '__tidings_is members' -o detailed -d 'Show protocol versions as well (text only) [default: false]'
 complete -c tidings -n '__tidings_is members' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
-complete -c tidings -n '__tidings_is members' -o name -x -d 'Only members whose name matches'
+complete -c tidings -n '__tidings_is members' -o name -x -a '(__tidings_names)' -d 'Only members whose name matches'
 complete -c tidings -n '__tidings_is members' -o role -x -d 'Old form of -tag role=REGEX'
 complete -c tidings -n '__tidings_is members' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is members' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
@@ -351,7 +368,7 @@ complete -c tidings -n '__tidings_is pass' -o help -d 'Show what the command doe
 # query
 complete -c tidings -n '__tidings_is query' -o format -x -a 'text json' -d 'Output format: text, as responses arrive, or json, at the end [default: text]'
 complete -c tidings -n '__tidings_is query' -o no-ack -d 'Do not request acknowledgements [default: false]'
-complete -c tidings -n '__tidings_is query' -o node -x -d 'Query only this node; repeatable'
+complete -c tidings -n '__tidings_is query' -o node -x -a '(__tidings_names)' -d 'Query only this node; repeatable'
 complete -c tidings -n '__tidings_is query' -o relay-factor -x -d 'Also relay each response through this many other members, 0 to 255 [default: 0]'
 complete -c tidings -n '__tidings_is query' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is query' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
@@ -403,6 +420,7 @@ complete -c tidings -n '__tidings_is routers' -o help -d 'Show what the command 
 complete -c tidings -n '__tidings_is rtt' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is rtt' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is rtt' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is rtt' -a '(__tidings_names)'
 
 # service
 complete -c tidings -n '__tidings_is service' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -413,6 +431,7 @@ complete -c tidings -n '__tidings_is service' -o tag -x -d 'Only instances with 
 complete -c tidings -n '__tidings_is service' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is service' -o wait -x -d 'Wait up to this time, such as 10s, for the agent and a non-critical instance; the exit status is 2 if none appears'
 complete -c tidings -n '__tidings_is service' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is service' -a '(__tidings_names)'
 
 # services
 complete -c tidings -n '__tidings_is services' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -467,6 +486,7 @@ complete -c tidings -n '__tidings_is session renew' -o help -d 'Show what the co
 complete -c tidings -n '__tidings_is sync' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is sync' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is sync' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is sync' -a '(__tidings_names)'
 
 # tags
 complete -c tidings -n '__tidings_is tags' -o delete -x -d 'Remove a tag; repeatable'
@@ -499,4 +519,5 @@ complete -c tidings -n '__tidings_is watch' -o http-ca-file -r -F -d 'PEM file o
 complete -c tidings -n '__tidings_is watch' -o store -x -d 'URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent\'s HTTP interface]'
 complete -c tidings -n '__tidings_is watch' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
 complete -c tidings -n '__tidings_is watch' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is watch' -a '(__tidings_names)'
 complete -c tidings -n '__tidings_is watch' -a service

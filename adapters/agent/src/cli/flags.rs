@@ -11,8 +11,9 @@ use clap::{Arg, ArgAction, ArgMatches, Command, Parser};
 
 use crate::go::{self, NoInteger};
 use crate::quote::Quoted;
+use crate::spelling::did_you_mean;
 
-/// A flag error: Go's text for stderr. The usage follows on stdout.
+/// A flag error: Go's text for stderr. It follows the usage.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FlagError(pub(crate) Option<String>);
 
@@ -99,7 +100,10 @@ fn normalise(command: &Command, words: &[OsString], order: Order) -> Result<Vec<
         let Some(known) = command.get_arguments().find(|arg| arg.get_long() == Some(name.as_str())) else {
             return Err(match name.as_str() {
                 "h" | "help" => FlagError(None),
-                _ => error(format!("flag provided but not defined: -{name}")),
+                _ => {
+                    let meant = did_you_mean(&name, "-", command.get_arguments().filter_map(Arg::get_long));
+                    error(format!("flag provided but not defined: -{name}{meant}"))
+                }
             });
         };
         if word.to_str().is_none() {
@@ -331,7 +335,8 @@ mod tests {
 
     #[test]
     fn errors_have_the_texts_of_go() {
-        let cases: [(&[&str], &str); 9] = [
+        let cases: [(&[&str], &str); 10] = [
+            (&["-cuont=1"], "flag provided but not defined: -cuont; did you mean -count?"),
             (&["-nope"], "flag provided but not defined: -nope"),
             (&["--nope=1"], "flag provided but not defined: -nope"),
             (&["-tag"], "flag needs an argument: -tag"),

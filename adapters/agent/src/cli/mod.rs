@@ -6,6 +6,7 @@ mod blued;
 mod changes;
 mod check;
 mod child;
+mod complete;
 mod deregister;
 mod discovery;
 mod doctor;
@@ -19,6 +20,7 @@ mod go_value;
 mod guard;
 mod handlers;
 mod health;
+mod help;
 mod info;
 mod interrupt;
 mod join;
@@ -58,14 +60,14 @@ mod watch;
 mod web;
 
 use std::ffi::OsString;
-use std::io::Write;
+use std::io::{self, Write};
 use std::pin::{Pin, pin};
 
 use clap::Parser;
 
 use self::flags::{FlagError, Order};
+use self::help::Stream;
 use self::terminal::{Failure, Terminal};
-use crate::quote::Quoted;
 
 /// A command as the dispatcher sees it.
 struct Command {
@@ -115,7 +117,7 @@ macro_rules! client {
     };
 }
 
-/// All commands, sorted by name.
+/// All commands, sorted by name. `help.rs` has the groups in which they are listed.
 const COMMANDS: &[Command] = &[
     Command {
         name: "agent",
@@ -208,10 +210,21 @@ const COMMANDS: &[Command] = &[
     ),
 ];
 
-/// Exit status when there is no such command, or none was given.
-const NO_COMMAND: u8 = 127;
 /// Exit status when the agent has nothing of the given name.
 const NOTHING_FOUND: u8 = 2;
+
+/// Runs the program with the arguments, environment and streams of this process, and returns the exit status.
+#[must_use]
+pub fn run_process() -> u8 {
+    let args: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let env = |name: &str| std::env::var(name).ok();
+    let serf_help = if help::is_stderr_captured() { Stream::Stderr } else { Stream::Stdout };
+    dispatch(
+        &args,
+        serf_help,
+        &mut Terminal { stdout: &mut io::stdout(), stderr: &mut io::stderr(), env: &env },
+    )
+}
 
 /// Runs the program with the arguments after its name, and returns the exit status.
 ///
@@ -222,10 +235,19 @@ pub fn run(
     stdout: &mut dyn Write,
     stderr: &mut dyn Write,
 ) -> u8 {
+    dispatch(args, Stream::Stderr, &mut Terminal { stdout, stderr, env })
+}
+
+/// `serf_help` is the stream for `-h` where Serf has it too: of the program, and of Serf's commands.
+fn dispatch(args: &[OsString], serf_help: Stream, terminal: &mut Terminal<'_>) -> u8 {
     if let Some(outcome) = guard::dispatch(args) {
         return u8::from(outcome.is_err());
     }
-    let terminal = &mut Terminal { stdout, stderr, env };
+    match args.split_first() {
+        Some((first, words)) if first == "help" => return help::run(words, terminal),
+        Some((first, words)) if first == complete::NAME => return complete::run(words, terminal),
+        _ => {}
+    }
     let position = args.iter().position(|arg| arg == "--" || !arg.is_empty() && !starts_with_dash(arg));
     let found = position.and_then(|position| Some((position, find(&args[position..])?)));
     let own_args = &args[..found.map_or(args.len(), |(position, command)| command.own_args(args, position))];
@@ -235,15 +257,17 @@ pub fn run(
     let needs_help = own_args.iter().take_while(|arg| *arg != "--").any(is_help);
     let Some((position, command)) = found else {
         let words = position.map(|position| &args[position..]).unwrap_or_default();
-        return without_command(words, needs_help, terminal);
+        let stream = if words.is_empty() { serf_help } else { Stream::Stdout };
+        return help::without_command(words, needs_help.then_some(stream), terminal);
     };
     if needs_help {
-        return print_stderr(terminal, &(command.usage)(), 0);
+        let stream = if (command.flag_style)(&[]) == FlagStyle::Serf { serf_help } else { Stream::Stdout };
+        return help::print(terminal, stream, &(command.usage)());
     }
     if args[..position].iter().any(starts_with_dash) {
         let text = format!(
-            "Invalid flags before the subcommand. If these flags are for\n\
-             the subcommand, please put them after the subcommand.\n\n{}",
+            "{}\nInvalid flags before the subcommand. If these flags are for\n\
+             the subcommand, please put them after the subcommand.",
             (command.usage)()
         );
         return print_stderr(terminal, &text, 1);
@@ -276,68 +300,12 @@ fn find(words: &[OsString]) -> Option<&'static Command> {
     COMMANDS.iter().filter(is_named).max_by_key(|command| command.words())
 }
 
-/// Lists the commands if none was given: all, or those of the given group.
-fn without_command(words: &[OsString], needs_help: bool, terminal: &mut Terminal<'_>) -> u8 {
-    let word = |position: usize| words.get(position).map(|word| word.to_string_lossy());
-    let Some(first) = word(0).filter(|word| word != "--") else {
-        return print_stderr(terminal, &usage(""), if needs_help { 0 } else { NO_COMMAND });
-    };
-    let group = format!("{first} ");
-    if !COMMANDS.iter().any(|command| command.name.starts_with(&group)) {
-        return print_stderr(terminal, &(unknown_command(&first) + &usage("")), NO_COMMAND);
-    }
-    match word(1).filter(|word| !word.starts_with('-')) {
-        Some(second) => print_stderr(
-            terminal,
-            &(unknown_command(&(group.clone() + &second)) + &usage(&group)),
-            NO_COMMAND,
-        ),
-        None => print_stderr(terminal, &usage(&group), if needs_help { 0 } else { NO_COMMAND }),
-    }
-}
-
 fn starts_with_dash(arg: &OsString) -> bool {
     arg.as_encoded_bytes().first() == Some(&b'-')
 }
 
 fn is_help(arg: &OsString) -> bool {
     ["-h", "-help", "--help"].iter().any(|help| arg == help)
-}
-
-/// The error for an unknown command, with a suggestion.
-fn unknown_command(word: &str) -> String {
-    let near = COMMANDS.iter().map(|command| (distance(word, command.name), command.name)).min();
-    let meant = match near {
-        Some((distance, name)) if distance <= 2 && distance < word.len() => format!("; did you mean {name}?"),
-        _ => String::new(),
-    };
-    format!("Unknown command {}{meant}\n\n", Quoted(word))
-}
-
-/// Levenshtein distance.
-fn distance(from: &str, to: &str) -> usize {
-    let mut row: Vec<usize> = (0..=to.chars().count()).collect();
-    for (line, a) in from.chars().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], line + 1);
-        for (column, b) in to.chars().enumerate() {
-            let replaced = diagonal + usize::from(a != b);
-            diagonal = row[column + 1];
-            row[column + 1] = replaced.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row.pop().unwrap_or(0)
-}
-
-/// The usage of the program, or of a group of commands.
-fn usage(group: &str) -> String {
-    let commands = || COMMANDS.iter().filter(|command| command.name.starts_with(group));
-    let width = commands().map(|command| command.name.len()).max().unwrap_or(0);
-    let flags = if group.is_empty() { "[--version] [--help] " } else { "" };
-    let mut text = format!("Usage: tidings {group}{flags}<command> [<args>]\n\nAvailable commands are:\n");
-    for Command { name, synopsis, .. } in commands() {
-        text.push_str(&format!("    {name:<width$}    {synopsis}\n"));
-    }
-    text + "\n"
 }
 
 /// Writes to stderr. If that fails, the status stays the same.
@@ -362,10 +330,9 @@ fn run_client<F: Parser>(
             block_on(pin!(run(flags, terminal)))
         }
         Err(FlagError(message)) => {
-            if let Some(message) = message {
-                print_stderr(terminal, &message, 1);
-            }
-            Err(Failure::Usage(None))
+            let status = report(flag_style, Failure::Usage(None), flags::usage::<F>, terminal);
+            // After the usage, so that it has not scrolled out of sight.
+            return message.map_or(status, |message| print_stderr(terminal, &message, status));
         }
     };
     outcome.unwrap_or_else(|failure| report(flag_style, failure, flags::usage::<F>, terminal))
@@ -384,7 +351,7 @@ fn block_on(command: Pin<&mut dyn Future<Output = Result<u8, Failure>>>) -> Resu
 
 /// Prints why a command failed, and returns the exit status.
 fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, terminal: &mut Terminal<'_>) -> u8 {
-    let mut status = 1;
+    let (mut status, mut repeated) = (1, None);
     let text = match failure {
         Failure::Line(line) => line,
         Failure::Nothing(line) => {
@@ -392,7 +359,12 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
             line
         }
         Failure::Usage(None) => usage(),
-        Failure::Usage(Some(message)) => format!("{message}\n\n{}", usage()),
+        // Serf prints the message first, where the usage pushes it out of sight.
+        Failure::Usage(Some(message)) if flag_style == FlagStyle::Serf => {
+            repeated = Some(message);
+            format!("{message}\n\n{}", usage())
+        }
+        Failure::Usage(Some(message)) => format!("{}\n{message}", usage()),
         Failure::Silent | Failure::Output => return 1,
     };
     match flag_style {
@@ -400,7 +372,7 @@ fn report(flag_style: FlagStyle, failure: Failure, usage: fn() -> String, termin
         FlagStyle::Serf => _ = terminal.line(&text),
         FlagStyle::Own | FlagStyle::Verbatim => _ = print_stderr(terminal, &text, status),
     }
-    match advice(&text) {
+    match repeated.or_else(|| advice(&text)) {
         Some(advice) => print_stderr(terminal, &format!("Hint: {advice}"), status),
         None => status,
     }
@@ -428,23 +400,4 @@ fn advice(failure: &str) -> Option<&'static str> {
     let needs_key = ["Authentication required", "Invalid authentication token"];
     let needs_key = needs_key.iter().any(|end| failure.ends_with(end));
     needs_key.then_some("the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_near_miss_gets_a_suggestion() {
-        for (word, expected) in [
-            ("membrs", "Unknown command \"membrs\"; did you mean members?\n\n"),
-            ("regsiter", "Unknown command \"regsiter\"; did you mean register?\n\n"),
-            ("frobnicate", "Unknown command \"frobnicate\"\n\n"),
-            ("x", "Unknown command \"x\"\n\n"),
-            ("kv gte", "Unknown command \"kv gte\"; did you mean kv get?\n\n"),
-        ] {
-            assert_eq!(unknown_command(word), expected);
-        }
-        assert!(COMMANDS.is_sorted_by_key(|command| command.name));
-    }
 }

@@ -20,7 +20,7 @@ pub(crate) enum Failure {
     Line(String),
     /// Not found, which has its own exit status.
     Nothing(String),
-    /// A usage error: the message, if any, an empty line and the usage.
+    /// A usage error: the usage, and the message if there is one.
     Usage(Option<&'static str>),
     /// Nothing more needs printing.
     Silent,

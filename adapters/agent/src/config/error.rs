@@ -23,7 +23,7 @@ pub enum ConfigError {
         path: PathBuf,
         /// All problems found in the file.
         reason: String,
-        /// The allowed keys, if the file has unknown ones.
+        /// Advice for its unknown keys, if it has any.
         hint: Option<String>,
     },
     /// A service or check of a file cannot be registered as it is written.

@@ -12,8 +12,9 @@ use serde_json::Value;
 use super::definitions::{Definition, DefinitionKind};
 use super::error::ConfigError;
 use super::hcl;
-use super::row::{self, Slot};
+use super::row::Slot;
 use super::timings::TimingError;
+use super::unknown::keys_hint;
 use super::values::Settings;
 use crate::duration;
 use crate::errors::FileError;
@@ -174,19 +175,6 @@ fn settings_of(value: &Value) -> Result<Settings, String> {
         }
     }
     Ok(settings)
-}
-
-/// Lists the keys allowed in the objects that have unknown keys. Serf's error text omits them.
-fn keys_hint(error: &str) -> Option<String> {
-    let (_, rest) = error.split_once("' has invalid keys: ")?;
-    let object =
-        |key: &str| key.rsplit_once('.').map_or(String::new(), |(object, _)| object.to_ascii_lowercase());
-    let objects: Vec<String> = rest.lines().next()?.split(", ").map(object).collect();
-    let mut known: Vec<&str> = row::keys().chain(row::groups()).collect();
-    known.retain(|key| objects.contains(&object(key)));
-    known.sort_unstable();
-    known.dedup();
-    Some(format!("Allowed keys are {}", known.join(", ")))
 }
 
 /// Flattens nested groups into entries with dotted keys.

@@ -8,6 +8,7 @@ use super::error::ConfigError;
 use super::file::{self, Source};
 use super::row::{self, Setting, Slot};
 use super::tags::parse_tag;
+use super::unknown;
 use super::values::Settings;
 use crate::duration;
 use crate::go;
@@ -56,7 +57,7 @@ pub struct Flags {
 pub enum FlagError {
     /// Help was requested.
     Help,
-    /// The flags are wrong; the usage should follow.
+    /// The flags are wrong; the usage should be shown, too.
     Usage(String),
     /// A value is invalid; one line for the user.
     Value(String),
@@ -111,7 +112,7 @@ impl Flags {
             let Some(flag) = known.iter().find(|flag| flag.name == name) else {
                 return Err(match name {
                     "h" | "help" => FlagError::Help,
-                    _ => FlagError::Usage(format!("flag provided but not defined: -{name}")),
+                    _ => FlagError::Usage(unknown::flag_error(name)),
                 });
             };
             switch = (flag.value.is_empty() && value.is_none()).then_some(flag.name);
@@ -260,7 +261,7 @@ mod tests {
         let usage = |text: &str| FlagError::Usage(text.into());
         let value = |text: &str| FlagError::Value(text.into());
         let cases = [
-            ("-nope", usage("flag provided but not defined: -nope")),
+            ("-nope", usage("flag provided but not defined: -nope; did you mean -node?")),
             ("-node", usage("flag needs an argument: -node")),
             ("-protocol=x", usage("invalid value \"x\" for flag -protocol: parse error")),
             ("-replay=x", usage("invalid boolean value \"x\" for flag -replay: parse error")),

@@ -2,6 +2,7 @@
 //!
 //! Every setting is a row in `settings.rs`: start there to add one.
 
+mod consul;
 mod control;
 mod definitions;
 mod dns;
@@ -24,6 +25,7 @@ mod salvage;
 mod settings;
 mod tags;
 mod timings;
+mod unknown;
 mod values;
 
 pub use self::control::{ControlSettings, EncryptionConfig};

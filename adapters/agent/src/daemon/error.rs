@@ -87,6 +87,17 @@ impl StartError {
         }
     }
 
+    /// Whether another program has one of the agent's ports.
+    pub(crate) fn is_port_taken(&self) -> bool {
+        match self {
+            StartError::Node(SpawnError::Bind { error, .. })
+            | StartError::Listen { error: ListenError::Bind { source: error, .. }, .. } => {
+                error.kind() == io::ErrorKind::AddrInUse
+            }
+            _ => false,
+        }
+    }
+
     /// For `map_err`: attributes an error to this interface's listener.
     pub(crate) fn listen<E: Into<ListenError>>(interface: Interface) -> impl Fn(E) -> StartError {
         move |error| StartError::Listen { interface, error: error.into() }
@@ -146,8 +157,8 @@ fn bind_hint(flag: &str, addr: SocketAddr, error: &io::Error) -> Option<String> 
     let (ip, port) = (addr.ip(), addr.port());
     Some(match error.kind() {
         io::ErrorKind::AddrInUse => format!(
-            "Port {port} is taken. If another agent runs here, this one needs -node, -bind and -rpc-addr of its own; \
-             else give it another port with {flag}"
+            "Port {port} is taken: give it another port with {flag}. Agents on one host also need a -node, \
+             addresses and files of their own"
         ),
         io::ErrorKind::AddrNotAvailable => {
             format!("This host has no address {ip}: give one that it has with {flag}")

@@ -30,7 +30,7 @@ pub(crate) struct Outputs {
 }
 
 /// Prints an error to stdout, as Serf does, and its hint to stderr.
-pub(crate) fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
+fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
     outputs.out.headline(&error.to_string());
     if let Some(hint) = hint {
         outputs.errors.plain(&hint);

@@ -63,9 +63,14 @@ impl Console {
 
     /// Waits until everything is written, but no longer than `timeout`.
     pub fn finish(&self, timeout: Duration) {
-        let mut state = lock(&self.0.state);
-        state.closed = true;
+        lock(&self.0.state).closed = true;
         self.0.changed.notify_all();
+        self.flush(timeout);
+    }
+
+    /// Like `finish`, but more text may follow. It orders the text of two consoles on one terminal.
+    pub(crate) fn flush(&self, timeout: Duration) {
+        let state = lock(&self.0.state);
         let busy = |state: &mut State| state.writing || !state.waiting.is_empty();
         let waited = self.0.changed.wait_timeout_while(state, timeout, busy);
         drop(waited);

@@ -11,13 +11,14 @@ use tidings_client::socket_path;
 use tidings_core::Restored;
 use tidings_core::registry::log::{self, Defect};
 
-use super::{DataError, Interface, StartError};
+use super::{DataError, Interface, StartError, report};
 use crate::config::{AgentConfig, ConfigError, Flags, Settings, StoreConfig, resolve};
 use crate::consul;
 use crate::daemon::config_services;
+use crate::daemon::main_loop::Outputs;
 use crate::errors::{FileError, reason};
 use crate::listen;
-use crate::log::{Console, Syslog};
+use crate::log::Syslog;
 use crate::persist::snapshot::is_foreign;
 
 /// Bounds the work: the configuration is resolved again after each problem.
@@ -26,16 +27,14 @@ const PROBLEMS_MAX: usize = 100;
 const ROUNDS_MAX: usize = 2 * PROBLEMS_MAX;
 
 /// Prints the problems, and returns the exit status.
-pub(super) fn run(flags: &Flags, out: &Console, errors: &Console) -> u8 {
+pub(super) fn run(flags: &Flags, outputs: &Outputs) -> u8 {
+    let out = &outputs.out;
     let Findings { warnings, problems } = examine(flags);
     for warning in &warnings {
         out.headline(warning);
     }
     for (problem, hint) in &problems {
-        out.headline(problem);
-        if let Some(hint) = hint {
-            errors.plain(hint);
-        }
+        report(outputs, problem, hint.clone());
     }
     match problems.len() {
         0 => out.headline("The configuration is valid"),

@@ -2,8 +2,10 @@
 
 mod address;
 mod check;
+mod second;
 
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use crate::child_process;
 use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, hint_of, resolve};
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
-use crate::daemon::main_loop::{MainLoop, Outputs, report_error};
+use crate::daemon::main_loop::{MainLoop, Outputs};
 use crate::daemon::signals::{AgentSignal, Signals};
 use crate::log::{Console, Level, Log, Syslog};
 pub use crate::persist::DataError;
@@ -52,7 +54,7 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
         Err(error) => return refuse(outputs, &error),
     };
     if flags.is_check() {
-        return check::run(&flags, &outputs.out, &outputs.errors);
+        return check::run(&flags, outputs);
     }
     // One thread suffices: the node is one task, and scripts are separate processes.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -65,13 +67,23 @@ fn run_with(words: &[OsString], outputs: &Outputs) -> u8 {
     let status = match runtime.block_on(start_and_run(&flags, outputs)) {
         Ok(status) => status,
         Err(error) => {
-            report_error(outputs, &error, error.hint());
+            report(outputs, &error, error.hint());
             1
         }
     };
     // A pending DNS look-up must not delay the exit.
     runtime.shutdown_background();
     status
+}
+
+/// Prints an error on stdout, as Serf does, and below it a hint on stderr. It blocks, so no node may be running.
+fn report(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
+    outputs.out.headline(&error.to_string());
+    if let Some(hint) = hint {
+        outputs.out.flush(LAST_OUTPUT);
+        outputs.errors.plain(&hint);
+        outputs.errors.flush(LAST_OUTPUT);
+    }
 }
 
 fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
@@ -81,12 +93,11 @@ fn refuse(outputs: &Outputs, error: &FlagError) -> u8 {
             0
         }
         FlagError::Usage(problem) => {
-            outputs.errors.plain(problem);
-            outputs.out.headline(Flags::usage().trim_end());
+            report(outputs, &Flags::usage(), Some(problem.clone()));
             1
         }
         FlagError::Value(problem) => {
-            report_error(outputs, problem, hint_of(problem));
+            report(outputs, problem, hint_of(problem));
             1
         }
     }
@@ -113,7 +124,13 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
         () = address::wait_for_network(&config, console) => {}
         () = termination(&mut signals) => return Ok(1),
     }
-    let agent = Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await?;
+    let agent = match Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await {
+        Ok(agent) => agent,
+        Err(error) => {
+            report(outputs, &error, second::hint(&error, flags, &config).or_else(|| error.hint()));
+            return Ok(1);
+        }
+    };
     console.headline("Starting Serf agent RPC...");
     console.headline("Serf agent running!");
     describe(console, &config, &agent);

@@ -25,10 +25,7 @@ pub(crate) fn normal(golden: &Golden, outcome: Outcome) -> Outcome {
 
 /// What only Tidings prints on stderr: warnings, hints, which command was not found, and what a value should be.
 fn without_advice(text: &str) -> String {
-    let text = text
-        .strip_prefix("Unknown command ")
-        .and_then(|rest| rest.split_once("\n\n"))
-        .map_or(text, |it| it.1);
+    let text = text.split_once("Unknown command ").map_or(text, |it| it.0);
     let lines = text
         .split_inclusive('\n')
         .filter(|line| !line.starts_with("Warning: ") && !line.starts_with("Hint: "));
@@ -115,7 +112,9 @@ const OWN: [&str; 21] = [
 /// Of the list of commands, the names count; the agent's own command is not among the client's.
 fn commands_listed(text: &str) -> String {
     let Some((usage, list)) = text.split_once("Available commands are:\n") else { return text.to_owned() };
-    let names = list.lines().filter_map(|line| line.split_whitespace().next());
-    let names: Vec<&str> = names.filter(|name| *name != "agent" && !OWN.contains(name)).collect();
+    let names = list.lines().filter_map(|line| line.strip_prefix("    ")?.split_whitespace().next());
+    let mut names: Vec<&str> = names.filter(|name| *name != "agent" && !OWN.contains(name)).collect();
+    // Ours are in groups.
+    names.sort_unstable();
     format!("{usage}{}", names.join(" "))
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::{Values, groups, last_word, offered, takes_files};
+use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"# Completions of tidings for bash. Made from the program's own flags; put it, as "tidings", into
 # /usr/share/bash-completion/completions, or source it.
@@ -16,7 +16,7 @@ _tidings_flags() {
 const VALUES: &str = r#"    esac
 }
 
-# Values of a command's flag: words, "<file>", "<dir>", "<any>" or, for a switch, nothing.
+# Values of a command's flag: words, "<file>", "<dir>", "<name>", "<any>" or, for a switch, nothing.
 _tidings_values() {
     case $1:$2 in
 "#;
@@ -32,10 +32,29 @@ _tidings_second() {
 const TAIL: &str = r#"    esac
 }
 
+# Adds the members, services or keys that the agent knows. They come from the network, so they are quoted, and never
+# passed to compgen, which would expand them.
+_tidings_names() {
+    local line=${COMP_LINE:0:COMP_POINT} words typed name
+    # Unlike COMP_WORDS, this leaves -flag=host:port in one piece. The dot makes an empty last word count.
+    read -a words <<<"$line."
+    typed=${words[-1]%.}
+    unset 'words[-1]'
+    # Bash replaces only what follows the last equals sign or colon.
+    local value=${typed/#-*=/}
+    local head=${value%"${value##*[:=]}"}
+    while IFS= read -r name; do
+        [[ $name == */ ]] && compopt -o nospace 2>/dev/null
+        printf -v name %q "${name#"$head"}"
+        COMPREPLY+=("$name")
+    done < <("${words[0]}" __complete "${words[@]:1}" "$typed" 2>/dev/null)
+}
+
 _tidings_fill() {
     case $1 in
     '<file>') mapfile -t COMPREPLY < <(compgen -f -- "$2"); compopt -o filenames 2>/dev/null ;;
     '<dir>') mapfile -t COMPREPLY < <(compgen -d -- "$2"); compopt -o filenames 2>/dev/null ;;
+    '<name>') _tidings_names ;;
     '<any>') ;;
     *) mapfile -t COMPREPLY < <(compgen -W "$1" -- "$2") ;;
     esac
@@ -95,11 +114,12 @@ pub(super) fn script(commands: &[Command]) -> String {
     text.push_str(VALUES);
     for command in commands {
         for flag in offered(command) {
-            let values = match Values::of(&flag) {
+            let values = match Values::of(command, &flag) {
                 Values::Switch => continue,
                 Values::Words(words) => words.join(" "),
                 Values::File => "<file>".to_owned(),
                 Values::Directory => "<dir>".to_owned(),
+                Values::Names => "<name>".to_owned(),
                 Values::Any => "<any>".to_owned(),
             };
             let _ = writeln!(text, "    '{}:{}') echo '{values}' ;;", command.name, flag.name);
@@ -116,9 +136,13 @@ pub(super) fn script(commands: &[Command]) -> String {
     let files: Vec<String> = files.map(|command| format!("'{}'", command.name)).collect();
     let _ =
         writeln!(text, "    case $command in\n    {}) _tidings_fill '<file>' \"$cur\" ;;", files.join("|"));
-    text.push_str("    watch) _tidings_fill 'service' \"$cur\" ;;\n    esac\n}\n\n");
+    text.push_str("    watch) _tidings_fill 'service' \"$cur\" ;;&\n");
+    let named = commands.iter().filter(|command| takes_names(command.name, None));
+    let named: Vec<String> = named.map(|command| format!("'{}'", command.name)).collect();
+    let _ = writeln!(text, "    {}) _tidings_names ;;", named.join("|"));
+    text.push_str("    help) _tidings_fill \"$_tidings_commands\" \"$cur\" ;;\n    esac\n}\n\n");
     let names = commands.iter().map(|command| command.name).filter(|name| !name.contains(' '));
-    let mut names: Vec<&str> = names.chain(groups.into_keys()).collect();
+    let mut names: Vec<&str> = names.chain(groups.into_keys()).chain(["help"]).collect();
     names.sort_unstable();
     let _ = writeln!(text, "_tidings_commands='{}'", names.join(" "));
     text + "complete -F _tidings tidings\n"
@@ -130,9 +154,9 @@ mod tests {
 
     use super::super::folder;
 
-    /// What bash would offer for words, the last of which is being typed.
+    /// What bash would offer for words, the last of which is being typed. No agent is queried.
     fn offers(words: &[&str]) -> Option<Vec<String>> {
-        let script = r#"source "$1"; shift; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _tidings; printf '%s\n' "${COMPREPLY[@]}""#;
+        let script = r#"source "$1"; shift; _tidings_names() { :; }; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _tidings; printf '%s\n' "${COMPREPLY[@]}""#;
         let file = folder().join("completions/tidings.bash");
         let run = Command::new("bash").args(["-c", script, "bash"]).arg(file).args(words).output();
         let Ok(run) = run else {
@@ -148,6 +172,7 @@ mod tests {
     fn bash_offers_commands_flags_with_one_dash_and_their_values() {
         let cases: &[(&[&str], &[&str])] = &[
             (&["tidings", "mem"], &["members"]),
+            (&["tidings", "help", "mem"], &["members"]),
             (&["tidings", "ro"], &["routers"]),
             (&["tidings", "members", "-d"], &["-detailed"]),
             (&["tidings", "members", "--f"], &["--format="]),

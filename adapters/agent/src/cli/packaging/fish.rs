@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::super::Command;
-use super::{Values, groups, last_word, offered, takes_files};
+use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"# Completions of tidings for fish. Made from the program's own flags; put it into
 # /usr/share/fish/vendor_completions.d.
@@ -23,7 +23,16 @@ function __tidings_first
     test (count (commandline -opc)) -eq 1
 end
 
+# The members, services or keys that the agent knows.
+function __tidings_names
+    set -l words (commandline -opc)
+    set -l typed (commandline -ct | string unescape)
+    command -q $words[1]; and command $words[1] __complete $words[2..-1] "$typed" 2>/dev/null
+end
+
 complete -c tidings -f
+complete -c tidings -n __tidings_first -a help -d 'Explains a command'
+complete -c tidings -n '__tidings_second help' -a '(complete -C "tidings ")'
 "#;
 
 pub(super) fn script(commands: &[Command]) -> String {
@@ -43,11 +52,12 @@ pub(super) fn script(commands: &[Command]) -> String {
         let condition = format!("complete -c tidings -n '__tidings_is {}'", command.name);
         let _ = writeln!(text, "\n# {}", command.name);
         for flag in offered(command) {
-            let values = match Values::of(&flag) {
+            let values = match Values::of(command, &flag) {
                 Values::Switch => String::new(),
                 Values::Words(words) => format!(" -x -a '{}'", words.join(" ")),
                 Values::File => " -r -F".to_owned(),
                 Values::Directory => " -x -a '(__fish_complete_directories)'".to_owned(),
+                Values::Names => " -x -a '(__tidings_names)'".to_owned(),
                 Values::Any => " -x".to_owned(),
             };
             let _ = writeln!(text, "{condition} -o {}{values} -d {}", flag.name, quoted(&flag.help));
@@ -55,6 +65,9 @@ pub(super) fn script(commands: &[Command]) -> String {
         let _ = writeln!(text, "{condition} -o help -d 'Show what the command does'");
         if takes_files(command) {
             let _ = writeln!(text, "{condition} -F");
+        }
+        if takes_names(command.name, None) {
+            let _ = writeln!(text, "{condition} -a '(__tidings_names)'");
         }
         if command.name == "watch" {
             let _ = writeln!(text, "{condition} -a service");

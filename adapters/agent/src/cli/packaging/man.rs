@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::super::Command;
 use super::super::flags::FlagHelp;
+use super::super::help::grouped;
 use super::super::version::VERSION;
 
 /// How flags are written, on every page that has some.
@@ -46,7 +47,7 @@ const SIGNALS: [(&str, &str); 4] = [
 ];
 
 /// The page of the whole program.
-pub(super) fn program(commands: &[Command]) -> String {
+pub(super) fn program() -> String {
     let mut page = head("tidings", "cluster membership, failure detection, events and queries");
     page.push_str(
         ".SH SYNOPSIS\n\\fBtidings\\fR [\\-\\-version] [\\-\\-help] \\fIcommand\\fR [\\fIargs\\fR]\n",
@@ -56,9 +57,13 @@ pub(super) fn program(commands: &[Command]) -> String {
     );
     let _ = writeln!(page, ".PP\n{GRAMMAR}");
     page.push_str(".SH COMMANDS\n");
-    for command in commands {
-        let reference = format!("\\fB{}\\fR(1)", escaped(&page_name(command)));
-        let _ = writeln!(page, ".TP\n{reference}\n{}", line(command.synopsis));
+    page.push_str("\\fBtidings help\\fR \\fIcommand\\fR explains a command and its flags.\n");
+    for (heading, commands) in grouped() {
+        let _ = writeln!(page, ".SS {}", line(heading));
+        for command in commands {
+            let reference = format!("\\fB{}\\fR(1)", escaped(&page_name(command)));
+            let _ = writeln!(page, ".TP\n{reference}\n{}", line(command.synopsis));
+        }
     }
     section(&mut page, "ENVIRONMENT", &ENVIRONMENT);
     page.push_str(

@@ -13,6 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::COMMANDS;
+use super::complete::takes_names;
 use super::flags::FlagHelp;
 
 /// What a flag's value can be.
@@ -23,14 +24,17 @@ enum Values {
     Words(&'static [&'static str]),
     File,
     Directory,
+    /// Names that a running agent knows.
+    Names,
     /// Free text.
     Any,
 }
 
 impl Values {
-    fn of(flag: &FlagHelp) -> Values {
+    fn of(command: &super::Command, flag: &FlagHelp) -> Values {
         let Some(value) = &flag.value else { return Values::Switch };
         match (flag.name.as_str(), value.to_ascii_lowercase().as_str()) {
+            (name, _) if takes_names(command.name, Some(name)) => Values::Names,
             ("profile", _) => Values::Words(&["lan", "wan", "local"]),
             ("protocol", _) => Values::Words(&["2", "3", "4", "5"]),
             (_, "format") => Values::Words(&["text", "json"]),
@@ -84,7 +88,7 @@ fn files() -> BTreeMap<String, String> {
         ("completions/tidings.bash".to_owned(), bash::script(COMMANDS)),
         ("completions/_tidings".to_owned(), zsh::script(COMMANDS)),
         ("completions/tidings.fish".to_owned(), fish::script(COMMANDS)),
-        ("man/tidings.1".to_owned(), man::program(COMMANDS)),
+        ("man/tidings.1".to_owned(), man::program()),
     ]);
     for command in COMMANDS {
         files.insert(format!("man/{}.1", man::page_name(command)), man::command(command));

@@ -4,26 +4,45 @@ use std::fmt::Write as _;
 
 use super::super::Command;
 use super::super::flags::FlagHelp;
-use super::{Values, groups, last_word, offered, takes_files};
+use super::{Values, groups, last_word, offered, takes_files, takes_names};
 
 const HEAD: &str = r#"#compdef tidings
 # Completions of tidings for zsh. Made from the program's own flags; put it into a folder of $fpath.
 
+# The members, services or keys that the agent knows. No space follows a folder of keys.
+_tidings_names() {
+    local -a names=(${(f)"$($before[1] __complete "${(@)before[2,-1]}" "${(Q)IPREFIX}${(Q)PREFIX}" 2>/dev/null)"})
+    local result=1
+    compadd -S '' -- ${(M)names:#*/} && result=0
+    compadd -- ${names:#*/} && result=0
+    return result
+}
+
 _tidings() {
+    local -a before=("${(@Q)words[1,CURRENT-1]}")
     local curcontext=$curcontext context state state_descr line
     typeset -A opt_args
     _arguments -C '1:command:->command' '*::argument:->words'
     case $state in
     command)
-        local -a commands=(
-"#;
-
-const WORDS: &str = r#"        )
-        _describe -t commands command commands
+        _tidings_commands
         ;;
     words)
         local name=$words[1]
         case $name in
+"#;
+
+const COMMANDS: &str = r#"        help)
+            _tidings_commands
+            ;;
+        esac
+        ;;
+    esac
+}
+
+_tidings_commands() {
+    local -a commands=(
+        'help:Explains a command'
 "#;
 
 const SECOND: &str = r#"            )
@@ -41,9 +60,8 @@ const FLAGS: &str = r#"        esac
         case $name in
 "#;
 
-const TAIL: &str = r#"        esac
-        ;;
-    esac
+const TAIL: &str = r#"    )
+    _describe -t commands command commands
 }
 
 _tidings "$@"
@@ -52,14 +70,6 @@ _tidings "$@"
 pub(super) fn script(commands: &[Command]) -> String {
     let mut text = String::from(HEAD);
     let groups = groups(commands);
-    for command in commands.iter().filter(|command| !command.name.contains(' ')) {
-        let _ = writeln!(text, "            '{}:{}'", command.name, quoted(command.synopsis));
-    }
-    for (group, commands) in &groups {
-        let second: Vec<&str> = commands.iter().map(|command| last_word(command)).collect();
-        let _ = writeln!(text, "            '{group}:{}'", quoted(&second.join(", ")));
-    }
-    text.push_str(WORDS);
     for (group, commands) in &groups {
         let _ = writeln!(text, "        {group})\n            local -a second=(");
         for command in commands {
@@ -71,32 +81,41 @@ pub(super) fn script(commands: &[Command]) -> String {
     for command in commands {
         let _ = writeln!(text, "        '{}')\n            _arguments \\", command.name);
         for flag in offered(command) {
-            let _ = writeln!(text, "                '{}' \\", argument(&flag));
+            let _ = writeln!(text, "                '{}' \\", argument(command, &flag));
         }
         let words = match command.name {
             _ if takes_files(command) => "*:file:_files",
-            "watch" => "1:what:(service)",
+            name if takes_names(name, None) => "*:name:_tidings_names",
             _ => "*: :",
         };
         let _ = writeln!(text, "                '-help[Show what the command does]' \\");
         let _ = writeln!(text, "                '{words}'\n            ;;");
     }
+    text.push_str(COMMANDS);
+    for command in commands.iter().filter(|command| !command.name.contains(' ')) {
+        let _ = writeln!(text, "        '{}:{}'", command.name, quoted(command.synopsis));
+    }
+    for (group, commands) in &groups {
+        let second: Vec<&str> = commands.iter().map(|command| last_word(command)).collect();
+        let _ = writeln!(text, "        '{group}:{}'", quoted(&second.join(", ")));
+    }
     text + TAIL
 }
 
 /// A flag as `_arguments` takes it: its value follows an equals sign or in the next word.
-fn argument(flag: &FlagHelp) -> String {
+fn argument(command: &Command, flag: &FlagHelp) -> String {
     // A flag that lists values may come several times; with others the last one counts.
     let star = if flag.help.contains("repeatable") { "*" } else { "" };
     let help = quoted(&flag.help).replace('[', "\\[").replace(']', "\\]");
     let value = flag.value.as_deref().unwrap_or_default().to_ascii_lowercase();
     let value = value.replace(':', "\\:");
     let name = &flag.name;
-    match Values::of(flag) {
+    match Values::of(command, flag) {
         Values::Switch => format!("{star}-{name}[{help}]"),
         Values::Words(words) => format!("{star}-{name}=[{help}]:{value}:({})", words.join(" ")),
         Values::File => format!("{star}-{name}=[{help}]:{value}:_files"),
         Values::Directory => format!("{star}-{name}=[{help}]:{value}:_files -/"),
+        Values::Names => format!("{star}-{name}=[{help}]:{value}:_tidings_names"),
         Values::Any => format!("{star}-{name}=[{help}]:{value}: "),
     }
 }

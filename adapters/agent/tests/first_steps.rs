@@ -1,0 +1,107 @@
+//! What a new user meets: help, mistyped words, a second agent, the configuration of Consul.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::support::{Process, own_ip};
+
+/// The exit status, and stdout and stderr in one, as a terminal shows them.
+fn on_screen(dir: &Path, words: &str) -> (Option<i32>, String) {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!("exec \"$0\" {words} 2>&1"), env!("CARGO_BIN_EXE_tidings")]);
+    Process::spawn(command.current_dir(dir)).end()
+}
+
+#[test]
+fn requested_help_goes_to_stdout_unless_a_script_for_serf_captures_stderr() {
+    for (words, is_of_serf) in
+        [("help", false), ("help agent", false), ("kv get -h", false), ("--help", true), ("members -h", true)]
+    {
+        for is_captured in [false, true] {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
+            let stderr = if is_captured { Stdio::piped() } else { Stdio::null() };
+            let output = command.args(words.split(' ')).stderr(stderr).output().unwrap();
+            let (help, other) = match is_of_serf && is_captured {
+                true => (&output.stderr, &output.stdout),
+                false => (&output.stdout, &output.stderr),
+            };
+            assert!(output.status.success() && help.starts_with(b"Usage: tidings "), "{words}: {output:?}");
+            assert!(other.is_empty(), "{words}: {output:?}");
+        }
+    }
+}
+
+#[test]
+fn the_list_of_commands_begins_with_the_most_used() {
+    let (_, list) = on_screen(Path::new("."), "help");
+    let first: Vec<&str> = list.lines().skip(3).filter_map(|line| line.split_whitespace().next()).collect();
+    assert_eq!(first[..3], ["Cluster", "agent", "members"]);
+}
+
+#[test]
+fn what_was_wrong_is_the_last_line() {
+    for (words, status, last) in [
+        ("membrs", 127, "Unknown command \"membrs\"; did you mean members?"),
+        ("help kv gte", 127, "Unknown command \"kv gte\"; did you mean kv get?"),
+        ("members -zzz", 1, "flag provided but not defined: -zzz"),
+        ("members -detailde", 1, "flag provided but not defined: -detailde; did you mean -detailed?"),
+        ("kv get -recurs a", 1, "flag provided but not defined: -recurs; did you mean -recurse?"),
+        ("agent -jion=a", 1, "flag provided but not defined: -jion; did you mean -join?"),
+        (
+            "agent -client=a",
+            1,
+            "flag provided but not defined: -client; it is Consul's: use -http-addr and -dns-addr",
+        ),
+        ("agent -node", 1, "flag needs an argument: -node"),
+        ("event -coalesce=x a", 1, "invalid boolean value \"x\" for -coalesce: parse error"),
+        ("event", 1, "Hint: An event name must be specified."),
+        ("elect job", 1, "A name and a command must be given."),
+    ] {
+        let (exit, printed) = on_screen(Path::new("."), words);
+        assert_eq!((exit, printed.lines().last()), (Some(status), Some(last)), "{words}");
+        assert!(printed.contains("Usage: tidings "), "{printed}");
+    }
+}
+
+#[test]
+fn a_second_agent_starts_by_its_hint() {
+    let (dir, ip) = (tempfile::tempdir().unwrap(), own_ip());
+    let start = |words: &str| {
+        let agent =
+            Process::start(dir.path(), &words.split_whitespace().map(str::to_owned).collect::<Vec<_>>());
+        agent.wait_for("Log data will now stream", 1);
+        agent
+    };
+    let words = format!("agent -dev -node=a -bind={ip} -rpc-addr={ip}:7373 -http-addr={ip} -dns-addr={ip}");
+    let first = start(&words);
+    // The hint must pass over ports that other programs have.
+    let _other = TcpListener::bind((ip, 8601)).unwrap();
+    let (status, printed) = on_screen(dir.path(), &words);
+    let hint = printed.lines().last().unwrap();
+    assert!(status == Some(1) && hint.contains(&format!("-dns-addr={ip}:8602")), "{printed}");
+    let _second = start(&format!("{words} {hint}"));
+    first.wait_for("EventMemberJoin: a-3", 1);
+
+    // Without an agent at the gossip port there is none to join.
+    let (_, printed) =
+        on_screen(dir.path(), &format!("{words} -bind={ip}:7000 -rpc-addr={ip}:7001 -dns-addr={ip}:7002"));
+    assert!(printed.lines().last().unwrap().contains("give it another port with -http-addr"), "{printed}");
+}
+
+#[test]
+fn all_keys_of_a_configuration_for_consul_are_answered_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let hcl = "datacenter = \"dc1\"\nbind_addr = \"0.0.0.0\"\nacl {\n  enabled = true\n}\nports {\n  http = 8500\n}\n";
+    fs::write(dir.path().join("a.hcl"), hcl).unwrap();
+    fs::write(dir.path().join("b.json"), r#"{"encrypt": "s3cret", "limits": {"rpc_rate": 1}}"#).unwrap();
+    let (status, printed) = on_screen(dir.path(), "agent -check-config -config-dir=.");
+    let order = printed.lines().filter_map(|line| match line.strip_prefix("==> Error decoding ") {
+        Some(file) => file.split('\'').nth(1),
+        None => line.strip_prefix('`')?.split('`').next(),
+    });
+    let expected = ["./a.hcl", "acl", "bind_addr", "ports", "./b.json", "encrypt", "limits.rpc_rate"];
+    assert_eq!((status, order.collect::<Vec<_>>()), (Some(1), expected.to_vec()), "{printed}");
+    assert!(printed.contains("\n`bind_addr`: use `bind`\n") && !printed.contains("s3cret"), "{printed}");
+}
