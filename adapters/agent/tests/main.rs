@@ -23,6 +23,7 @@ mod http_limits;
 mod http_rest;
 mod limits;
 mod mdns;
+mod monitoring;
 mod page;
 mod registry;
 mod released;

@@ -1,12 +1,18 @@
-//! The agent's metrics, as JSON and for Prometheus (`adapters/agent/docs/http.md#agent`).
+//! The agent's metrics, as JSON and for Prometheus (`adapters/agent/docs/monitoring.md`).
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use http::StatusCode;
 use serde_json::{Value, json};
+use tidings_core::Status;
+use tidings_core::registry::check::Health;
 
 use super::ConsulApi;
+use super::catalog::is_shown;
 use crate::counters;
+use crate::counters::table::{self, Kind};
+use crate::store::announce::holders;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
@@ -40,6 +46,7 @@ impl Counted {
             ("catalog.nodes", nodes),
             ("catalog.instances", instances),
         ];
+        gauges.extend(service_gauges(api).into_iter().chain(store_gauges(api)));
         let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
         gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
         let counters = counters::counters(&core).chain(api.dns_counts.named());
@@ -48,6 +55,32 @@ impl Counted {
         let counters = counters.chain(counters::sums(&core)).collect();
         Counted { gauges, counters }
     }
+}
+
+fn service_gauges(api: &ConsulApi) -> [(&'static str, u64); 3] {
+    let catalog = api.catalog.catalog();
+    let (mut services, mut unavailable, mut critical) = (0, 0, 0);
+    // Names that differ in case alone are one service.
+    let names: BTreeSet<String> = catalog.services().into_keys().map(|name| name.to_lowercase()).collect();
+    for name in names.iter().filter(|name| is_shown(name)) {
+        let (all, down) = catalog
+            .service(name)
+            .fold((0, 0), |(all, down), it| (all + 1, down + u64::from(it.health() == Health::Critical)));
+        services += 1;
+        unavailable += u64::from(down == all);
+        critical += down;
+    }
+    [
+        ("catalog.services", services),
+        ("catalog.services.unavailable", unavailable),
+        ("catalog.instances.critical", critical),
+    ]
+}
+
+fn store_gauges(api: &ConsulApi) -> [(&'static str, u64); 2] {
+    let (hosts, view) = (holders(&api.catalog, api.announces()), api.control.node().view());
+    let failed = hosts.iter().filter(|name| view.get(name).is_some_and(|it| it.status() == Status::Failed));
+    [("store.hosts", hosts.len() as u64), ("store.hosts.failed", failed.count() as u64)]
 }
 
 pub(super) async fn metrics(api: &ConsulApi, request: &Request) -> Answer {
@@ -70,12 +103,14 @@ pub(super) async fn metrics(api: &ConsulApi, request: &Request) -> Answer {
 pub(super) async fn prometheus(api: &ConsulApi, _: &Request) -> Answer {
     let Counted { gauges, counters } = Counted::now(api).await;
     let mut text = String::new();
-    let mut write = |name: &str, kind: &str, value: u64| {
-        let name = format!("{PREFIX}_{}", name.replace(['.', '-'], "_"));
-        writeln!(text, "# HELP {name} {name}\n# TYPE {name} {kind}\n{name} {value}")
+    let mut write = |name: &str, kind: Kind, value: u64| {
+        table::debug_assert_described(kind, [name]);
+        let help = table::help(name, kind).unwrap_or_default();
+        let (name, kind) = (table::prometheus_name(name), kind.name());
+        writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}")
             .expect("strings take all");
     };
-    gauges.iter().for_each(|(name, value)| write(name, "gauge", *value));
-    counters.iter().for_each(|(name, _, sum)| write(name, "counter", *sum));
+    gauges.iter().for_each(|(name, value)| write(name, Kind::Gauge, *value));
+    counters.iter().for_each(|(name, _, sum)| write(name, Kind::Counter, *sum));
     Answer::new(StatusCode::OK, Body::Other(PROMETHEUS, text.into()))
 }

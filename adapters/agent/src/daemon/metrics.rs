@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Agent;
 use crate::counters;
+use crate::counters::table::{Kind, debug_assert_described};
 use crate::hostname::hostname;
 
 /// Maximum characters of a script in a metric name.
@@ -40,7 +41,10 @@ impl Agent {
         let counters = counters.chain(counters::sums(&core)).collect();
         let times = self.handlers.times().into_iter();
         let times = times.map(|(what, (runs, time))| (format!("agent.invoke.{}", plain(&what)), runs, time));
-        Sample { host: hostname(), gauges, counters, times: times.collect() }
+        let sample = Sample { host: hostname(), gauges, counters, times: times.collect() };
+        debug_assert_described(Kind::Gauge, sample.gauges.iter().map(|gauge| gauge.0));
+        debug_assert_described(Kind::Counter, sample.counters.iter().map(|counter| counter.0));
+        sample
     }
 
     /// Renders all metrics, one per line.

@@ -38,10 +38,8 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Traffic
         ("event", stats.event_queue),
         ("query", stats.query_queue),
     ];
-    let own = [("memberlist.probeFailed", core.probes_failed), ("memberlist.refuted", core.refutations)];
     let sums: Vec<_> = counters::sums(&core).collect();
-    let counted =
-        counters::counters(&core).chain(own).chain(sums.iter().map(|(name, count, _)| (*name, *count)));
+    let counted = counters::counters(&core).chain(sums.iter().map(|(name, count, _)| (*name, *count)));
     Ok(Traffic {
         health: stats.health_score,
         health_max: config.awareness.max.saturating_sub(1),

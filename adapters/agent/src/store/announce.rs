@@ -30,7 +30,7 @@ pub(crate) async fn publish(node: &Handle, store: Option<&str>) -> Result<(), Er
 }
 
 /// The agents that have a store, by name. This one is among them if it announces its own.
-pub(super) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
+pub(crate) fn holders(catalog: &LiveCatalog, announces: bool) -> BTreeSet<Text> {
     let view = catalog.node().view();
     let me = &*catalog.node().config().name;
     let catalog = catalog.catalog();

@@ -1,4 +1,6 @@
-//! The node's metrics, under Serf's and memberlist's names.
+//! The node's metrics, under Serf's and memberlist's names. `table` describes all metrics of the agent.
+
+pub(crate) mod table;
 
 use tidings_core::Metrics;
 
@@ -14,6 +16,8 @@ pub(crate) fn counters(core: &Metrics) -> impl Iterator<Item = (&'static str, u6
         ("memberlist.rings.missed", core.updates_missed),
         ("memberlist.rings.given", core.updates_given),
         ("memberlist.probeNode", core.probes),
+        ("memberlist.probeFailed", core.probes_failed),
+        ("memberlist.refuted", core.refutations),
         ("memberlist.pushPullNode", core.push_pulls),
         ("memberlist.msg.alive", core.alive_in),
         ("memberlist.msg.suspect", core.suspect_in),
@@ -32,6 +36,7 @@ pub(crate) fn counters(core: &Metrics) -> impl Iterator<Item = (&'static str, u6
         ("serf.query_responses", core.query_responses),
         ("serf.query_duplicate_acks", core.query_duplicate_acks),
         ("serf.query_duplicate_responses", core.query_duplicate_responses),
+        ("serf.queue.dropped", core.broadcasts_dropped),
         ("serf.coordinate.rejected", core.coordinates_rejected),
     ]
     .into_iter()
