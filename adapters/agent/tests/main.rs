@@ -24,6 +24,7 @@ mod http_rest;
 mod limits;
 mod mdns;
 mod monitoring;
+mod packages;
 mod page;
 mod registry;
 mod released;
