@@ -23,7 +23,7 @@ fn the_reader_chooses_a_datacentre() {
     browser.wait_for_all("nav a", &["Overview", "Services", "Nodes", "Events"]);
     put(there, "/v1/agent/service/register", &json!({"Name": "billing"}));
     browser.wait_for("main", "billing");
-    browser.go("services/billing");
+    browser.go("#/services/billing");
     browser.wait_for("main", "/v1/health/service/billing?passing&dc=dc2");
     assert_eq!(browser.errors(), [Value::Null; 0]);
 

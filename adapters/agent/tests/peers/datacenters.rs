@@ -175,7 +175,7 @@ fn answers_cross_slow_links_and_outlast_cuts_and_lost_gateways() {
     let Some(mut sites) = Sites::build() else { return };
     let flaps: Option<u64> = std::env::var("TIDINGS_WAN_FLAPS").ok().map(|count| count.parse().unwrap());
     let report = |what: &str, time: Duration, limit: Duration| {
-        println!("{what}: {time:.0?}, at most {limit:?}");
+        println!("{what}: {} ms, at most {}", time.as_millis(), limit.as_millis());
         assert!(flaps.is_none() || time <= limit, "{what}");
     };
     let slack = Duration::from_millis(100);
