@@ -96,6 +96,12 @@ pub enum Command {
         /// The response; may be empty.
         payload: Bytes,
     },
+    /// Give no response to a query, in place of [`Respond`](Command::Respond). Its originator then does not wait for this
+    /// member, unless it is a Serf agent or has set a time-out.
+    Decline {
+        /// The query, as its event names it.
+        id: QueryId,
+    },
     /// Change this node's tags: `delete` is applied before `set`.
     UpdateTags {
         /// Keys of the tags to remove.
@@ -178,8 +184,8 @@ pub struct QueryParams {
     pub ack: bool,
     /// Responses are also relayed through this many other members.
     pub relay_factor: u8,
-    /// Time-out for responses; zero: until every live recipient has responded, at most the default for the cluster's
-    /// size.
+    /// Time-out for responses; zero: until every live recipient has responded or declined, at most the default for the
+    /// cluster's size.
     pub timeout: Duration,
 }
 

@@ -47,6 +47,14 @@ impl Hub {
         receiver
     }
 
+    /// Whether a client would receive this event.
+    pub(crate) fn has_stream_for(&self, event: &Event) -> bool {
+        let receives = |stream: &Subscriber| {
+            !stream.events.is_closed() && stream.filters.iter().any(|filter| filter.matches(event))
+        };
+        lock(&self.0.streams).iter().any(receives)
+    }
+
     /// Sends an event to every stream with a matching filter.
     pub fn publish(&self, event: &Arc<Event>) {
         let mut streams = lock(&self.0.streams);

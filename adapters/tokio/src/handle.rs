@@ -193,6 +193,14 @@ impl Handle {
         self.done(Command::Respond { id, payload: payload.into() }).await
     }
 
+    /// [Declines](tidings_core::Command::Decline) a query, so that its originator does not wait for this member.
+    ///
+    /// # Errors
+    /// The query has expired, or it was answered already.
+    pub async fn decline(&self, id: QueryId) -> Result<(), Error> {
+        self.done(Command::Decline { id }).await
+    }
+
     /// Sends a request to the application of another member, which reads its requests from
     /// [`Options::requests`](crate::Options::requests). Both need
     /// [`requests.enabled`](tidings_core::config::Requests::enabled). The body is opaque. The member must accept the

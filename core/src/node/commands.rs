@@ -57,6 +57,7 @@ impl Node {
             }
             Command::Query(params) => return serf.command_query(cx, swim, token, &params),
             Command::Respond { id, payload } => serf.respond(cx, swim, id, &payload),
+            Command::Decline { id } => serf.decline(cx, swim, id),
             Command::UpdateTags { delete, set, replace } => {
                 return or_reply(cx, token, |cx| serf.update_tags(cx, swim, token, delete, set, replace));
             }

@@ -250,6 +250,36 @@ fn an_answer_is_given_once() {
 }
 
 #[test]
+fn a_query_is_done_when_the_last_member_declines() {
+    for (ack, timeout, serf_agent, is_early) in [
+        (true, secs(0), None, true),
+        (false, secs(0), None, true),
+        (true, secs(3), None, false),
+        (true, secs(0), Some(0), false),
+        (true, secs(0), Some(2), false),
+    ] {
+        let mut cluster =
+            Cluster::lan(3).configure(move |host, config| config.stranger = Some(host) == serf_agent).start();
+        cluster.answer_queries(false);
+        let (id, _) = send_query(&mut cluster, 0, QueryParams { ack, timeout, ..named("load") });
+        cluster.run(secs(1));
+        let respond = || Command::Respond { id, payload: Bytes::from_static(b"one") };
+        assert_eq!(cluster.ask(0, Command::Decline { id }), Ok(Reply::Done));
+        assert_eq!(cluster.ask(0, respond()), Err(CommandError::AlreadyResponded));
+        assert_eq!(cluster.ask(1, respond()), Ok(Reply::Done));
+        assert_eq!(cluster.ask(1, Command::Decline { id }), Err(CommandError::AlreadyResponded));
+        cluster.run(ms(500));
+        assert_eq!(cluster.answers(0, id).done, None, "one member may still respond");
+        assert_eq!(cluster.ask(2, Command::Decline { id }), Ok(Reply::Done));
+        cluster.run(secs(5));
+        let answers = sorted(cluster.answers(0, id));
+        assert_eq!(answers.done.unwrap() < secs(2), is_early, "{ack} {timeout:?} {serf_agent:?}");
+        assert_eq!(answers.acks, names(if ack { &[0, 1, 2] } else { &[] }));
+        assert_eq!(answers.responses, [("n1".to_string(), Bytes::from_static(b"one"))]);
+    }
+}
+
+#[test]
 fn an_answer_to_nothing_is_refused() {
     let mut cluster = Cluster::lan(1).alone().start();
     let id = QueryId { ltime: LamportTime(4), id: 4 };

@@ -27,7 +27,7 @@ const NAMED_MAX: usize = 10;
 #[derive(Debug, Parser)]
 #[command(
     about = "Sends a query to every member, or to those that match all filters, and prints the responses\n  \
-             until it times out.",
+             until all have responded or have no handler for it, or until it times out.",
     override_usage = "tidings query [options] name payload"
 )]
 pub(crate) struct Flags {
@@ -46,7 +46,7 @@ pub(crate) struct Flags {
     /// Query only nodes whose tag matches (anywhere in its value); repeatable
     #[arg(long, value_name = "KEY=REGEX")]
     tag: Vec<String>,
-    /// How long to wait for responses, such as 15s; 0: until all live members have responded
+    /// How long to wait for responses, such as 15s; 0: until all live members have responded or have no handler
     #[arg(long, value_name = "TIME", value_parser = timeout, default_value = "0s")]
     timeout: i64,
     #[command(flatten)]

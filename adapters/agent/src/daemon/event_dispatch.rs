@@ -10,6 +10,7 @@ use tidings_tokio::{Events, Handle, Notice};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::blued::RPC_ADDR;
 use crate::event_hub::Hub;
 use crate::handlers::{Handlers, Job};
 use crate::log::{Log, Renderer};
@@ -27,6 +28,8 @@ pub(super) struct Dispatcher {
     /// The origin of the coalescer's time.
     start: Instant,
     name_lost: watch::Sender<bool>,
+    /// The agent runs in another program, which may respond to queries itself.
+    is_embedded: bool,
 }
 
 impl Dispatcher {
@@ -37,11 +40,22 @@ impl Dispatcher {
         hub: Hub,
         rule: Coalesce,
         name_lost: watch::Sender<bool>,
+        is_embedded: bool,
     ) -> Self {
         let config = node.config();
         let renderer = Renderer::new(log.clone(), config.name.clone(), config.members.resolve_conflicts);
         let members = MemberCoalescer::new(rule, config.members.max);
-        Dispatcher { renderer, members, start: Instant::now(), node, log, handlers, hub, name_lost }
+        Dispatcher {
+            renderer,
+            members,
+            start: Instant::now(),
+            node,
+            log,
+            handlers,
+            hub,
+            name_lost,
+            is_embedded,
+        }
     }
 
     /// Handles the node's first event, its own join, so that it is logged first.
@@ -118,9 +132,18 @@ impl Dispatcher {
     fn deliver(&self, event: Arc<Event>) {
         self.renderer.received(&event);
         if let Some(own) = self.node.view().get(&self.node.config().name) {
-            self.handlers.offer(Job { event: Arc::clone(&event), own: own.clone() });
+            let job = Job { event: Arc::clone(&event), own: own.clone() };
+            self.handlers.offer_with(job, self.is_for_handlers_only(&event));
         }
         self.hub.publish(&event);
+    }
+
+    /// Whether this is a query to which nothing but a handler can respond. The client of a stream may do so until the
+    /// deadline, and Blued's interface responds to its own query.
+    fn is_for_handlers_only(&self, event: &Event) -> bool {
+        matches!(event, Event::Query(query) if &*query.name != RPC_ADDR)
+            && !self.is_embedded
+            && !self.hub.has_stream_for(event)
     }
 }
 

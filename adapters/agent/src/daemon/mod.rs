@@ -63,12 +63,14 @@ impl Agent {
     /// # Errors
     /// A part failed to start. The others are stopped again.
     pub async fn start(config: &AgentConfig, log: Log) -> Result<Agent, StartError> {
-        Agent::start_on(None, config, log).await
+        Agent::start_on(None, true, config, log).await
     }
 
-    /// As [`start`](Self::start); gossip follows the address of this interface.
+    /// As [`start`](Self::start); gossip follows the address of this interface. `is_embedded`: another program runs the
+    /// agent, and has access to its node.
     pub(crate) async fn start_on(
         interface: Option<String>,
+        is_embedded: bool,
         config: &AgentConfig,
         log: Log,
     ) -> Result<Agent, StartError> {
@@ -80,7 +82,7 @@ impl Agent {
         options.interface = interface;
         let (parts, members) = BoundParts::build(config, &mut core, &mut options, &log)?;
         let (node, events) = spawn_with_events(core, options).map_err(StartError::Node)?;
-        match Agent::serve(config, log, parts, members, node.clone(), events).await {
+        match Agent::serve(config, log, parts, members, node.clone(), events, is_embedded).await {
             Ok(agent) => Ok(agent),
             Err(start) => Err(match node.shutdown().await {
                 Ok(()) | Err(Error::Stopped) => start,
@@ -97,6 +99,7 @@ impl Agent {
         members: SnapshotMembers,
         node: Handle,
         mut events: Events,
+        is_embedded: bool,
     ) -> Result<Agent, StartError> {
         let listener = listen::rpc(&config.rpc_addr, config.rpc_socket_mode);
         let listener = listener.map_err(StartError::listen(Interface::Rpc))?;
@@ -130,7 +133,8 @@ impl Agent {
         let (lost, name_lost) = watch::channel(false);
         // Member events are coalesced like user events.
         let coalesce = config.core.events.coalesce.unwrap_or_default();
-        let mut dispatcher = Dispatcher::new(node, log, Arc::clone(&handlers), hub.clone(), coalesce, lost);
+        let mut dispatcher =
+            Dispatcher::new(node, log, Arc::clone(&handlers), hub.clone(), coalesce, lost, is_embedded);
         dispatcher.begin(&mut events).await;
         let dispatcher = tokio::spawn(dispatcher.run(events));
         let setup = rpc::Setup {

@@ -44,8 +44,8 @@ impl Drop for Reply {
 }
 
 /// Creates the response channels of `count` handlers, in order. The node sends the first response that it can; refused
-/// ones are logged.
-pub(super) fn replies(query: &Query, count: usize, node: &Handle, log: &Log) -> Vec<Reply> {
+/// ones are logged. With `declines` it declines the query if all handlers end without one.
+pub(super) fn replies(query: &Query, count: usize, declines: bool, node: &Handle, log: &Log) -> Vec<Reply> {
     let (replies, mut answers) = channels(count, node.time_until(query.deadline) / 2);
     let (id, name, node, log) = (query.id, query.name.clone(), node.clone(), log.clone());
     tokio::spawn(async move {
@@ -53,6 +53,10 @@ pub(super) fn replies(query: &Query, count: usize, node: &Handle, log: &Log) -> 
             if let Err(error) = node.respond(id, answer).await {
                 log.warn("agent", format_args!("Failed to respond to query 'query: {name}': {error}"));
             }
+        }
+        if declines {
+            // It fails after a response, or after the deadline.
+            let _ = node.decline(id).await;
         }
     });
     replies

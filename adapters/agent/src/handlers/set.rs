@@ -118,6 +118,11 @@ impl Handlers {
 
     /// Queues an event for each matching handler.
     pub fn offer(&self, job: Job) {
+        self.offer_with(job, false);
+    }
+
+    /// The same; `declines`: only handlers can respond to this query, so it is declined if none does.
+    pub(crate) fn offer_with(&self, job: Job, declines: bool) {
         let state = lock(&self.state);
         // Once per matching filter element, as in Serf.
         let matching: Vec<&Arc<Queue>> = state
@@ -126,8 +131,8 @@ impl Handlers {
             .flat_map(|it| it.filters.iter().filter(|filter| filter.matches(&job.event)).map(|_| &it.queue))
             .collect();
         let replies = match &*job.event {
-            Event::Query(query) if !matching.is_empty() => {
-                answers::replies(query, matching.len(), &self.context.node, &self.context.log)
+            Event::Query(query) if declines || !matching.is_empty() => {
+                answers::replies(query, matching.len(), declines, &self.context.node, &self.context.log)
             }
             _ => Vec::new(),
         };

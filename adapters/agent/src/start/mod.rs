@@ -113,7 +113,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
         () = address::wait_for_network(&config, console) => {}
         () = termination(&mut signals) => return Ok(1),
     }
-    let agent = Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await?;
+    let agent = Agent::start_on(address::followed_interface(&settings), false, &config, log.clone()).await?;
     console.headline("Starting Serf agent RPC...");
     console.headline("Serf agent running!");
     describe(console, &config, &agent);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `send.rs` | sending a query and collecting its responses |
 //! | `respond.rs` | receiving a query: delivery, ack, response, relay |
+//! | `decline.rs` | reporting that there will be no response |
 //! | `open_queries.rs`, `expected_replies.rs` | the state of running queries |
 //! | `filter.rs`, `re2.rs` | node and tag filters |
 //! | `internal.rs`, `keys.rs` | the `_serf_` queries: name conflicts and key rotation |
@@ -13,6 +14,7 @@
 //! | `evidence.rs` | the members' reports for a diagnosis |
 //! | `large_messages.rs`, `direct_push.rs`, `transfer.rs` | events, queries and responses that exceed a datagram |
 
+mod decline;
 mod direct_push;
 pub(super) mod event_receipts;
 mod evidence;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::command::{CommandError, QueryParams, Reply, Token};
 use crate::context::{Context, reply};
 use crate::event::{Answer, AnswerKind, Event, QueryId};
+use crate::serf::queries::decline::is_decline;
 use crate::serf::queries::expected_replies::{ExpectedReplies, QUERIES_SINCE};
 use crate::serf::queries::filter::check_expression;
 use crate::serf::queries::open_queries::{
@@ -139,6 +140,9 @@ impl Serf {
         swim: &mut Swim,
         response: &serf::QueryResponse<'_>,
     ) {
+        if is_decline(response) {
+            return self.on_decline(cx, swim, response);
+        }
         let id = QueryId { ltime: response.ltime, id: response.id };
         // Bounds the responders, which can hardly outnumber the members.
         let most = 2 * swim.members.len() + 64;
