@@ -62,7 +62,7 @@ const AGENT: Rules = Rules {
         "handlers store",
         "web filter",
         "catalog append_file socket",
-        "child_process clients counters duration errors files go hostname listen log mutex output quote rng text tls uuid",
+        "child_process clients counters duration errors files go hostname listen log mutex output quote rng text tls uuid version",
     ],
     exceptions: &[
         ("handlers/", "checks::http", "webhooks use the HTTP client of health checks"),

@@ -9,6 +9,8 @@ FROM rust:1-alpine AS build
 RUN apk add --no-cache ca-certificates musl-dev
 WORKDIR /tidings
 COPY . .
+# The context has no .git: `--build-arg TIDINGS_COMMIT=$(git rev-parse --short=12 HEAD)` names the commit.
+ARG TIDINGS_COMMIT
 RUN cargo build --profile dist --locked -p tidings
 # The licences of the libraries linked into the program must ship with it.
 RUN mkdir /licences && cp LICENSE-MIT /licences && cd /usr/local/cargo/registry/src/* \

@@ -110,6 +110,7 @@ mod text;
 #[doc(hidden)]
 pub mod tls;
 mod uuid;
+mod version;
 #[doc(hidden)]
 pub mod web;
 

@@ -149,6 +149,9 @@ fn put_number(key: &[u8], number: u64, out: &mut Vec<u8>) {
 
 /// Appends the current state of a record.
 fn put_record(own: &LocalRecords, table: &Table, key: &Key, out: &mut Vec<u8>) {
+    if key.is_version() {
+        return;
+    }
     let name = log_key(key);
     let Some(record) = table.get(key) else {
         return append(out, Entry::Delete { key: &name });

@@ -68,4 +68,5 @@ pub(crate) use self::state::Registry;
 pub use crate::log;
 
 pub use self::own::{NODE_MAINTENANCE, OwnCheck, SERVICE_MAINTENANCE};
+pub use self::properties::VERSION_PROPERTY;
 pub use self::view::RegistryView;

@@ -17,6 +17,11 @@ use crate::event::Event;
 /// The name of the node that properties are about.
 pub(super) const NODE: &str = "tidings-properties";
 
+/// The key of the property in which a member may name the version of its program. It is never stored, since the next run
+/// may be of a release that would not correct it, and it does not count towards
+/// [`own_records_max`](crate::config::Registry::own_records_max).
+pub const VERSION_PROPERTY: &str = "tidings-version";
+
 /// Bytes of a value at most.
 const VALUE_MAX: usize = 128 << 10;
 const _: () = assert!(VALUE_MAX <= RECORD_MAX / 2);
@@ -28,6 +33,13 @@ impl Key {
     pub fn is_property(&self) -> bool {
         // A member of that name keeps its ordinary instances.
         self.kind == Kind::Service && *self.node == *NODE && self.owner != self.node
+    }
+
+    /// Whether the record is a member's [`VERSION_PROPERTY`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_version(&self) -> bool {
+        self.is_property() && *self.id == *VERSION_PROPERTY
     }
 }
 

@@ -159,7 +159,8 @@ impl LiveCatalog {
     /// How many records this agent owns: nodes, instances and checks.
     pub(crate) fn own_records(&self) -> usize {
         let name = self.node().config().name.as_str();
-        self.node().registry().records().iter().filter(|record| *record.key().owner == *name).count()
+        let registry = self.node().registry();
+        registry.records().iter().filter(|it| *it.key().owner == *name && !it.key().is_version()).count()
     }
 
     /// The current catalog. Release the guard quickly: it blocks updates.

@@ -12,9 +12,10 @@ use super::changes::changes;
 use super::flags::Switch as _;
 use super::format::Format;
 use super::interrupt::Interrupt;
-use super::rpc::RpcFlags;
+use super::rpc::{self, RpcFlags};
 use super::terminal::{Context as _, Failure, Terminal};
 use super::{table, tag};
+use crate::operations::versions::{self, Versions};
 use crate::quote::EscapedText;
 
 #[derive(Debug, Parser)]
@@ -25,7 +26,7 @@ use crate::quote::EscapedText;
     override_usage = "tidings members [options]"
 )]
 pub(crate) struct Flags {
-    /// Show protocol versions as well (text only)
+    /// Show the version of each agent as well, and in text its protocol versions
     #[arg(long, switch = false)]
     detailed: bool,
     /// Output format: text or json
@@ -75,7 +76,24 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     }
     let members = client.members_filtered(filter).await.context("Error retrieving members")?;
     let format = Format::parse(&flags.format)?;
-    format.print(terminal, &Listing::of(&members), || text(&members, flags.detailed))
+    let versions = if flags.detailed { versions(&client, terminal).await } else { None };
+    let versions = versions.as_ref();
+    format.print(terminal, &Listing::of(&members, versions), || text(&members, flags.detailed, versions))
+}
+
+/// The versions of the members' programs. `None`: the agent knows none, and the output is Serf's.
+async fn versions(client: &Client, terminal: &mut Terminal<'_>) -> Option<Versions> {
+    // A Serf agent would log the request as an error.
+    let stats = client.stats().await.ok()?;
+    stats.get("runtime")?.get("version").filter(|version| version.starts_with("tidings"))?;
+    let versions = rpc::operate(client, "versions", &versions::Request {}).await;
+    versions
+        .inspect_err(|why| terminal.warn(format_args!("no versions are shown: {}", EscapedText(why))))
+        .ok()
+}
+
+fn version_of<'a>(versions: &'a Versions, member: &Member) -> Option<&'a str> {
+    versions.versions.get(&member.name)?.as_deref()
 }
 
 /// Prints each change until interrupted. Reconnects if the agent becomes unavailable.
@@ -138,7 +156,7 @@ fn print_changes(
     terminal: &mut Terminal<'_>,
 ) -> Result<(), Failure> {
     if format == Format::Json {
-        let line = serde_json::to_string(&Listing::of(members)).context("Encoding error")?;
+        let line = serde_json::to_string(&Listing::of(members, None)).context("Encoding error")?;
         return terminal.line(line);
     }
     for line in changes(before.unwrap_or(&BTreeMap::new()), now) {
@@ -156,7 +174,7 @@ fn states(members: &[Member]) -> BTreeMap<String, String> {
     members.iter().map(state).collect()
 }
 
-fn text(members: &[Member], detailed: bool) -> String {
+fn text(members: &[Member], detailed: bool, versions: Option<&Versions>) -> String {
     let row = |member: &Member| {
         let addr = member.gossip_addr().to_string();
         let mut row = vec![member.name.clone(), addr, member.status.clone(), tag::joined(&member.tags)];
@@ -164,6 +182,7 @@ fn text(members: &[Member], detailed: bool) -> String {
             row.push(format!("Protocol Version: {}", member.delegate_cur));
             row.push(format!("Available Protocol Range: [{}, {}]", member.delegate_min, member.delegate_max));
         }
+        row.extend(versions.map(|all| format!("Version: {}", version_of(all, member).unwrap_or("unknown"))));
         row
     };
     table::render(&members.iter().map(row).collect::<Vec<_>>())
@@ -183,6 +202,9 @@ struct MemberRow<'a> {
     tags: &'a BTreeMap<String, String>,
     status: &'a str,
     protocol: Protocol,
+    /// With `-detailed`; null if it is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<Option<&'a str>>,
 }
 
 #[derive(Serialize)]
@@ -192,14 +214,15 @@ struct Protocol {
     version: u8,
 }
 
-impl Listing<'_> {
-    fn of(members: &[Member]) -> Listing<'_> {
-        Listing { members: (!members.is_empty()).then(|| members.iter().map(MemberRow::of).collect()) }
+impl<'a> Listing<'a> {
+    fn of(members: &'a [Member], versions: Option<&'a Versions>) -> Self {
+        let rows = members.iter().map(|member| MemberRow::of(member, versions));
+        Listing { members: (!members.is_empty()).then(|| rows.collect()) }
     }
 }
 
-impl MemberRow<'_> {
-    fn of(member: &Member) -> MemberRow<'_> {
+impl<'a> MemberRow<'a> {
+    fn of(member: &'a Member, versions: Option<&'a Versions>) -> Self {
         MemberRow {
             name: &member.name,
             addr: member.gossip_addr().to_string(),
@@ -211,6 +234,7 @@ impl MemberRow<'_> {
                 min: member.delegate_min,
                 version: member.delegate_cur,
             },
+            version: versions.map(|all| version_of(all, member)),
         }
     }
 }

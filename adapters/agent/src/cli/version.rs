@@ -1,17 +1,18 @@
-//! `version`: the version, and the agent protocols spoken.
+//! `version`: the version, the agent protocols spoken, and the commit.
 
 use std::ffi::OsString;
 
 use super::terminal::Terminal;
-
-pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
+use crate::version::COMMIT;
+pub(crate) use crate::version::VERSION;
 
 pub(crate) fn usage() -> String {
-    "Usage: tidings version\n\n  Prints the version and the agent protocols it understands.\n".to_owned()
+    "Usage: tidings version\n\n  Prints the version, the agent protocols it understands, and the commit that it was built from.\n".to_owned()
 }
 
 /// Any words are ignored. The first line differs from Serf's, which has the bare version.
 pub(crate) fn run(_: &[OsString], terminal: &mut Terminal<'_>) -> u8 {
-    let version = format!("tidings {VERSION}\nAgent Protocol: 5 (Understands back to: 2)");
+    let commit = if COMMIT.is_empty() { "unknown" } else { COMMIT };
+    let version = format!("tidings {VERSION}\nAgent Protocol: 5 (Understands back to: 2)\nCommit: {commit}");
     u8::from(terminal.line(version).is_err())
 }

@@ -9,6 +9,7 @@ use super::ConsulApi;
 use super::json;
 use crate::log::Level;
 use crate::operations::stats;
+use crate::version::{COMMIT, VERSION as OWN_VERSION};
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
@@ -16,8 +17,6 @@ use crate::web::request::Request;
 const VERSION: &str = "1.8.7";
 /// The `build` tag of members: version, colon, revision.
 const BUILD: &str = "1.8.7:";
-/// The version of this program.
-const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The agent's identity, configuration and counters.
 pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
@@ -46,6 +45,7 @@ pub(super) async fn itself(api: &ConsulApi, _: &Request) -> Answer {
             "Server": true,
             "Version": VERSION,
             "TidingsVersion": OWN_VERSION,
+            "TidingsCommit": COMMIT,
         },
         "DebugConfig": {
             "AdvertiseAddrLAN": node.advertised().ip().to_string(),
@@ -85,6 +85,7 @@ pub(super) async fn version(_: &ConsulApi, _: &Request) -> Answer {
         "HumanVersion": VERSION,
         "FIPS": "",
         "TidingsVersion": OWN_VERSION,
+        "TidingsCommit": COMMIT,
     }))
 }
 

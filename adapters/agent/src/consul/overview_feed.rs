@@ -8,6 +8,7 @@ use std::time::Duration;
 use http::StatusCode;
 use serde::Serialize;
 use serde_json::{Value, json};
+use tidings_core::registry::RegistryView;
 use tidings_core::registry::catalog::{Catalog, CatalogEntry, Node};
 use tidings_core::registry::record::Kind;
 use tidings_core::registry::service::Meta;
@@ -19,6 +20,7 @@ use super::history::{self, Change, DatedEntry, check_state, member_state, prefix
 use crate::config::StoreConfig;
 use crate::mutex::lock;
 use crate::store::announce;
+use crate::version;
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
 use crate::web::request::Request;
@@ -103,7 +105,7 @@ fn encode(api: &ConsulApi, known: u64) -> (u64, Arc<EncodedJson>) {
         agent: complete.then(|| agent(api)),
         nodes: selections
             .iter()
-            .map(|(name, it)| (*name, NodeJson::new(&catalog, &view, name, it)))
+            .map(|(name, it)| (*name, NodeJson::new(&catalog, &view, &registry, name, it)))
             .collect(),
         history: &update.entries,
         history_since: &update.since,
@@ -120,7 +122,8 @@ fn agent(api: &ConsulApi) -> Value {
     json!({
         "Name": api.name(),
         "Datacenter": api.registry.datacenter,
-        "Version": env!("CARGO_PKG_VERSION"),
+        "Version": version::VERSION,
+        "Commit": version::COMMIT,
         "Domain": api.registry.domain,
         "DNSPort": api.dns_port,
         "Store": store,
@@ -175,11 +178,20 @@ struct MemberJson {
     protocol: u8,
     /// It announces an extension of the protocol that only Tidings has.
     tidings: bool,
+    /// Of its program, with the commit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
 }
 
 impl<'a> NodeJson<'a> {
     /// A member that has left is in the view only, an external node in the catalog only.
-    fn new(catalog: &'a Catalog, view: &View, name: &str, selection: &Selection<'a>) -> Option<Self> {
+    fn new(
+        catalog: &'a Catalog,
+        view: &View,
+        registry: &RegistryView,
+        name: &str,
+        selection: &Selection<'a>,
+    ) -> Option<Self> {
         let (node, member) = (catalog.node(name), view.get(name));
         let info = node.and_then(Node::info);
         let address = match member {
@@ -198,6 +210,7 @@ impl<'a> NodeJson<'a> {
                 tags: member.tags().iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
                 protocol: member.identity().versions.delegate_cur,
                 tidings: member.identity().on_rings() || member.identity().keeps_registry(),
+                version: version::of(registry, name).map(str::to_owned),
             }),
             services: select(
                 node.into_iter().flat_map(Node::services),

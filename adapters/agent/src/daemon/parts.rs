@@ -23,7 +23,7 @@ use crate::persist::{self, DataError, SnapshotMembers};
 use crate::store::etcd::Etcd;
 use crate::store::local::Local;
 use crate::store::{StoreBackend, StoreHandle, announce, session_invalidation};
-use crate::{blued, consul, dns};
+use crate::{blued, consul, dns, version};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.
 const FORWARDED_MAX: usize = 1024;
@@ -84,6 +84,9 @@ impl BoundParts {
         let (store_id, forwarded) = self.store.shared.unzip();
         if let Err(error) = announce::publish(control.node(), store_id.as_deref()).await {
             log.error("store", format_args!("Failed to announce the store to other agents: {error}"));
+        }
+        if let Err(error) = version::publish(control.node()).await {
+            log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
         }
         let catalog = LiveCatalog::new(control.node().clone());
         if self.joins {

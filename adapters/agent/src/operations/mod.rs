@@ -16,6 +16,7 @@ mod serf;
 pub(crate) mod stats;
 mod streams;
 pub(crate) mod traffic;
+pub(crate) mod versions;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -136,6 +137,7 @@ const OPERATIONS: &[Operation] = &[
     operation!(POST "tags", serf::tags),
     operation!(GET "traffic", traffic::run),
     operation!(POST "use-key", keys::r#use),
+    operation!(GET "versions", versions::run),
 ];
 
 /// All operations, sorted by name.

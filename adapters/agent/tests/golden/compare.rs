@@ -80,11 +80,11 @@ fn key_checked(text: &str) -> String {
     String::new()
 }
 
-/// The first line names another program on purpose.
+/// The first line names another program on purpose, and the last its commit.
 fn version_checked(text: &str) -> String {
     let (version, rest) = text.split_once('\n').unwrap();
     assert!(version == "0.8.2-dev" || version == format!("tidings {}", env!("CARGO_PKG_VERSION")));
-    rest.to_owned()
+    rest.strip_suffix(&format!("Commit: {}\n", crate::versions::commit())).unwrap_or(rest).to_owned()
 }
 
 /// What Serf has no commands for.

@@ -139,6 +139,10 @@ impl Recorder {
     }
 
     fn on_record(&self, old: Option<&Record>, new: Option<&Record>) {
+        if let Some(key) = new.or(old).map(Record::key).filter(|key| key.is_version()) {
+            let change = Change { node: key.owner.clone(), kind: Kind::Node, id: "".into() };
+            self.history.add_change(now(), change);
+        }
         let Some(key) = new.or(old).map(Record::key).filter(|key| !key.is_property()) else { return };
         self.history.add_change(now(), Change { node: key.node.clone(), kind: key.kind, id: key.id.clone() });
         let (old, new) = (old.and_then(Record::check), new.and_then(Record::check));

@@ -68,6 +68,7 @@ function nodeOf(name, json) {
     labels: [json.Tags ?? {}, json.Meta].flatMap(labelsOf),
     protocol: json.Protocol,
     isTidings: json.Tidings,
+    version: json.Version,
     hostsStore: json.HostsStore,
     services,
     checks,

@@ -107,13 +107,13 @@ function outage() {
 }
 
 function footer() {
-  const { Name, Datacenter, Version } = cluster.agent;
+  const { Name, Datacenter, Version, Commit } = cluster.agent;
   return h(
     "footer",
     dotted(
       ["Served by ", nodeLink(Name)],
       h("span.word", `data centre ${Datacenter}`),
-      h("span.word", `Tidings ${Version}`),
+      h("span.word", Commit ? `Tidings ${Version} (${Commit})` : `Tidings ${Version}`),
       token.get() !== null && button("Forget the token", token.forget),
     ),
   );

@@ -34,14 +34,14 @@ import { memberExplanation } from "./verdict.js";
 
 const JOURNAL_ENTRIES = 8;
 
-/** Members gossip their protocol version, but not that of their program. */
+/** Serf agents, older releases and members without a registry do not publish the version of their program. */
 function version(node) {
-  if (node.name === cluster.agent.Name) {
-    return `Tidings ${cluster.agent.Version}`;
+  if (node.version) {
+    return `Tidings ${node.version}`;
   }
   return node.membership === "external"
     ? "no agent"
-    : `${node.isTidings ? "Tidings," : "Serf"} protocol\u00a0${node.protocol}`;
+    : `unknown (${node.isTidings ? "Tidings," : "Serf"} protocol\u00a0${node.protocol})`;
 }
 
 const tagsOf = (node, max) => tagList(node.labels, (tag) => href.view("nodes", { tag }), max);

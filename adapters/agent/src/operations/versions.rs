@@ -1,0 +1,32 @@
+//! `versions`: the version of each member's program.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Operator;
+use crate::version;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Request {}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Versions {
+    /// By member; `None`: unknown.
+    pub(crate) versions: BTreeMap<String, Option<String>>,
+}
+
+pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Versions, String> {
+    let node = operator.control.node();
+    if !node.config().registry.enabled {
+        return Err(
+            "versions travel with the catalog, which this agent does not have: start it with -http-addr or \
+                    -data-dir"
+                .to_owned(),
+        );
+    }
+    let (view, registry) = (node.view(), node.registry());
+    let entry = |name: &str| (name.to_owned(), version::of(&registry, name).map(str::to_owned));
+    Ok(Versions { versions: view.iter().map(|member| entry(member.name())).collect() })
+}
