@@ -145,7 +145,9 @@ fn a_suspicion_and_its_refutation_are_recorded_by_both_members() {
 fn properties_of_an_embedded_member_are_no_changes() {
     let dir = tempfile::tempdir().unwrap();
     let (_agent, addr) = agent(dir.path(), "alpha", &[]);
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let driver = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (runtime, (_stop, stopped)) = (driver.handle().clone(), tokio::sync::oneshot::channel::<()>());
+    std::thread::spawn(move || driver.block_on(stopped));
     let mut config = tidings_core::Config::local("embedded", "127.0.0.1:0".parse().unwrap());
     config.registry.enabled = true;
     let member = runtime.block_on(async { tidings_tokio::spawn(config, Default::default()) }).unwrap();
