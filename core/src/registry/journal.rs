@@ -94,7 +94,8 @@ impl Journal {
         table: &Table,
         waiter: Option<Waiter>,
     ) -> bool {
-        let changed = core::mem::take(&mut own.unsaved);
+        let mut changed = core::mem::take(&mut own.unsaved);
+        changed.retain(|key| !key.is_version());
         let awake = core::mem::take(&mut own.awake_unsaved);
         if changed.is_empty() && !awake && !self.rewrite {
             // What an earlier command has changed may still be on its way to the disk.
@@ -116,7 +117,8 @@ impl Journal {
         }
         if compact {
             let me = own.me.clone();
-            table.of_owner(&me).for_each(|record| put_record(own, table, record.key(), &mut bytes));
+            let stored = table.of_owner(&me).filter(|record| !record.key().is_version());
+            stored.for_each(|record| put_record(own, table, record.key(), &mut bytes));
             self.compact_len = bytes.len();
             self.len = 0;
         } else {
@@ -149,9 +151,6 @@ fn put_number(key: &[u8], number: u64, out: &mut Vec<u8>) {
 
 /// Appends the current state of a record.
 fn put_record(own: &LocalRecords, table: &Table, key: &Key, out: &mut Vec<u8>) {
-    if key.is_version() {
-        return;
-    }
     let name = log_key(key);
     let Some(record) = table.get(key) else {
         return append(out, Entry::Delete { key: &name });
