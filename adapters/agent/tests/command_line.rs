@@ -62,6 +62,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
         assert_eq!((exit, stdout.as_str()), (0, ""), "{command}");
         assert!(stderr.starts_with(&format!("Usage: tidings {command}")), "{stderr}");
         let over_http = [
+            "backup",
             "deregister",
             "elect",
             "fail",
@@ -70,6 +71,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "nodes",
             "pass",
             "register",
+            "restore",
             "service",
             "services",
             "warn",

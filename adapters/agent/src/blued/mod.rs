@@ -44,7 +44,6 @@ use tokio::time::Instant;
 pub use self::app::App;
 use self::app_file::AppFile;
 use self::apps::Apps;
-pub(crate) use self::names::RPC_ADDR;
 pub(crate) use self::names::{EVENTS, RPC_ADDR};
 pub(crate) use self::routers::RouterJson;
 use self::routers::{Checksum, Routers};

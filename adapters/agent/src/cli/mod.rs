@@ -2,6 +2,7 @@
 //!
 //! Output goes to the given writers, so that everything but signals can be tested in-process.
 
+mod backup;
 mod blued;
 mod changes;
 mod check;
@@ -127,6 +128,7 @@ const COMMANDS: &[Command] = &[
         run: |words, _| crate::start::run(words),
     },
     client!(Own, blued::AppsFlags, blued::apps, "apps", "Lists the apps registered at the agent"),
+    client!(Own, backup::BackupFlags, backup::backup, "backup", "Saves the store to a file"),
     client!(Own, deregister, "deregister", "Removes service instances from the agent"),
     client!(Own, doctor, "doctor", "Diagnoses cluster problems, and names the members at fault"),
     client!(Verbatim, elect, "elect", "Runs a command on one host at a time, by leader election"),
@@ -171,6 +173,7 @@ const COMMANDS: &[Command] = &[
         "Registers service instances at the agent"
     ),
     client!(Own, reload, "reload", "Reloads the agent's configuration"),
+    client!(Own, backup::RestoreFlags, backup::restore, "restore", "Restores the store from a backup"),
     client!(Own, blued::RoutersFlags, blued::routers, "routers", "Lists the addresses of services"),
     client!(Serf, rtt, "rtt", "Estimates network round trip time between nodes"),
     client!(Own, service, "service", "Shows the instances of a service"),

@@ -196,6 +196,16 @@ impl Store {
         Ok(self.request(Method::PUT, &path, "[]", REQUEST_TIMEOUT).await?.success()?.index)
     }
 
+    /// Requests a backup (`GET`), or restores one (`PUT`).
+    pub(super) async fn snapshot(
+        &self,
+        method: Method,
+        query: &str,
+        file: Bytes,
+    ) -> Result<Reply, RequestError> {
+        self.request(method, &format!("/v1/snapshot{query}"), file, BULK_TIMEOUT).await?.success()
+    }
+
     /// Reads a path that includes its query string.
     async fn read(&self, path: &str) -> Result<Page, RequestError> {
         let reply = self.request(Method::GET, &format!("/v1/kv/{path}"), "", BULK_TIMEOUT).await?;

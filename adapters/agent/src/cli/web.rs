@@ -53,6 +53,15 @@ pub(crate) struct HttpFlags {
 impl HttpFlags {
     /// Builds the client; flags override the environment.
     pub(crate) fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
+        self.client_with_limit(terminal, ANSWER_MAX)
+    }
+
+    /// The same for responses of up to `answer_max` bytes.
+    pub(crate) fn client_with_limit(
+        &self,
+        terminal: &Terminal<'_>,
+        answer_max: usize,
+    ) -> Result<HttpClient, Failure> {
         let (secure, addr) = self.server(terminal);
         let token = self.token.clone();
         let token = token.or_else(|| terminal.variable(&["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"]));
@@ -61,7 +70,7 @@ impl HttpFlags {
         let authorities = authorities
             .or_else(|| terminal.variable(&["TIDINGS_HTTP_CA_FILE", "CONSUL_CACERT"]).map(PathBuf::from));
         let security = secure.then_some(Security { ca: authorities, identity: None });
-        let client = Client::new(addr, security, ANSWER_MAX);
+        let client = Client::new(addr, security, answer_max);
         match token.map(|token| HeaderValue::from_str(&token)) {
             None => Ok(HttpClient(client)),
             Some(Ok(token)) => Ok(HttpClient(client.with_header(TOKEN, token))),

@@ -13,7 +13,7 @@ use crate::web::access::{Access, is_cross_origin};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::{self, BlockingQuery, Params, Since};
 use crate::web::paths::{cleaned, moved, not_allowed};
-use crate::web::request::{Api, Head, Request};
+use crate::web::request::{Api, Head, LargeBody, Request};
 
 /// Earlier versions registered services with such characters.
 const UNPRINTABLE: &str = "a path must not have control characters; a service that has one in its ID \
@@ -55,6 +55,10 @@ impl Api for ConsulApi {
         }
         let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
         access.refusal(head).or_else(|| kv::refuse_body(head, self.registry.limits))
+    }
+
+    fn large_body(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
+        self.snapshots.admit(head)
     }
 
     fn headers(&self) -> &[(HeaderName, HeaderValue)] {

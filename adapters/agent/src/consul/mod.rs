@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `routes` | the table: method, path, handler, and what of the catalog a look-up depends on |
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
-//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
+//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `snapshot`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `control` | the operations that RPC offers too |
 //! | `forwarded` | store requests that other agents forward |
 //! | `unsupported` | Consul endpoints that this agent lacks |
@@ -44,6 +44,7 @@ mod query_store;
 mod routes;
 mod server;
 mod session;
+mod snapshot;
 mod status;
 mod template;
 mod txn;
@@ -62,6 +63,7 @@ use self::overview_feed::LatestResponse;
 use self::query_store::Queries;
 pub(crate) use self::server::{Bound, load_certificates};
 pub use self::server::{Server, Setup};
+use self::snapshot::Snapshots;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
@@ -91,6 +93,7 @@ pub(crate) struct ConsulApi {
     store_backend: Option<Arc<StoreBackend>>,
     /// Forwards requests to the agent that hosts the store.
     forwarder: Forwarder,
+    snapshots: Snapshots,
     process: Process,
     /// `None`: the server runs on a bare node, without an agent.
     operator: Option<Operator>,

@@ -7,7 +7,7 @@ use http::Method;
 
 use super::{
     ConsulApi, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
-    overview, overview_feed, query, session, status, txn, unsupported,
+    overview, overview_feed, query, session, snapshot, status, txn, unsupported,
 };
 use crate::catalog::Watch;
 use crate::web::answer::Answer;
@@ -111,7 +111,7 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/session/locks", overview::locks).stored(),
     route!(ANY "/v1/session/*", session::session).stored(),
     route!(ANY "/v1/txn", txn::txn).stored(),
-    route!(ANY "/v1/snapshot", unsupported::snapshot),
+    route!(ANY "/v1/snapshot", snapshot::snapshot).stored(),
 ];
 
 fn node(name: &str) -> Watch {

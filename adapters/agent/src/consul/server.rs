@@ -18,6 +18,7 @@ use super::forwarded;
 use super::history::{self, History};
 use super::overview_feed::LatestResponse;
 use super::query_store::Queries;
+use super::snapshot::Snapshots;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
 use crate::control::Control;
@@ -182,6 +183,7 @@ impl Server {
             external_coordinates: ExternalCoordinates::default(),
             store_backend: store.0,
             forwarder,
+            snapshots: Snapshots::default(),
             process: process.clone(),
             operator,
         });

@@ -14,13 +14,6 @@ pub(super) fn store() -> Answer {
     Answer::error(StatusCode::NOT_IMPLEMENTED, message)
 }
 
-/// Snapshots of Consul's servers.
-pub(super) async fn snapshot(_: &ConsulApi, _: &Request) -> Answer {
-    let message = "snapshots hold the state of Consul's servers, which this agent does not have: `tidings kv export` \
-                 writes all keys to a file, and `tidings kv import` reads them back";
-    Answer::error(StatusCode::NOT_IMPLEMENTED, message)
-}
-
 /// The instances of a service mesh: there are none.
 pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Answer {
     Answer::json(json!([]))

@@ -6,10 +6,12 @@
 //! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
 //! | `etcd` | the etcd backend |
+//! | `backup` | backups of any backend, and their file |
 //! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
 //! | `announce`, `forward` | finds the agent that hosts the store, and forwards requests to it |
 
 pub(crate) mod announce;
+pub(crate) mod backup;
 pub(crate) mod disk;
 pub(crate) mod etcd;
 pub(crate) mod forward;

@@ -15,6 +15,9 @@ use crate::log::Line;
 /// Why serialising a response cannot fail.
 pub(crate) const WRITABLE: &str = "all keys of answers are texts";
 
+/// The content type of a file that is compressed already.
+pub(crate) const GZIP: &str = "application/x-gzip";
+
 /// Encodes a value as compact JSON.
 pub(crate) fn written(value: &impl Serialize) -> Bytes {
     serde_json::to_vec(value).expect(WRITABLE).into()

@@ -52,7 +52,11 @@ pub(super) async fn respond<A: Api>(
     let has_body = !body.is_end_stream();
     let is_blocking = is_blocking(&known);
     let mut under_way = None;
-    let body = match admit(api, admitted, &known, &mut under_way) {
+    let mut large = None;
+    let admission = admit(api, admitted, &known, &mut under_way)
+        .and_then(|()| api.large_body(&known).map(|permit| large = permit));
+    let limits = Limits { body_max: large.as_ref().map_or(limits.body_max, |it| it.bytes_max), ..limits };
+    let body = match admission {
         Ok(()) => match head.uri.query().and_then(params::find_invalid) {
             Some(name) => Err(Answer::bad(format!("the parameter {name:?} is not valid UTF-8"))),
             None => read(body, limits).await,
@@ -230,6 +234,7 @@ fn complete(answer: Answer, pretty: bool, gzip: bool) -> Response<Payload> {
         }
         Body::Other(kind, bytes) => (Some(kind), bytes),
     };
+    let gzip = gzip && kind != Some(answer::GZIP);
     let compressed = (gzip && !zipped && !bytes.is_empty()).then(|| compress(&bytes)).flatten();
     zipped |= compressed.is_some();
     let bytes = compressed.unwrap_or(bytes);

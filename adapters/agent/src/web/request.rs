@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::answer::Answer;
 use super::params::Params;
@@ -43,6 +44,12 @@ pub(crate) struct Request {
     pub(crate) forwarded_by: Option<String>,
 }
 
+/// Permits one request a body beyond the server's limit, until it is answered.
+pub(crate) struct LargeBody {
+    pub(crate) bytes_max: usize,
+    pub(crate) _permit: OwnedSemaphorePermit,
+}
+
 /// An HTTP API that a listener serves.
 pub(crate) trait Api: Send + Sync + 'static {
     /// The log for refused clients.
@@ -50,6 +57,14 @@ pub(crate) trait Api: Send + Sync + 'static {
 
     /// Refuses a request before its body is read, or returns `None`.
     fn refusal(&self, head: &Head<'_>) -> Option<Answer>;
+
+    /// Whether a request that was not refused may have a larger body than others.
+    ///
+    /// # Errors
+    /// Too many such requests are under way.
+    fn large_body(&self, _head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
+        Ok(None)
+    }
 
     /// Headers for every response except the 404 for unknown paths.
     fn headers(&self) -> &[(HeaderName, HeaderValue)] {

@@ -88,8 +88,9 @@ fn version_checked(text: &str) -> String {
 }
 
 /// What Serf has no commands for.
-const OWN: [&str; 21] = [
+const OWN: [&str; 23] = [
     "apps",
+    "backup",
     "deregister",
     "doctor",
     "elect",
@@ -102,6 +103,7 @@ const OWN: [&str; 21] = [
     "pass",
     "register",
     "reload",
+    "restore",
     "routers",
     "service",
     "services",

@@ -1,6 +1,7 @@
 //! Tests that wait for real time most of theirs: in one program, so that they wait side by side.
 
 mod alone;
+mod backup;
 mod clients;
 mod cluster;
 mod commands;

@@ -12,7 +12,9 @@
 //! | `sessions`, `cleanup` | sessions, and the release of their keys |
 //! | `heartbeat`, `session_cache` | this agent's heartbeat; the watch on sessions and nodes |
 //! | `checks` | invalidates sessions whose checks fail |
+//! | `backup` | reads all keys, and restores them |
 
+mod backup;
 mod checks;
 mod cleanup;
 mod error;

@@ -23,9 +23,9 @@ enum Wait {
     Over,
 }
 
-struct IndexedRead {
-    reading: ReadResult,
-    revision: i64,
+pub(super) struct IndexedRead {
+    pub(super) reading: ReadResult,
+    pub(super) revision: i64,
     /// The index belongs to a single record, and changes only with it.
     is_exact: bool,
 }
@@ -122,7 +122,11 @@ impl Backend {
 
     /// Reads the first page of a range, at one revision. etcd walks the whole range for each request, whatever its limit: so
     /// keys are listed in few, growing steps, and values are read by short ranges.
-    async fn read_page(&self, mut rest: RangeRequest, policy: RetryPolicy) -> Result<IndexedRead, EtcdError> {
+    pub(super) async fn read_page(
+        &self,
+        mut rest: RangeRequest,
+        policy: RetryPolicy,
+    ) -> Result<IndexedRead, EtcdError> {
         let (mut entries, mut size, mut limit) = (Vec::new(), 0, VALUES_AT_ONCE as i64);
         'page: loop {
             let keys = RangeRequest { keys_only: true, limit, ..rest.clone() };

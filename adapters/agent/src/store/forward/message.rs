@@ -104,6 +104,7 @@ pub(super) fn read_answer(bytes: &Bytes) -> Result<Answer, Malformed> {
         JSON => Body::Written(EncodedJson::new(body)),
         TEXT => Body::Text(String::from_utf8(body.into()).map_err(|_| Malformed::Utf8)?),
         "text/plain" => Body::Other("text/plain", body),
+        answer::GZIP => Body::Other(answer::GZIP, body),
         _ => Body::Other("application/octet-stream", body),
     };
     Ok(answer)

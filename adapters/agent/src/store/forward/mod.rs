@@ -5,6 +5,7 @@
 
 mod message;
 mod shared;
+pub(crate) mod upload;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -109,6 +110,7 @@ impl Forwarder {
     pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
         let reply = match self.holder(announces).await {
             Ok(_) if request.method == Method::GET => self.read(request).await,
+            Ok(_) if upload::has_parts(request) => self.send_in_parts(request).await,
             Ok(_) => self.send(write_request(request, &request.params), Kind::Write, None).await,
             Err(error) => Err(error),
         };

@@ -3,6 +3,7 @@
 //! With a disk there are two copies of the store. Writes go to the `working` copy, and are answered once they are on disk;
 //! readers see the `durable` copy. A failed write rolls the working copy back. Without a disk there is one copy.
 
+mod backup;
 mod pending;
 mod watchers;
 mod writer;

@@ -1,0 +1,94 @@
+//! `/v1/snapshot`: backup and restore of the store (`adapters/agent/docs/store.md#backup-and-restore`).
+
+use std::sync::Arc;
+
+use chrono::Utc;
+use http::{Method, StatusCode};
+use serde_json::json;
+use tokio::sync::{Mutex, Semaphore};
+
+use super::{ConsulApi, catalog_read};
+use crate::store::backup::archive::{self, ArchiveError};
+use crate::store::backup::{FILE_BYTES_MAX, RestoreReport, offload};
+use crate::store::forward::upload::{SNAPSHOT, UploadSlot, busy};
+use crate::web::answer::{Answer, Body, GZIP};
+use crate::web::paths::not_allowed;
+use crate::web::request::{Head, LargeBody, Request};
+
+/// Bounds the memory of backups and restores, each of which holds the complete store.
+pub(super) struct Snapshots {
+    /// One client at a time may send a file.
+    receiving: Arc<Semaphore>,
+    /// A file that another agent forwards.
+    upload: UploadSlot,
+    /// Held during a backup or a restore. Its work on another thread continues if the client hangs up, and holds it too.
+    working: Arc<Mutex<()>>,
+}
+
+impl Default for Snapshots {
+    fn default() -> Self {
+        let receiving = Arc::new(Semaphore::new(1));
+        Snapshots { receiving, upload: UploadSlot::default(), working: Arc::default() }
+    }
+}
+
+impl Snapshots {
+    /// Permits a restore its large body.
+    ///
+    /// # Errors
+    /// Another client is sending one.
+    pub(super) fn admit(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
+        if head.path != SNAPSHOT || head.method != Method::PUT {
+            return Ok(None);
+        }
+        let permit = Arc::clone(&self.receiving).try_acquire_owned().map_err(|_| busy())?;
+        Ok(Some(LargeBody { bytes_max: FILE_BYTES_MAX, _permit: permit }))
+    }
+}
+
+pub(super) async fn snapshot(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    match request.method {
+        Method::GET => save(api).await,
+        Method::PUT => restore(api, request).await,
+        _ => Err(not_allowed(request, "OPTIONS,GET,PUT")),
+    }
+}
+
+async fn save(api: &ConsulApi) -> Result<Answer, Answer> {
+    let store = api.store_backend()?;
+    let working = Arc::clone(&api.snapshots.working).lock_owned().await;
+    let backup = store.backup().await?;
+    let index = backup.index;
+    let (file, _working) = offload(move || (archive::write(&backup, Utc::now()), working)).await?;
+    Ok(catalog_read::state(index, Body::Other(GZIP, file?.into())))
+}
+
+async fn restore(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
+    let store = api.store_backend()?;
+    let file = api.snapshots.upload.body(request)?;
+    let working = Arc::clone(&api.snapshots.working).lock_owned().await;
+    let (read, _working) = offload(move || (archive::read(&file), working)).await?;
+    let (backup, _) = read.map_err(|error| {
+        let is_large = matches!(error, ArchiveError::TooLarge(..));
+        let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
+        Answer::error(status, error.to_string())
+    })?;
+    let (index, reached) = (backup.index, store.raise(backup.index).await?);
+    if reached < index && !matches!(request.params.get("force"), Some("" | "true" | "1")) {
+        let message = format!(
+            "etcd is at revision {reached} and the backup at index {index}, so fencing tokens would be smaller than \
+             before; nothing has changed. Raise etcd's revision (--bump-revision of its snapshot restore), or reset the \
+             highest token that your storage has seen and restore with -force (over HTTP: ?force)"
+        );
+        return Err(Answer::error(StatusCode::CONFLICT, message));
+    }
+    let report = store.restore(backup).await?;
+    let RestoreReport { written, deleted, locked } = report;
+    api.control.log().info(
+        "store",
+        format_args!(
+            "Restored the backup of index {index}: {written} written, {deleted} deleted, {locked} locked"
+        ),
+    );
+    Ok(Answer::json(json!(report)))
+}

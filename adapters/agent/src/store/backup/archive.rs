@@ -1,0 +1,239 @@
+//! The file of a backup: a gzipped tar, in the form that `consul snapshot save` verifies.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `meta.json` | [`Meta`]: the fields that Consul's command reads, and ours under `Tidings` |
+//! | `state.bin` | a [log](tidings_core::store::log) of the store, whose commits all have the backup's index |
+//! | `SHA256SUMS` | the checksums of both, as `sha256sum` writes them |
+
+use std::io::{self, Read};
+
+use chrono::{DateTime, SecondsFormat, Utc};
+use flate2::Compression;
+use flate2::bufread::GzDecoder;
+use flate2::write::GzEncoder;
+use ring::digest::{SHA256, digest};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use tidings_core::Time;
+use tidings_core::store::{Change, Commit, Entry, log};
+
+use super::{Backup, STATE_BYTES_MAX, too_large};
+use crate::quote::Quoted;
+use crate::store::{INDEX_MAX, StoreError};
+use crate::version;
+
+/// The number of the format that is written. All numbers up to it can be read.
+const FORMAT: u64 = 1;
+const META: &str = "meta.json";
+const STATE: &str = "state.bin";
+const SUMS: &str = "SHA256SUMS";
+/// Bytes of the two small files, and of the padding of an archive.
+const SMALL_MAX: usize = 64 << 10;
+/// Each file with its size limit.
+const FILES: [(&str, usize); 3] = [(META, SMALL_MAX), (STATE, STATE_BYTES_MAX), (SUMS, SMALL_MAX)];
+/// Entries per commit of the log.
+const PIECE: usize = 64;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Meta {
+    /// Of Raft's snapshots.
+    version: u64,
+    #[serde(rename = "ID")]
+    id: String,
+    index: u64,
+    term: u64,
+    /// Bytes of `state.bin`.
+    size: usize,
+    /// `None` in a snapshot of Consul's.
+    tidings: Option<OwnMeta>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct OwnMeta {
+    format: u64,
+    /// Of the agent that wrote it.
+    version: String,
+    created: String,
+    keys: usize,
+}
+
+/// Why a file cannot be restored.
+#[derive(Debug, PartialEq, Eq, Error)]
+pub(crate) enum ArchiveError {
+    #[error(
+        "this is no backup: it does not begin as a gzip file does. The output of `kv export` is read by `tidings kv import`"
+    )]
+    Foreign,
+    #[error(
+        "this is a snapshot of Consul's servers, which only Consul can restore: copy its keys with `consul kv export` \
+         and `tidings kv import`"
+    )]
+    Consul,
+    #[error("the backup has format {0}, and this version reads up to {FORMAT}: use a later one")]
+    Format(u64),
+    #[error("{0} in the backup has {1} bytes; at most {2} are allowed")]
+    TooLarge(&'static str, u64, usize),
+    #[error("the backup is damaged or incomplete, use another copy: {0}")]
+    Damaged(String),
+}
+
+impl From<io::Error> for ArchiveError {
+    fn from(error: io::Error) -> Self {
+        // The error may contain bytes of the file.
+        ArchiveError::Damaged(error.to_string().escape_debug().to_string())
+    }
+}
+
+/// Encodes a backup that was taken at the time `now`.
+///
+/// # Errors
+/// It is too large.
+pub(crate) fn write(backup: &Backup, now: DateTime<Utc>) -> Result<Vec<u8>, StoreError> {
+    let (index, mut state) = (backup.index, Vec::new());
+    log::start(&mut state, &Commit { index, changes: Vec::new() });
+    for piece in backup.entries.chunks(PIECE) {
+        log::append(&mut state, &Commit { index, changes: piece.iter().cloned().map(Change::Put).collect() });
+        if state.len() > STATE_BYTES_MAX {
+            return Err(too_large());
+        }
+    }
+    Ok(wrap(&state, index, backup.entries.len(), now))
+}
+
+/// The archive around a log that has this index and this number of keys.
+fn wrap(state: &[u8], index: u64, keys: usize, now: DateTime<Utc>) -> Vec<u8> {
+    let created = now.to_rfc3339_opts(SecondsFormat::Secs, true);
+    let tidings = Some(OwnMeta { format: FORMAT, version: version::with_commit(), created, keys });
+    let id = format!("1-{index}-{}", now.timestamp_millis());
+    // Without a line end: older releases of Consul hash only the bytes that their parser has consumed.
+    let meta = serde_json::to_vec(&Meta { version: 1, id, index, term: 1, size: state.len(), tidings });
+    let meta = meta.expect("it has only texts and numbers");
+    let sums = format!("{}  {META}\n{}  {STATE}\n", sha256(&meta), sha256(state));
+    pack([&meta, state, sums.as_bytes()], now).expect("memory takes all")
+}
+
+fn pack(contents: [&[u8]; 3], now: DateTime<Utc>) -> io::Result<Vec<u8>> {
+    let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+    for ((name, _), content) in FILES.into_iter().zip(contents) {
+        let mut header = tar::Header::new_ustar();
+        header.set_entry_type(tar::EntryType::Regular);
+        header.set_size(content.len() as u64);
+        header.set_mode(0o600);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(now.timestamp().try_into().unwrap_or(0));
+        archive.append_data(&mut header, name, content)?;
+    }
+    archive.into_inner()?.finish()
+}
+
+fn sha256(bytes: &[u8]) -> String {
+    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Checks a file completely, and returns its backup and the time at which that was taken.
+///
+/// # Errors
+/// It is no complete backup that this version can read.
+pub(crate) fn read(file: &[u8]) -> Result<(Backup, String), ArchiveError> {
+    let [meta, state, sums] = unpack(file)?;
+    let sums = String::from_utf8_lossy(&sums);
+    for (name, content) in [(META, &meta), (STATE, &state)] {
+        let sum = sha256(content);
+        if !sums.lines().any(|line| line.split_whitespace().eq([&*sum, name])) {
+            return Err(ArchiveError::Damaged(format!("the checksum of {name} does not match")));
+        }
+    }
+    let meta: Meta =
+        serde_json::from_slice(&meta).map_err(|error| ArchiveError::Damaged(format!("{META}: {error}")))?;
+    let own = meta.tidings.ok_or(ArchiveError::Consul)?;
+    if !(1..=FORMAT).contains(&own.format) {
+        return Err(ArchiveError::Format(own.format));
+    }
+    let backup = read_state(&state)?;
+    if (meta.size, meta.index, own.keys) != (state.len(), backup.index, backup.entries.len()) {
+        return Err(ArchiveError::Damaged(format!("{META} does not describe {STATE}")));
+    }
+    Ok((backup, own.created))
+}
+
+/// The contents of [`FILES`].
+fn unpack(file: &[u8]) -> Result<[Vec<u8>; 3], ArchiveError> {
+    if !file.starts_with(&[0x1f, 0x8b]) {
+        return Err(ArchiveError::Foreign);
+    }
+    let mut archive = tar::Archive::new(GzDecoder::new(file));
+    let mut contents = [None, None, None];
+    // Raw, because the library would read an extended header of any size into memory.
+    for entry in archive.entries()?.raw(true) {
+        let mut entry = entry?;
+        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        let at = FILES.iter().position(|(known, _)| *known == name).filter(|at| contents[*at].is_none());
+        let Some(at) = at else {
+            return Err(ArchiveError::Damaged(format!("it has an unexpected file {}", Quoted(&name))));
+        };
+        let (name, max) = FILES[at];
+        if entry.size() > max as u64 {
+            return Err(ArchiveError::TooLarge(name, entry.size(), max));
+        }
+        entry.read_to_end(contents[at].insert(Vec::new()))?;
+    }
+    // gzip's own checksum is verified at the end of its stream.
+    let (mut gzip, mut padding) = (archive.into_inner(), Vec::new());
+    gzip.by_ref().take(SMALL_MAX as u64).read_to_end(&mut padding)?;
+    if padding.len() == SMALL_MAX || padding.iter().any(|byte| *byte != 0) || !gzip.into_inner().is_empty() {
+        return Err(ArchiveError::Damaged("more data follows its end".to_owned()));
+    }
+    match contents.iter().position(Option::is_none) {
+        Some(at) => Err(ArchiveError::Damaged(format!("{} is missing", FILES[at].0))),
+        None => Ok(contents.map(Option::unwrap_or_default)),
+    }
+}
+
+fn read_state(state: &[u8]) -> Result<Backup, ArchiveError> {
+    let log::LogContents { store, fault, .. } = log::read(state, Time::ZERO);
+    if let Some(fault) = fault {
+        return Err(ArchiveError::Damaged(format!("{STATE} cannot be read from byte {} on", fault.at)));
+    }
+    let index = store.index();
+    // A store that was raised to the largest index has counted on from there.
+    if !(1..=INDEX_MAX + INDEX_MAX / 2).contains(&index) {
+        return Err(ArchiveError::Damaged(format!("no store has the index {index}")));
+    }
+    let is_valid = |entry: &Entry| {
+        !entry.key.is_empty()
+            && entry.session.is_none()
+            && entry.create_index.max(entry.modify_index) <= index
+    };
+    if !store.with_prefix(b"").all(is_valid) {
+        return Err(ArchiveError::Damaged(format!("{STATE} has an entry that no backup has")));
+    }
+    Ok(Backup { index, entries: store.with_prefix(b"").cloned().collect() })
+}
+
+/// Fuzzes a backup. The first byte selects what follows: the file, its tar, or `state.bin`. Mutations of a file alone would
+/// not get past its checksums.
+pub fn fuzz(bytes: &[u8]) {
+    let Some((layer, bytes)) = bytes.split_first() else { return };
+    let file = match layer % 3 {
+        0 => bytes.to_vec(),
+        1 => {
+            let mut file = Vec::new();
+            let mut gzip = flate2::read::GzEncoder::new(bytes, Compression::none());
+            gzip.read_to_end(&mut file).expect("memory takes all");
+            file
+        }
+        _ => {
+            let store = log::read(bytes, Time::ZERO).store;
+            wrap(bytes, store.index(), store.len(), DateTime::UNIX_EPOCH)
+        }
+    };
+    let Ok((backup, _)) = read(&file) else { return };
+    let again = write(&backup, DateTime::UNIX_EPOCH).expect("it was read");
+    assert_eq!(read(&again).expect("it was written").0, backup);
+    let (changes, _) = backup.clone().changes(backup.entries.iter(), backup.index + 1);
+    assert!(changes.is_empty(), "a store does not differ from its backup");
+}

@@ -1,0 +1,130 @@
+//! Backups of the store, and the changes that restore one (`adapters/agent/docs/store.md#backup-and-restore`).
+//!
+//! Sessions stand for running programs, so a backup has none, and a restore leaves them and their locks alone. If it
+//! released a lock, a second holder could start before the first one has noticed.
+
+pub(crate) mod archive;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tidings_core::store::{Behavior, Change, Entry, SessionId};
+
+use super::{StoreBackend, StoreError};
+
+/// Bytes of a backup's contents before compression.
+pub(crate) const STATE_BYTES_MAX: usize = 512 << 20;
+/// Bytes of its file. Compression enlarges random values a little.
+pub(crate) const FILE_BYTES_MAX: usize = STATE_BYTES_MAX + (32 << 20);
+/// The last part of the key in which a lock with several holders lists them.
+const HOLDERS: &[u8] = b".lock";
+
+/// All entries of a store at one index, whatever their keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Backup {
+    /// No fencing token of that store was greater.
+    pub(crate) index: u64,
+    /// Sorted by key; none is locked.
+    pub(crate) entries: Vec<Entry>,
+}
+
+/// What a restore has done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct RestoreReport {
+    /// Keys that were missing, or differed from the backup.
+    pub(crate) written: usize,
+    /// Keys that the backup lacks.
+    pub(crate) deleted: usize,
+    /// Keys that were left alone, because they belong to a lock that is held.
+    pub(crate) locked: usize,
+}
+
+impl Backup {
+    /// The backup of these entries. Each lock counts as released: its key is left out if the holder's `behavior` deletes it.
+    pub(super) fn new(
+        index: u64,
+        entries: impl Iterator<Item = Entry>,
+        behavior: impl Fn(SessionId) -> Option<Behavior>,
+    ) -> Backup {
+        let lasting = entries.filter(|entry| entry.session.and_then(&behavior) != Some(Behavior::Delete));
+        Backup { index, entries: lasting.map(|entry| Entry { session: None, ..entry }).collect() }
+    }
+
+    /// The changes that turn a store's entries into those of the backup: writes first, then deletes. They have this
+    /// `index`, since blocking queries and check-and-set would miss a change that lowers the index of its key.
+    pub(super) fn changes<'a>(
+        self,
+        current: impl Iterator<Item = &'a Entry>,
+        index: u64,
+    ) -> (Vec<Change>, RestoreReport) {
+        let mut current: BTreeMap<&[u8], &Entry> = current.map(|entry| (&entry.key[..], entry)).collect();
+        let held = current.values().filter(|entry| entry.session.is_some());
+        let keys = held.flat_map(|entry| [entry.key.clone(), holders_beside(&entry.key)]);
+        let locked: BTreeSet<Bytes> = keys.filter(|key| current.contains_key(&key[..])).collect();
+        let mut changes = Vec::new();
+        for saved in self.entries {
+            let found = current.remove(&saved.key[..]);
+            let is_same = |found: &Entry| (&found.value, found.flags) == (&saved.value, saved.flags);
+            if !locked.contains(&saved.key) && !found.is_some_and(is_same) {
+                let lock_index = saved.lock_index.max(found.map_or(0, |found| found.lock_index));
+                changes.push(Change::Put(Entry { lock_index, modify_index: index, ..saved }));
+            }
+        }
+        let written = changes.len();
+        let obsolete = current.into_values().filter(|entry| !locked.contains(&entry.key));
+        changes.extend(obsolete.map(|entry| Change::Delete { key: entry.key.clone(), index }));
+        let report = RestoreReport { written, deleted: changes.len() - written, locked: locked.len() };
+        (changes, report)
+    }
+}
+
+/// The key that lists the holders, if this one belongs to a contender for a lock with several holders. No session holds it.
+fn holders_beside(key: &[u8]) -> Bytes {
+    let folder = key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
+    [&key[..folder], HOLDERS].concat().into()
+}
+
+/// The error for a store beyond [`STATE_BYTES_MAX`].
+pub(super) fn too_large() -> StoreError {
+    StoreError::TooLarge(format!(
+        "the store has more than the {} MiB that backup and restore work with: use `tidings kv export`",
+        STATE_BYTES_MAX >> 20
+    ))
+}
+
+/// Runs work that grows with the store on a thread of its own, so that the agent keeps answering probes.
+///
+/// # Errors
+/// The agent is stopping.
+pub(crate) async fn offload<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StoreError> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| StoreError::Unknown(error.to_string()))
+}
+
+impl StoreBackend {
+    /// Reads all entries at one index.
+    ///
+    /// # Errors
+    /// The store is unavailable, or too large.
+    pub(crate) async fn backup(&self) -> Result<Backup, StoreError> {
+        match self {
+            StoreBackend::Local(it) => Ok(it.backup()),
+            StoreBackend::Etcd(it) => it.backup().await,
+        }
+    }
+
+    /// Replaces all entries with those of a backup, except those of held locks. The caller [raises](Self::raise) the index
+    /// first.
+    ///
+    /// # Errors
+    /// The store is unavailable or read-only. Only etcd can be left with a part of the changes.
+    pub(crate) async fn restore(&self, backup: Backup) -> Result<RestoreReport, StoreError> {
+        match self {
+            StoreBackend::Local(it) => it.restore(backup).await,
+            StoreBackend::Etcd(it) => it.restore(backup).await,
+        }
+    }
+}

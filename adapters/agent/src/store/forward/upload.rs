@@ -1,0 +1,123 @@
+//! Forwards a body that exceeds a request between members, as that of a restore does.
+//!
+//! Each part is the client's request with a slice of the body and the parameters `upload`, `offset` and `size`. The agent
+//! with the store answers 202 to all but the last, which it handles as the complete request.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use http::StatusCode;
+use tokio::time::{Instant, sleep_until};
+
+use super::message::{read_answer, write_request};
+use super::{ForwardError, Forwarder, Kind, Reply};
+use crate::mutex::lock;
+use crate::store::StoreError;
+use crate::store::backup::FILE_BYTES_MAX;
+use crate::uuid;
+use crate::web::answer::{Answer, Body};
+use crate::web::request::Request;
+
+/// The only path whose handler takes parts.
+pub(crate) const SNAPSHOT: &str = "/v1/snapshot";
+/// Bytes of a part. A request between members holds 1.5 MiB.
+const PART_BYTES: usize = 1 << 20;
+/// An upload is dropped after this time without a part.
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Whether a request must be sent in parts.
+pub(super) fn has_parts(request: &Request) -> bool {
+    request.path == SNAPSHOT && request.body.len() > PART_BYTES
+}
+
+impl Forwarder {
+    /// Returns the response to the last part, or to the first that is refused.
+    pub(super) async fn send_in_parts(&self, request: &Request) -> Reply {
+        let id =
+            uuid::random().map_err(|error| ForwardError::Failed(StoreError::NotTaken(error.to_string())))?;
+        let size = request.body.len();
+        let params = request.params.clone().without(&["upload", "offset", "size"]);
+        let params = params.with("upload", id).with("size", size);
+        let (mut part, mut offset) = (request.clone(), 0);
+        loop {
+            let end = size.min(offset + PART_BYTES);
+            part.body = request.body[offset..end].to_vec();
+            let message = write_request(&part, &params.clone().with("offset", offset));
+            if end == size {
+                return self.send(message, Kind::Write, None).await;
+            }
+            // It changes no key, and can be repeated like a read.
+            let reply = self.send(message, Kind::Read, None).await?;
+            if !read_answer(&reply).is_ok_and(|answer| answer.status == StatusCode::ACCEPTED) {
+                return Ok(reply);
+            }
+            offset = end;
+        }
+    }
+}
+
+/// The one upload that this agent is receiving.
+#[derive(Default)]
+pub(crate) struct UploadSlot(Arc<Mutex<Option<Upload>>>);
+
+struct Upload {
+    id: String,
+    bytes: Vec<u8>,
+    deadline: Instant,
+}
+
+impl UploadSlot {
+    /// The complete body of a request, which may be the last part of an upload.
+    ///
+    /// # Errors
+    /// The response to any other part: 202, or a refusal.
+    pub(crate) fn body(&self, request: &Request) -> Result<Vec<u8>, Answer> {
+        let Some(id) = request.params.get("upload") else { return Ok(request.body.clone()) };
+        let number =
+            |name| request.params.get(name)?.parse::<usize>().ok().filter(|it| *it <= FILE_BYTES_MAX);
+        let range = number("offset").zip(number("size"));
+        let Some((offset, size)) = range.filter(|(offset, size)| offset + request.body.len() <= *size) else {
+            return Err(Answer::bad(format!(
+                "a part must lie within a size of at most {FILE_BYTES_MAX} bytes"
+            )));
+        };
+        let (mut slot, deadline) = (lock(&self.0), Instant::now() + PAUSE_MAX);
+        if slot.is_none() && offset == 0 {
+            *slot = Some(Upload { id: id.to_owned(), bytes: Vec::new(), deadline });
+            tokio::spawn(expire(Arc::clone(&self.0), id.to_owned()));
+        }
+        let Some(upload) = slot.as_mut().filter(|upload| upload.id == id && offset <= upload.bytes.len())
+        else {
+            return Err(if offset == 0 {
+                busy()
+            } else {
+                Answer::refused("the upload was interrupted, and nothing has changed: run the restore again")
+            });
+        };
+        // A repeated part is there already.
+        if offset == upload.bytes.len() {
+            upload.bytes.extend_from_slice(&request.body);
+        }
+        upload.deadline = deadline;
+        let complete = slot.take_if(|upload| upload.bytes.len() >= size);
+        complete.map(|upload| upload.bytes).ok_or_else(|| Answer::new(StatusCode::ACCEPTED, Body::Empty))
+    }
+}
+
+/// The response to a second upload.
+pub(crate) fn busy() -> Answer {
+    StoreError::Busy("another restore is under way: try again when it has ended".to_owned()).into()
+}
+
+/// Drops an upload whose sender has stopped.
+async fn expire(slot: Arc<Mutex<Option<Upload>>>, id: String) {
+    loop {
+        let deadline = {
+            let mut slot = lock(&slot);
+            slot.take_if(|upload| upload.deadline <= Instant::now());
+            slot.as_ref().filter(|upload| upload.id == id).map(|upload| upload.deadline)
+        };
+        let Some(deadline) = deadline else { return };
+        sleep_until(deadline).await;
+    }
+}
