@@ -6,6 +6,7 @@ _tidings_flags() {
     case $1 in
     'agent') echo '-advertise= -bind= -broadcast-timeout= -check-config -config-dir= -config-file= -data-dir= -datacenter= -dev -disable-compression -discover= -dns-addr= -domain= -enable-local-script-checks -enable-script-checks -encrypt= -event-handler= -http-addr= -http-cert-file= -http-client-ca-file= -http-key-file= -http-open -http-token= -iface= -join= -keyring-file= -log-level= -mdns-disable-ipv4 -mdns-disable-ipv6 -mdns-iface= -node= -node-meta= -profile= -protocol= -recursor= -rejoin -replay -rest-addr= -retry-interval= -retry-join= -retry-max= -role= -rpc-addr= -service-ttl= -snapshot= -store -syslog -tag= -tags-file= -ui -help' ;;
     'apps') echo '-format= -rpc-addr= -rpc-auth= -help' ;;
+    'backup') echo '-format= -http-addr= -http-ca-file= -token= -help' ;;
     'deregister') echo '-format= -http-addr= -http-ca-file= -meta= -port= -token= -help' ;;
     'doctor') echo '-format= -rpc-addr= -rpc-auth= -help' ;;
     'elect') echo '-format= -http-addr= -http-ca-file= -observe -once -proposal= -store= -token= -ttl= -verbose -help' ;;
@@ -36,6 +37,7 @@ _tidings_flags() {
     'reachability') echo '-rpc-addr= -rpc-auth= -verbose -help' ;;
     'register') echo '-address= -format= -http= -http-addr= -http-ca-file= -id= -interval= -keep -meta= -name= -port= -status= -store= -tag= -tcp= -token= -ttl= -help' ;;
     'reload') echo '-config-dir= -config-file= -rpc-addr= -rpc-auth= -help' ;;
+    'restore') echo '-check -force -format= -http-addr= -http-ca-file= -token= -help' ;;
     'routers') echo '-format= -rpc-addr= -rpc-auth= -help' ;;
     'rtt') echo '-rpc-addr= -rpc-auth= -help' ;;
     'service') echo '-format= -http-addr= -http-ca-file= -passing -tag= -token= -wait= -help' ;;
@@ -97,6 +99,10 @@ _tidings_values() {
     'apps:format') echo 'text json' ;;
     'apps:rpc-addr') echo '<any>' ;;
     'apps:rpc-auth') echo '<any>' ;;
+    'backup:format') echo 'text json' ;;
+    'backup:http-addr') echo '<any>' ;;
+    'backup:http-ca-file') echo '<file>' ;;
+    'backup:token') echo '<any>' ;;
     'deregister:format') echo 'text json' ;;
     'deregister:http-addr') echo '<any>' ;;
     'deregister:http-ca-file') echo '<file>' ;;
@@ -242,6 +248,10 @@ _tidings_values() {
     'reload:config-file') echo '<file>' ;;
     'reload:rpc-addr') echo '<any>' ;;
     'reload:rpc-auth') echo '<any>' ;;
+    'restore:format') echo 'text json' ;;
+    'restore:http-addr') echo '<any>' ;;
+    'restore:http-ca-file') echo '<file>' ;;
+    'restore:token') echo '<any>' ;;
     'routers:format') echo 'text json' ;;
     'routers:rpc-addr') echo '<any>' ;;
     'routers:rpc-auth') echo '<any>' ;;
@@ -364,10 +374,10 @@ _tidings() {
         return 0
     fi
     case $command in
-    'kv import'|'register') _tidings_fill '<file>' "$cur" ;;
+    'backup'|'kv import'|'register'|'restore') _tidings_fill '<file>' "$cur" ;;
     watch) _tidings_fill 'service' "$cur" ;;
     esac
 }
 
-_tidings_commands='agent apps deregister doctor elect event fail force-leave handlers handlers health info join keygen keys kv leave lock members monitor nodes pass query reachability register reload routers rtt service services session sync tags top version warn watch'
+_tidings_commands='agent apps backup deregister doctor elect event fail force-leave handlers handlers health info join keygen keys kv leave lock members monitor nodes pass query reachability register reload restore routers rtt service services session sync tags top version warn watch'
 complete -F _tidings tidings

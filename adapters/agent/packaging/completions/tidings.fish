@@ -19,6 +19,7 @@ end
 complete -c tidings -f
 complete -c tidings -n __tidings_first -a agent -d 'Runs a Tidings agent'
 complete -c tidings -n __tidings_first -a apps -d 'Lists the apps registered at the agent'
+complete -c tidings -n __tidings_first -a backup -d 'Saves the store to a file'
 complete -c tidings -n __tidings_first -a deregister -d 'Removes service instances from the agent'
 complete -c tidings -n __tidings_first -a doctor -d 'Diagnoses cluster problems, and names the members at fault'
 complete -c tidings -n __tidings_first -a elect -d 'Runs a command on one host at a time, by leader election'
@@ -41,6 +42,7 @@ complete -c tidings -n __tidings_first -a query -d 'Send a query to the cluster'
 complete -c tidings -n __tidings_first -a reachability -d 'Test network reachability'
 complete -c tidings -n __tidings_first -a register -d 'Registers service instances at the agent'
 complete -c tidings -n __tidings_first -a reload -d 'Reloads the agent\'s configuration'
+complete -c tidings -n __tidings_first -a restore -d 'Restores the store from a backup'
 complete -c tidings -n __tidings_first -a routers -d 'Lists the addresses of services'
 complete -c tidings -n __tidings_first -a rtt -d 'Estimates network round trip time between nodes'
 complete -c tidings -n __tidings_first -a service -d 'Shows the instances of a service'
@@ -126,6 +128,14 @@ complete -c tidings -n '__tidings_is apps' -o format -x -a 'text json' -d 'Outpu
 complete -c tidings -n '__tidings_is apps' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is apps' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is apps' -o help -d 'Show what the command does'
+
+# backup
+complete -c tidings -n '__tidings_is backup' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is backup' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is backup' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is backup' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is backup' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is backup' -F
 
 # deregister
 complete -c tidings -n '__tidings_is deregister' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -316,7 +326,7 @@ complete -c tidings -n '__tidings_is lock' -o verbose -d 'Print progress on stde
 complete -c tidings -n '__tidings_is lock' -o help -d 'Show what the command does'
 
 # members
-complete -c tidings -n '__tidings_is members' -o detailed -d 'Show protocol versions as well (text only) [default: false]'
+complete -c tidings -n '__tidings_is members' -o detailed -d 'Show the version of each agent as well, and in text its protocol versions [default: false]'
 complete -c tidings -n '__tidings_is members' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is members' -o name -x -d 'Only members whose name matches'
 complete -c tidings -n '__tidings_is members' -o role -x -d 'Old form of -tag role=REGEX'
@@ -356,7 +366,7 @@ complete -c tidings -n '__tidings_is query' -o relay-factor -x -d 'Also relay ea
 complete -c tidings -n '__tidings_is query' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is query' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is query' -o tag -x -d 'Query only nodes whose tag matches (anywhere in its value); repeatable'
-complete -c tidings -n '__tidings_is query' -o timeout -x -d 'How long to wait for responses, such as 15s; 0: until all live members have responded [default: 0s]'
+complete -c tidings -n '__tidings_is query' -o timeout -x -d 'How long to wait for responses, such as 15s; 0: until all live members have responded or have no handler [default: 0s]'
 complete -c tidings -n '__tidings_is query' -o help -d 'Show what the command does'
 
 # reachability
@@ -392,6 +402,16 @@ complete -c tidings -n '__tidings_is reload' -o config-file -r -F -d 'Configurat
 complete -c tidings -n '__tidings_is reload' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is reload' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is reload' -o help -d 'Show what the command does'
+
+# restore
+complete -c tidings -n '__tidings_is restore' -o check -d 'Only check the file and describe it; needs no agent [default: false]'
+complete -c tidings -n '__tidings_is restore' -o force -d 'Restore into an etcd whose revision is below the backup\'s index, so that fencing tokens get smaller [default: false]'
+complete -c tidings -n '__tidings_is restore' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is restore' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is restore' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is restore' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is restore' -o help -d 'Show what the command does'
+complete -c tidings -n '__tidings_is restore' -F
 
 # routers
 complete -c tidings -n '__tidings_is routers' -o format -x -a 'text json' -d 'Output format: json or text [default: json]'
