@@ -64,6 +64,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
         let (exit, stdout, stderr) = run(&[&words[1..], &["--help"]].concat(), &[]);
         assert_eq!((exit, (stdout + &stderr).trim_end()), (0, help.trim_end()));
         let over_http = [
+            "backup",
             "deregister",
             "elect",
             "fail",
@@ -72,6 +73,7 @@ fn every_command_explains_its_flags_with_their_defaults() {
             "nodes",
             "pass",
             "register",
+            "restore",
             "service",
             "services",
             "warn",

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `routes` | the table: method, path, handler, and what of the catalog a look-up depends on |
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
-//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
+//! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `snapshot`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `control` | the operations that RPC offers too |
 //! | `forwarded` | requests of other agents: for the store, and for other datacentres |
 //! | `across`, `from_across` | requests for other datacentres, and from them |
@@ -49,6 +49,7 @@ mod query_sync;
 mod routes;
 mod server;
 mod session;
+mod snapshot;
 mod status;
 mod template;
 mod txn;
@@ -67,6 +68,7 @@ use self::overview_feed::LatestResponse;
 use self::query_store::Queries;
 pub(crate) use self::server::{Bound, MemberRequests, load_certificates};
 pub use self::server::{Server, Setup};
+use self::snapshot::Snapshots;
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig, StoreConfig};
 use crate::control::Control;
@@ -98,6 +100,7 @@ pub(crate) struct ConsulApi {
     /// Forwards requests to the agent that hosts the store.
     forwarder: Forwarder,
     federation: Federation,
+    snapshots: Snapshots,
     process: Process,
     /// `None`: the server runs on a bare node, without an agent.
     operator: Option<Operator>,

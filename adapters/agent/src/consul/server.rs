@@ -18,6 +18,7 @@ use super::forwarded::{self, WaitLimits, serve_all};
 use super::history::{self, History};
 use super::overview_feed::LatestResponse;
 use super::query_store::Queries;
+use super::snapshot::Snapshots;
 use super::{ConsulApi, dispatch, from_across, query_sync};
 use crate::catalog::LiveCatalog;
 use crate::config::{HttpConfig, RegistryConfig};
@@ -216,6 +217,7 @@ impl Server {
             store_backend: store.0,
             forwarder,
             federation,
+            snapshots: Snapshots::default(),
             process: process.clone(),
             operator,
         });

@@ -116,6 +116,8 @@ async fn findings_of(lan: &Handle, gateway: &str, examines: bool) -> Option<Vec<
 pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines: bool) -> Vec<Finding> {
     let Some(gateway) = federation.gateway() else { return Vec::new() };
     let (wan, own) = (gateway.node(), federation.datacenter());
+    // First, since it takes seconds, in which the routes may change.
+    let examined = if examines { wan.command(Command::Examine).await.ok() } else { None };
     let mut found = Vec::new();
     for member in strangers(&wan.view(), &lan.view(), own) {
         let seen = format!(
@@ -141,11 +143,11 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
     for failure in gateway.join_failures() {
         let advice = "Check that it is a gateway's -wan-bind, open for UDP and TCP, and that both have the same \
                       -wan-encrypt.";
-        let seen = format!("It cannot be joined: {}.", failure.reason);
+        let seen = format!("{failure}.");
         found.push(finding("wan-join", vec![failure.address], seen, advice));
     }
     found.iter_mut().for_each(|finding| finding.by = vec![wan.config().name.clone()]);
-    if examines && let Ok(Reply::Examined(evidence)) = wan.command(Command::Examine).await {
+    if let Some(Reply::Examined(evidence)) = examined {
         let in_pool = |it: Finding| Finding {
             trouble: format!("wan-{}", it.trouble),
             advice: for_wan(&it.advice),
@@ -158,8 +160,13 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
 
 /// Advice about a cluster, with the flags of the WAN pool.
 fn for_wan(advice: &str) -> String {
-    let flags = [" -bind", " -advertise", " -encrypt", " -join"];
-    flags.iter().fold(advice.to_owned(), |advice, flag| advice.replace(flag, &format!(" -wan{}", &flag[1..])))
+    let advice = advice.replace(", -keyring-file", "").replace("; tidings keys -list shows theirs", "");
+    let rename = |advice: String, flag: &&str| {
+        advice
+            .replace(&format!(" {flag}"), &format!(" -wan{flag}"))
+            .replace(&format!("({flag}"), &format!("(-wan{flag}"))
+    };
+    ["-bind", "-advertise", "-encrypt", "-join"].iter().fold(advice, rename)
 }
 
 fn finding(trouble: &str, members: Vec<String>, seen: String, advice: &str) -> Finding {

@@ -17,6 +17,7 @@ mod serf;
 pub(crate) mod stats;
 mod streams;
 pub(crate) mod traffic;
+pub(crate) mod versions;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -141,6 +142,7 @@ const OPERATIONS: &[Operation] = &[
     operation!(POST "tags", serf::tags),
     operation!(GET "traffic", traffic::run),
     operation!(POST "use-key", keys::r#use),
+    operation!(GET "versions", versions::run),
 ];
 
 /// All operations, sorted by name.

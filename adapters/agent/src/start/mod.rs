@@ -124,13 +124,14 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
         () = address::wait_for_network(&config, console) => {}
         () = termination(&mut signals) => return Ok(1),
     }
-    let agent = match Agent::start_on(address::followed_interface(&settings), &config, log.clone()).await {
-        Ok(agent) => agent,
-        Err(error) => {
-            report(outputs, &error, second::hint(&error, flags, &config).or_else(|| error.hint()));
-            return Ok(1);
-        }
-    };
+    let agent =
+        match Agent::start_on(address::followed_interface(&settings), false, &config, log.clone()).await {
+            Ok(agent) => agent,
+            Err(error) => {
+                report(outputs, &error, second::hint(&error, flags, &config).or_else(|| error.hint()));
+                return Ok(1);
+            }
+        };
     console.headline("Starting Serf agent RPC...");
     console.headline("Serf agent running!");
     describe(console, &config, &agent);

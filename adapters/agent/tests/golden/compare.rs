@@ -77,16 +77,17 @@ fn key_checked(text: &str) -> String {
     String::new()
 }
 
-/// The first line names another program on purpose.
+/// The first line names another program on purpose, and the last its commit.
 fn version_checked(text: &str) -> String {
     let (version, rest) = text.split_once('\n').unwrap();
     assert!(version == "0.8.2-dev" || version == format!("tidings {}", env!("CARGO_PKG_VERSION")));
-    rest.to_owned()
+    rest.strip_suffix(&format!("Commit: {}\n", crate::versions::commit())).unwrap_or(rest).to_owned()
 }
 
 /// What Serf has no commands for.
-const OWN: [&str; 21] = [
+const OWN: [&str; 23] = [
     "apps",
+    "backup",
     "deregister",
     "doctor",
     "elect",
@@ -99,6 +100,7 @@ const OWN: [&str; 21] = [
     "pass",
     "register",
     "reload",
+    "restore",
     "routers",
     "service",
     "services",
