@@ -107,7 +107,7 @@ impl Node {
             None => return self.cx.refuse(from, malformed("user message", Malformed::Empty)),
         };
         if first == digest::TYPE {
-            return self.swim.on_digest(&mut self.cx, from, body);
+            return self.swim.on_digest(&mut self.cx, from, body, |name| self.serf.round_trip(name));
         }
         let Some(kind) = SerfType::from_u8(first) else {
             return self.cx.refuse(from, Refusal::UnknownSerfType(first));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings_core::wire::digest;
 use tidings_core::{Event, MemberEventKind, Output, QueryParams, Status};
-use tidings_sim::{Cluster, HostId, Plan, address};
+use tidings_sim::{Cluster, FaultKind, HostId, Latency, LinkPick, Pick, Plan, address};
 
 use crate::{ms, node, secs};
 
@@ -190,5 +190,42 @@ fn no_member_gets_a_query_from_before_its_join() {
             _ => None,
         });
         assert_eq!(received.collect::<Vec<_>>(), ["new"], "with a snapshot: {snapshot}");
+    }
+}
+
+/// The requests for each update that a member misses, and the copies that it is given: the means of a cluster in which
+/// it receives no datagrams while an event spreads.
+fn repairs(members: usize, latency: Latency, measures: bool) -> [f64; 2] {
+    const EVENTS: usize = 5;
+    let plan =
+        mixed(members, 0).seed(3).latency(latency).configure(|_, config| config.coordinates = measures);
+    let mut cluster = plan.start();
+    let links = LinkPick { from: Pick::All, to: Pick::These(vec![0]), both: false };
+    let block = FaultKind::Block { datagrams: true, streams: false, links };
+    cluster.run(secs(5));
+    let before = node(&cluster, 0).metrics().updates_missed;
+    let packets = cluster.capture();
+    for i in 0..EVENTS {
+        cluster.trouble(ms(450), block.clone()).run(ms(1));
+        cluster.event(1 + i % (members - 1), &format!("far{i}"), b"");
+        cluster.run(secs(4));
+        assert_eq!(cluster.user_events(0, &format!("far{i}")).len(), 1);
+    }
+    let is_given = |payload: &[u8]| {
+        payload.windows(3).any(|it| it == b"far") && payload.windows(3).any(|it| it == [8, digest::TYPE, 2])
+    };
+    let given = packets.take().iter().filter(|it| it.to == address(0) && is_given(&it.payload)).count();
+    [(node(&cluster, 0).metrics().updates_missed - before) as f64, given as f64]
+        .map(|all| all / EVENTS as f64)
+}
+
+#[test]
+fn over_long_distances_a_missing_update_is_requested_and_given_once() {
+    // Of 30 members most have not been probed yet.
+    for (members, one_way) in [(8, 25), (8, 100), (30, 50)] {
+        let latency = Latency::Uniform { min: ms(one_way) * 9 / 10, max: ms(one_way) };
+        let [with, without] = [true, false].map(|measures| repairs(members, latency.clone(), measures));
+        println!("{members} members, {one_way} ms: {with:?}; without round trips {without:?}");
+        assert!(with == [1.0, 1.0] && without.iter().all(|mean| *mean >= 3.0), "{with:?}, {without:?}");
     }
 }

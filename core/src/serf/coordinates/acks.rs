@@ -1,6 +1,7 @@
 //! The coordinates that acks carry.
 
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use crate::context::Context;
 use crate::error::Refusal;
@@ -27,6 +28,12 @@ impl Serf {
             cx.metrics.coordinates_rejected += 1;
             cx.refuse(from, Refusal::Other("a coordinate that makes no sense"));
         }
+    }
+
+    /// The round trip to a member as probes have measured it; zero without coordinates, and before the first ack.
+    pub(crate) fn round_trip(&self, name: &str) -> Duration {
+        let seconds = self.coordinates.as_ref().and_then(|client| client.round_trip(name));
+        seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or_default()
     }
 
     /// The local coordinate. Sent even before the first measurement, or no node could ever make one.

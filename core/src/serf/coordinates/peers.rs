@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use hashbrown::HashTable;
+use smallvec::SmallVec;
 
 use crate::hash;
 use crate::serf::coordinates::coordinate::Coordinate;
@@ -66,6 +67,17 @@ impl Peers {
 
     pub(crate) fn get(&self, name: &str) -> Option<&Peer> {
         Some(self.at(self.find(self.hash(name), name)?))
+    }
+
+    /// The median round trip to a node, in seconds. In a large cluster most nodes have not been probed yet: for these
+    /// it is the upper quartile of the first chunk, which is a random sample.
+    pub(crate) fn round_trip(&self, name: &str) -> Option<f64> {
+        if let Some(peer) = self.get(name) {
+            return Some(peer.median());
+        }
+        let mut sample: SmallVec<[f64; PIECE]> = self.pieces.first()?.iter().map(Peer::median).collect();
+        sample.sort_unstable_by(f64::total_cmp);
+        Some(sample[sample.len() * 3 / 4])
     }
 
     fn hash(&self, name: &str) -> u32 {
@@ -166,8 +178,12 @@ impl Peer {
         }
         self.round_trips[count] = rtt;
         self.count = count as u8 + 1;
+        self.median()
+    }
+
+    fn median(&self) -> f64 {
         let mut sorted = self.round_trips;
-        let sorted = &mut sorted[..=count];
+        let sorted = &mut sorted[..usize::from(self.count)];
         sorted.sort_unstable_by(f64::total_cmp);
         sorted[sorted.len() / 2]
     }

@@ -54,6 +54,11 @@ impl Client {
         self.peers.len()
     }
 
+    /// The round trip to a node in seconds, measured or estimated from those to others.
+    pub(crate) fn round_trip(&self, node: &str) -> Option<f64> {
+        self.peers.round_trip(node)
+    }
+
     /// The coordinate another node last sent along with a measurement.
     #[must_use]
     pub fn peer(&self, node: &str) -> Option<&Coordinate> {

@@ -3,11 +3,13 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
+use core::time::Duration;
 
 use bytes::Bytes;
 
 use super::State;
 use super::age::Age;
+use super::missing::Source;
 use super::recent::Id;
 use super::round::{PACKETS_MAX, UPDATE_OVERHEAD, packed};
 use crate::context::Context;
@@ -76,13 +78,19 @@ impl Swim {
         }
     }
 
-    /// Handles a `have`, `want`, `given` or `ages` message.
-    pub(crate) fn on_digest(&mut self, cx: &mut Context, from: SocketAddr, body: &[u8]) {
+    /// Handles a `have`, `want`, `given` or `ages` message. `round_trip` estimates that of a member.
+    pub(crate) fn on_digest(
+        &mut self,
+        cx: &mut Context,
+        from: SocketAddr,
+        body: &[u8],
+        round_trip: impl FnOnce(&str) -> Duration,
+    ) {
         if !cx.config.gossip.rings {
             return cx.refuse(from, Refusal::UnknownSerfType(digest::TYPE));
         }
         match Digest::decode(body) {
-            Ok(Digest::Have { from: name, ids }) => self.on_have(cx, name, ids.iter()),
+            Ok(Digest::Have { from: name, ids }) => self.on_have(cx, name, ids.iter(), round_trip),
             Ok(Digest::Want { from: name, ids }) => {
                 self.on_update_request(cx, name, ids.iter().take(IDS_MAX))
             }
@@ -101,15 +109,25 @@ impl Swim {
         self.members.known(name).filter(|member| member.is_on_rings()).map(|member| member.identity.clone())
     }
 
-    fn on_have(&mut self, cx: &mut Context, name: &str, ids: impl Iterator<Item = Id>) {
+    fn on_have(
+        &mut self,
+        cx: &mut Context,
+        name: &str,
+        ids: impl Iterator<Item = Id>,
+        round_trip: impl FnOnce(&str) -> Duration,
+    ) {
         // Before its first push/pull this node cannot recognise old events. Later digests repeat the IDs.
         if self.awaits_first_state() || *name == *self.me || bug!(cx, NeverAsks) {
             return;
         }
         let Some(member) = self.on_the_rings(name) else { return };
         let state = self.rings.state(cx);
-        let missing: Vec<Id> =
-            ids.filter(|id| !state.store.has(*id) && state.missing.add(cx.now, *id, &member.name)).collect();
+        let mut missing: Vec<Id> = ids.filter(|id| !state.store.has(*id)).collect();
+        // Most digests name nothing that is missing, and need no look-up.
+        if !missing.is_empty() {
+            let source = Source::new(member.name.clone(), round_trip(name));
+            missing.retain(|id| state.missing.add(cx.now, *id, &source));
+        }
         state.plan(cx);
         self.request_updates(cx, &member, &missing);
     }

@@ -14,7 +14,7 @@ use crate::time::Time;
 pub(crate) const MISSING_MAX: usize = 4096;
 /// Limit of requests per update.
 const TRIES: u32 = 8;
-/// First retry interval; it doubles from the third try on.
+/// First retry interval, unless the source is further away; it doubles from the third try on.
 const AGAIN: Duration = Duration::from_millis(15);
 /// Delay before an advertised death is requested.
 const DEATH_AFTER: Duration = Duration::from_millis(300);
@@ -22,29 +22,48 @@ const DEATH_AFTER: Duration = Duration::from_millis(300);
 /// Sources remembered per update: the latest may have failed, or not know this node.
 const SOURCES_MAX: usize = 2;
 
+/// A member that has advertised an update.
+#[derive(Clone, Debug)]
+pub(super) struct Source {
+    name: Name,
+    /// How long its reply may take.
+    reply_time: Duration,
+}
+
+impl Source {
+    pub(super) fn new(name: Name, round_trip: Duration) -> Source {
+        // The round trip is a median: half of all replies take longer.
+        Source { name, reply_time: round_trip + round_trip / 2 }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct MissingUpdate {
     /// The members that advertised it, the latest last.
-    sources: SmallVec<[Name; SOURCES_MAX]>,
+    sources: SmallVec<[Source; SOURCES_MAX]>,
     /// The target of the last request.
     requested: Option<Name>,
+    /// Until then the reply to that request may be under way.
+    awaited: Time,
     tries: u32,
     next: Time,
 }
 
 impl MissingUpdate {
-    fn add_source(&mut self, name: &Name) {
-        self.sources.retain(|known| known != name);
+    fn add_source(&mut self, source: &Source) {
+        self.sources.retain(|known| known.name != source.name);
         if self.sources.len() == SOURCES_MAX {
             self.sources.remove(0);
         }
-        self.sources.push(name.clone());
+        self.sources.push(source.clone());
     }
 
     /// The latest source, but not the same one twice in a row if there is a choice.
-    fn next_source(&mut self) -> Option<Name> {
-        let other = self.sources.iter().rev().find(|name| self.requested.as_ref() != Some(name));
-        self.requested = other.or(self.sources.last()).cloned();
+    fn next_source(&mut self, now: Time) -> Option<Name> {
+        let other = self.sources.iter().rev().find(|source| self.requested.as_ref() != Some(&source.name));
+        let source = other.or(self.sources.last())?;
+        (self.requested, self.awaited) = (Some(source.name.clone()), now + source.reply_time);
+        self.next = self.next.max(self.awaited);
         self.requested.clone()
     }
 }
@@ -72,13 +91,13 @@ impl MissingUpdates {
     }
 
     /// Records that a member has a missing update. Returns whether to request it at once.
-    pub(super) fn add(&mut self, now: Time, id: Id, from: &Name) -> bool {
+    pub(super) fn add(&mut self, now: Time, id: Id, from: &Source) -> bool {
         if let Some(update) = self.missing.get_mut(&id) {
             update.add_source(from);
             if update.tries > 0 {
                 // The new source gets a try, however often earlier ones failed.
                 update.tries = update.tries.min(TRIES - 1);
-                update.next = update.next.min(now + AGAIN);
+                update.next = update.next.min(update.awaited.max(now + AGAIN));
                 self.next = self.next.min(update.next);
             }
             return false;
@@ -86,10 +105,14 @@ impl MissingUpdates {
         if self.missing.len() >= MISSING_MAX {
             return false;
         }
-        let (requested, next) =
-            if is_death(id) { (None, now + DEATH_AFTER) } else { (Some(from.clone()), now + AGAIN) };
-        let tries = u32::from(requested.is_some());
-        self.missing.insert(id, MissingUpdate { sources: smallvec![from.clone()], requested, tries, next });
+        let awaited = now + from.reply_time;
+        let (requested, next) = if is_death(id) {
+            (None, now + DEATH_AFTER)
+        } else {
+            (Some(from.name.clone()), awaited.max(now + AGAIN))
+        };
+        let (sources, tries) = (smallvec![from.clone()], u32::from(requested.is_some()));
+        self.missing.insert(id, MissingUpdate { sources, requested, awaited, tries, next });
         self.next = self.next.min(next);
         tries > 0
     }
@@ -105,7 +128,8 @@ impl MissingUpdates {
     pub(super) fn due(&mut self, now: Time) -> BTreeMap<Name, Vec<Id>> {
         // A reply may hold only some of the requested updates; its sender has the rest.
         if let Some(gives) = self.gives.take() {
-            for update in self.missing.values_mut().filter(|update| update.sources.contains(&gives)) {
+            let is_there = |update: &&mut MissingUpdate| update.sources.iter().any(|it| it.name == gives);
+            for update in self.missing.values_mut().filter(is_there) {
                 update.tries = update.tries.min(1);
             }
         }
@@ -114,7 +138,7 @@ impl MissingUpdates {
         for (id, update) in self.missing.iter_mut().filter(|(_, update)| update.next <= now) {
             update.next = now + AGAIN * 2u32.pow(update.tries.saturating_sub(1));
             update.tries += 1;
-            if let Some(name) = update.next_source() {
+            if let Some(name) = update.next_source(now) {
                 requested.entry(name).or_default().push(*id);
             }
         }
@@ -133,6 +157,20 @@ mod tests {
         missing.due(now).into_keys().collect()
     }
 
+    fn near(name: &Name) -> Source {
+        Source::new(name.clone(), Duration::from_millis(1))
+    }
+
+    #[test]
+    fn a_request_is_repeated_only_when_its_reply_is_overdue() {
+        let at = |millis| Time::ZERO + Duration::from_millis(millis);
+        let mut missing = MissingUpdates::new();
+        missing.add(at(0), 2, &Source::new("far".into(), Duration::from_millis(100)));
+        missing.add(at(5), 2, &near(&"near".into()));
+        let retries = [0; 3].map(|_| (missing.next, requested(&mut missing).concat()));
+        assert_eq!(retries, [(at(150), "near".into()), (at(165), "far".into()), (at(315), "near".into())]);
+    }
+
     #[test]
     fn requests_alternate_between_the_last_two_sources() {
         let names: [Name; 3] = ["a".into(), "b".into(), "c".into()];
@@ -140,7 +178,7 @@ mod tests {
         for (id, at_once) in [(2, true), (3, false)] {
             assert_eq!(is_death(id), !at_once);
             let mut missing = MissingUpdates::new();
-            let asks = names.each_ref().map(|name| missing.add(Time::ZERO, id, name));
+            let asks = names.each_ref().map(|name| missing.add(Time::ZERO, id, &near(name)));
             assert_eq!(asks, [at_once, false, false]);
             assert_eq!([0; 4].map(|_| requested(&mut missing)), [c, b, c, b].map(|name| [name.clone()]));
         }
@@ -150,11 +188,11 @@ mod tests {
     fn a_new_source_is_tried_after_others_have_failed() {
         let [silent, other]: [Name; 2] = ["silent".into(), "other".into()];
         let mut missing = MissingUpdates::new();
-        assert!(missing.add(Time::ZERO, 2, &silent), "requested at once");
+        assert!(missing.add(Time::ZERO, 2, &near(&silent)), "requested at once");
         for _ in 1..TRIES {
             assert_eq!(requested(&mut missing), core::slice::from_ref(&silent));
         }
-        missing.add(Time::ZERO, 2, &other);
+        missing.add(Time::ZERO, 2, &near(&other));
         assert_eq!(requested(&mut missing), [other]);
         // No member advertises it any more.
         assert!(requested(&mut missing).is_empty() && missing.is_empty() && missing.next == Time::MAX);
