@@ -42,6 +42,13 @@ impl Model {
         found
     }
 
+    /// What an operation on a prefix includes.
+    fn tree(&self, prefix: &[u8]) -> Vec<Entry> {
+        let mut found = self.below(prefix);
+        found.retain(|entry| entry.key.starts_with(b"\0tidings/") == prefix.starts_with(b"\0tidings/"));
+        found
+    }
+
     pub(super) fn sessions(&self) -> Vec<Session> {
         let mut found: Vec<_> = self.sessions.iter().map(|(session, _)| session.clone()).collect();
         found.sort_by_key(|session| session.id);
@@ -106,11 +113,11 @@ impl Model {
             (Operation::Delete { .. }, Some(_)) => Ok(self.delete(key)),
             (Operation::Delete { .. }, None) => Ok(Vec::new()),
             (Operation::DeleteTree { prefix }, _) => {
-                Ok(self.below(prefix).into_iter().flat_map(|entry| self.delete(&entry.key)).collect())
+                Ok(self.tree(prefix).into_iter().flat_map(|entry| self.delete(&entry.key)).collect())
             }
             (Operation::Get { .. }, Some(found)) => Ok([found].into()),
             (Operation::Get { .. }, None) => Err(Failure::Missing(text(key))),
-            (Operation::GetTree { prefix }, _) => Ok(self.below(prefix)),
+            (Operation::GetTree { prefix }, _) => Ok(self.tree(prefix)),
             (Operation::CheckIndex { .. }, None) => Err(Failure::IndexOfMissing(text(key))),
             (Operation::CheckIndex { index, .. }, Some(found)) if found.modify_index != *index => {
                 Err(Failure::IndexDiffers { key: text(key), found: found.modify_index, wanted: *index })

@@ -13,7 +13,7 @@ use crate::store::{Behavior, Condition, Operation, Session, Store};
 /// All sessions that there may be.
 pub(super) const SESSIONS: [u8; 3] = [1, 2, 3];
 /// All keys and prefixes that are named.
-pub(super) const KEYS: [&str; 6] = ["a", "a/", "a/b", "a/b/c", "b", ""];
+pub(super) const KEYS: [&str; 7] = ["a", "a/", "a/b", "a/b/c", "b", "\0tidings/a", ""];
 
 #[derive(Clone, Debug)]
 pub(super) enum Step {
@@ -54,7 +54,7 @@ impl Arbitrary for Step {
 
 impl Arbitrary for Operation {
     fn arbitrary(g: &mut Gen) -> Self {
-        let key = if u8::arbitrary(g) < 4 { "" } else { g.choose(&KEYS[..5]).expect("there are some") };
+        let key = if u8::arbitrary(g) < 4 { "" } else { g.choose(&KEYS[..6]).expect("there are some") };
         let (key, prefix) = (Bytes::from(key), Bytes::from(*g.choose(&KEYS).expect("there are some")));
         let session = id(*g.choose(&SESSIONS).expect("there are some"));
         // 0 stands for a missing key, 1 for the index that the key has: see `aim`.

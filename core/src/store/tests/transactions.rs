@@ -301,3 +301,28 @@ fn what_is_made_and_deleted_at_once_takes_an_index() {
     let (results, _) = store.transact(Time::ZERO, &[set("k", "v")]);
     assert_eq!(results.map(|results| results[0].modify_index), Ok(2));
 }
+
+#[test]
+fn trees_include_reserved_keys_only_below_a_reserved_prefix() {
+    const KEYS: [&str; 3] = ["\0other", "\0tidings/query/a", "web"];
+    assert!(KEYS[1].as_bytes().starts_with(crate::store::RESERVED));
+    let table: [(&str, &[&str]); 5] = [
+        ("", &[KEYS[0], KEYS[2]]),
+        ("\0", &[KEYS[0]]),
+        ("\0tidings", &[]),
+        ("\0tidings/", &[KEYS[1]]),
+        ("\0tidings/query/", &[KEYS[1]]),
+    ];
+    for (prefix, below) in table {
+        let mut store = Store::new();
+        store.transact(Time::ZERO, &KEYS.map(|key| set(key, "v"))).0.unwrap();
+        // Only a deletion may have an empty prefix.
+        if !prefix.is_empty() {
+            let found = store.transact(Time::ZERO, &[tree(prefix)]).0.unwrap();
+            assert_eq!(found.into_iter().map(|entry| entry.key).collect::<Vec<_>>(), below, "{prefix:?}");
+        }
+        store.transact(Time::ZERO, &[Operation::DeleteTree { prefix: prefix.into() }]).0.unwrap();
+        let is_deleted = |key: &&'static str| store.transact(Time::ZERO, &[get(key)]).0.is_err();
+        assert_eq!(KEYS.into_iter().filter(is_deleted).collect::<Vec<_>>(), below, "{prefix:?}");
+    }
+}
