@@ -42,6 +42,11 @@ fn stores_are_read_up_to_a_whole_commit() {
 }
 
 #[test]
+fn a_border_keeps_its_promises_whatever_gateways_answer() {
+    replay("border", fuzz::border);
+}
+
+#[test]
 fn a_node_keeps_its_bounds_whatever_happens() {
     replay("node", fuzz::node);
 }

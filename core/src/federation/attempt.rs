@@ -56,6 +56,11 @@ impl Attempt {
         self.remaining.pop()
     }
 
+    /// Drops the gateways that may no longer be asked.
+    pub(super) fn restrict(&mut self, gateways: &[Text]) {
+        self.remaining.retain(|gateway| gateways.contains(gateway));
+    }
+
     fn take(&mut self, count: usize) -> Vec<Text> {
         (0..count).map_while(|_| self.remaining.pop()).collect()
     }

@@ -4,7 +4,7 @@
 //!  first read --> Fetching --answer--> Watching --another answer--> Watching
 //!                  ^   | all gateways fail  | the request fails
 //!                  |   v                    |
-//!                  Paused <-----------------+ (soon after it was sent; otherwise Fetching at once)
+//!                  Paused <-----------------+ (again soon after it was sent; otherwise Fetching at once)
 //! ```
 //!
 //! A copy is current only while it is `Watching`. A question that is passed on is a copy that ends with `Fetching`.
@@ -83,21 +83,16 @@ impl Border {
         }
         for id in self.entries.keys().copied().collect::<Vec<_>>() {
             let entry = &self.entries[&id];
-            let Some(route) = self.routes.get(&entry.datacenter) else {
-                // A write may be on its way: only its request can say what became of it.
-                if entry.mode != Mode::Write {
-                    self.finish(now, id, &Err(BorderError::NoPath));
+            let (old, new) = (before.gateways(&entry.datacenter), self.routes.gateways(&entry.datacenter));
+            let is_known = self.routes.get(&entry.datacenter).is_some();
+            match &entry.phase {
+                _ if !is_known && entry.mode != Mode::Write => {
+                    self.finish(now, id, &Err(BorderError::NoPath))
                 }
-                continue;
-            };
-            let has_changed = before.get(&entry.datacenter).is_none_or(|it| it.gateways != route.gateways);
-            let is_obsolete = match &entry.phase {
-                Phase::Paused { .. } => has_changed,
-                Phase::Watching { gateway, .. } => !route.gateways.contains(gateway),
-                Phase::Fetching(_) => false,
-            };
-            if is_obsolete {
-                self.fetch(now, id, false);
+                _ if old == new => {}
+                Phase::Watching { gateway, .. } if new.contains(gateway) => {}
+                Phase::Watching { .. } | Phase::Paused { .. } => self.fetch(now, id, false),
+                Phase::Fetching(_) => self.reroute(now, id),
             }
         }
     }
@@ -178,6 +173,9 @@ impl Border {
     fn insert(&mut self, now: Time, fetch: &Fetch) -> Result<EntryId, BorderError> {
         self.routes.usable(&fetch.datacenter)?;
         let is_copy = fetch.mode.is_copied();
+        if is_copy && fetch.question.len() > self.limits.bytes_max {
+            return Err(self.busy());
+        }
         let count = if is_copy { self.copies.len() } else { self.entries.len() - self.copies.len() };
         if count >= self.limits.copies_max {
             let oldest = self.oldest().filter(|id| is_copy && self.entries[id].readers.is_empty());
@@ -191,7 +189,7 @@ impl Border {
         self.stats.bytes += entry.bytes();
         self.entries.insert(id, entry);
         self.make_room(now);
-        // Its question alone may exceed the limit.
+        // It is the first to go if all others have readers.
         if self.entries.contains_key(&id) { Ok(id) } else { Err(self.busy()) }
     }
 

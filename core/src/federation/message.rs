@@ -121,7 +121,8 @@ impl Fetch {
         })?;
         let modes = [Mode::Current, Mode::Change(digest), Mode::Read, Mode::Wait, Mode::Write];
         let mode = *modes.get(usize::from(mode)).ok_or(Malformed::Range)?;
-        let question = bytes.slice_ref(question);
+        // A slice would hold on to the entire request, of which a border counts only the question.
+        let question = Bytes::copy_from_slice(question);
         Ok((!datacenter.is_empty()).then(|| Fetch {
             datacenter: datacenter.into(),
             question,
@@ -164,9 +165,12 @@ impl Fetched {
             Ok(())
         })?;
         let reason = || String::from_utf8_lossy(&body[..body.len().min(REASON_MAX)]).to_string();
+        // A slice holds on to the entire response, of which a border counts only the answer.
+        let is_padded = bytes.len() - body.len() > REASON_MAX;
+        let answer = || if is_padded { Bytes::copy_from_slice(body) } else { bytes.slice_ref(body) };
         let outcome = match outcome {
-            0 => Outcome::Answer(bytes.slice_ref(body)),
-            1 => Outcome::Transient(bytes.slice_ref(body)),
+            0 => Outcome::Answer(answer()),
+            1 => Outcome::Transient(answer()),
             2 => Outcome::Unavailable { reason: reason(), age: Duration::from_millis(age) },
             3 => Outcome::Unknown(reason()),
             _ => return Err(Malformed::Range),

@@ -8,7 +8,7 @@
 //! A *gateway* is an agent with a second node, in the pool of the gateways of all datacentres. Both hops are
 //! [requests between members](crate::requests) that carry a [`Fetch`], and both are made by a [`Border`], which keeps
 //! a copy of each answer and renews it. Questions and answers are opaque bytes here. `adapters/agent/docs/datacenters.md`
-//! is the manual.
+//! is the manual, `core/docs/federation.md` has the wire format and the rules.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -24,6 +24,8 @@ mod message;
 mod pool;
 mod reading;
 mod routes;
+#[cfg(test)]
+mod tests;
 
 pub use self::border::Border;
 pub use self::message::{Fetch, Fetched, Mode, Outcome, digest};

@@ -95,6 +95,9 @@ impl Routes {
     #[must_use]
     pub fn of_announcements<'a>(gateways: impl IntoIterator<Item = (&'a Member, &'a Meta)>) -> Routes {
         let mut routes = BTreeMap::<Text, Route>::new();
+        // Failed gateways stay until they are reaped, and must not crowd out their successors.
+        let mut gateways: Vec<_> = gateways.into_iter().collect();
+        gateways.sort_by_key(|(member, _)| member.status() != Status::Alive);
         for (member, meta) in gateways.into_iter().take(PEERS_MAX) {
             let is_alive = member.status() == Status::Alive;
             for (datacenter, summary) in meta.iter().filter(|(name, _)| is_datacenter(name)) {
@@ -104,7 +107,10 @@ impl Routes {
                 }
                 let route =
                     routes.entry(datacenter.clone()).or_insert(Route { round_trip, ..Route::default() });
-                if is_alive && state == UP {
+                if is_alive
+                    && state == UP
+                    && route.gateways.last().is_none_or(|last| **last != *member.name())
+                {
                     let is_first = route.gateways.is_empty();
                     route.round_trip = if is_first { round_trip } else { route.round_trip.min(round_trip) };
                     route.gateways.push(member.name().into());
@@ -139,6 +145,11 @@ impl Routes {
     #[must_use]
     pub fn get(&self, datacenter: &str) -> Option<&Route> {
         self.0.get(datacenter)
+    }
+
+    /// The gateways to ask about a datacentre; none if it is unknown.
+    pub(super) fn gateways(&self, datacenter: &str) -> &[Text] {
+        self.get(datacenter).map_or(&[], |route| &route.gateways)
     }
 
     /// The route to a datacentre that has a gateway to ask.

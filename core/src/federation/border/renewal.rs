@@ -24,7 +24,7 @@ const _: () = assert!(WATCH_MAX.as_secs() < REQUEST_TIME_MAX.as_secs());
 /// The first pause between attempts. It doubles [`DOUBLINGS`] times, and up to half is added as jitter.
 const PAUSE: Duration = Duration::from_millis(500);
 const DOUBLINGS: u32 = 3;
-/// A watch that fails sooner was probably refused. Fetching again at once would be a busy loop.
+/// Watches that keep failing sooner are being refused. Fetching again at once would be a busy loop.
 const LASTING: Duration = Duration::from_secs(1);
 
 /// A request without an answer.
@@ -44,13 +44,13 @@ impl Border {
         entry.sends.retain(|open| *open != send);
         let failure = |reason, age, is_uncertain| Failure { reason, age, is_uncertain };
         let failure = match result.map(|bytes| Fetched::decode(&bytes)) {
-            Ok(Ok(Fetched { datacenter, .. })) if datacenter != entry.datacenter => {
+            Ok(Ok(Fetched { datacenter, outcome })) if datacenter != entry.datacenter => {
                 self.stats.misdirected += 1;
                 let reason = format!(
                     "gateway {gateway:?} answers for datacenter {datacenter:?}, not {:?}",
                     entry.datacenter
                 );
-                failure(reason, Duration::ZERO, false)
+                failure(reason, Duration::ZERO, !matches!(outcome, Outcome::Unavailable { .. }))
             }
             Ok(Ok(Fetched { outcome, .. })) => match outcome {
                 Outcome::Answer(body) if entry.mode.is_copied() => {
@@ -114,7 +114,7 @@ impl Border {
         let first = attempt.begin(now, matches!(entry.mode, Mode::Current | Mode::Read), is_urgent);
         let mode = entry.mode;
         entry.phase = Phase::Fetching(attempt);
-        first.into_iter().for_each(|gateway| self.send(id, gateway, mode, false));
+        first.into_iter().for_each(|gateway| self.send(id, gateway, mode, is_urgent));
         self.schedule(id);
     }
 
@@ -133,13 +133,40 @@ impl Border {
         }
     }
 
+    /// Restricts an attempt to the gateways of a new route. One that has left it may belong to another cluster.
+    pub(super) fn reroute(&mut self, now: Time, id: EntryId) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let gateways = self.routes.gateways(&entry.datacenter);
+        if let Phase::Fetching(attempt) = &mut entry.phase {
+            attempt.restrict(gateways);
+        }
+        // A write may be on its way: only its request can say what became of it.
+        if entry.mode == Mode::Write {
+            return;
+        }
+        let (valid, obsolete) = entry.sends.iter().partition(|send| gateways.contains(&self.sends[send].1));
+        entry.sends = valid;
+        for send in obsolete {
+            self.sends.remove(&send);
+            self.outputs.push_back(BorderOutput::Cancel(send));
+        }
+        if entry.sends.is_empty() {
+            self.fetch(now, id, true);
+        }
+    }
+
     fn on_answer(&mut self, now: Time, id: EntryId, gateway: Text, body: Bytes) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
+        if entry.question.len() + body.len() > self.limits.bytes_max {
+            // Dropping the other copies would not help.
+            return self.evict(now, id);
+        }
         let digest = digest(&body);
         let unchanged = entry.answer.as_ref().filter(|it| it.digest == digest).map(|it| it.index);
         if entry.is_current() {
             if unchanged.is_some() {
                 // The gateway does not wait as it should.
+                entry.answer.iter_mut().for_each(|answer| answer.contact = now);
                 return self.pause(now, id, None);
             }
             entry.pauses = 0;
@@ -183,8 +210,9 @@ impl Border {
                     answer.contact = answer.contact.max(now.before(failure.age));
                 }
                 entry.phase = Phase::Paused { until: now, error: None };
-                if has_lasted {
-                    entry.pauses = 0;
+                // Each change begins a new watch, so one early failure is no sign of a refusal.
+                if has_lasted || entry.pauses == 0 {
+                    entry.pauses = u32::from(!has_lasted);
                     self.fetch(now, id, false);
                 } else {
                     self.pause(now, id, None);

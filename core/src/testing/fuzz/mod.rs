@@ -4,6 +4,7 @@
 //! Not a stable API: only for this project's `fuzz/` and tests.
 
 mod again;
+mod border;
 mod script;
 mod setting;
 mod store;
@@ -15,6 +16,7 @@ use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 
 pub use self::again::encoded;
+pub use self::border::border;
 pub use self::script::node;
 use self::setting::{config, keyring};
 pub use self::store::store_log;
