@@ -29,6 +29,8 @@ pub struct Clock {
     behind: Duration,
     /// By how much it was ever set back.
     set_back: Duration,
+    /// By how much its time of day is ahead.
+    ahead: Duration,
 }
 
 /// Limits the rate to between half and one and a half times the true one.
@@ -57,7 +59,7 @@ impl Clock {
     /// The host's wall-clock time, from the start of the run.
     #[must_use]
     pub fn time_of_day(&self, now: Time) -> Duration {
-        now.since(Time::ZERO).saturating_sub(self.set_back)
+        (now.since(Time::ZERO) + self.ahead).saturating_sub(self.set_back)
     }
 
     /// Local time elapsed since the last change.
@@ -112,6 +114,12 @@ impl Clock {
         self.settle(now);
         self.shown += by.saturating_sub(self.behind);
         self.behind = self.behind.saturating_sub(by);
+    }
+
+    /// Jumps forward, together with the time of day.
+    pub(crate) fn set_ahead(&mut self, now: Time, by: Duration) {
+        self.jump(now, by);
+        self.ahead += by;
     }
 
     /// Is set back: it stands still until it has caught up.

@@ -253,6 +253,7 @@
 //! * [`Plan`] describes a cluster, [`Cluster`] is the API for tests, [`World`] is the event loop below it.
 //! * [`Fault`] and [`Work`] are what a script plans.
 //! * [`Watch`] observes every event, [`report::Recorder`] charts a run, and [`statistics`] aggregates many.
+//! * [`federation`] runs several datacentres.
 //! * [`Queue`] orders pending events, [`SeededRng`] makes all random choices.
 //!
 //! Modules that are hidden from this documentation are made for the command line, and may change with any version.
@@ -279,6 +280,7 @@ mod evidence;
 pub mod explain;
 mod failure;
 pub mod faults;
+pub mod federation;
 mod files;
 mod hash;
 mod host;

@@ -225,7 +225,7 @@ pub(crate) fn run_prepared<R: Rider>(
 }
 
 /// Converts a panic into a violation.
-fn broke_down(at: Time, panicked: &dyn Any) -> Violation {
+pub(crate) fn broke_down(at: Time, panicked: &dyn Any) -> Violation {
     Violation { invariant: "panic".into(), at, members: Vec::new(), what: panic_text(panicked).to_owned() }
 }
 

@@ -491,3 +491,23 @@ fn scripts_are_read_as_editors_save_them() {
         assert!(error.contains(cause), "{error}");
     }
 }
+
+#[test]
+fn scripts_of_several_datacentres_are_run_and_checked() {
+    let text_of =
+        |control| format!("time = '0s'\n{control}\ndatacenter = [{{ name = 'a' }}, {{ name = 'b' }}]");
+    let [good, bad] = [("dc-good.toml", ""), ("dc-bad.toml", "control = 'all-dial'")]
+        .map(|(name, control)| file(name, &text_of(control)).display().to_string());
+    for (args, status, printed) in [
+        (&["run", &good, "--twice"][..], 0, "D3 first question"),
+        (&["check", &good, "--seeds", "0..2"], 0, "D4 known after the start"),
+        (&["check", &bad, "--seeds", "4..6"], 1, "dc-bad.toml --seed 4"),
+        (&["run", &bad], 1, "violation: D5 closed border"),
+        (&["shrink", &bad], 2, "is for `run` and `check`"),
+        (&["check", &good, "--stats", "-"], 2, "is for `run` and `check`"),
+    ] {
+        let done = sim(args);
+        let out = text(&done.stdout) + &text(&done.stderr);
+        assert!(done.status.code() == Some(status) && out.contains(printed), "{args:?}: {out}");
+    }
+}

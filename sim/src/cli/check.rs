@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, read, run_again, write};
+use super::federation::{self, AnyScript};
+use super::{Failure, Printer, describe, is_printed, junit, pages, print_line, run_again, write};
+use crate::federation::Figures;
 use crate::paper::pool::map_parallel;
 use crate::run::{Outcome, run};
 use crate::script::Script;
@@ -58,8 +60,14 @@ pub(super) fn seeds(text: &str) -> Result<(u64, u64), String> {
 
 impl Check {
     pub(super) fn run(&self) -> Result<(), Failure> {
-        let script = read(&self.script)?;
-        pages::enlarge(script.members);
+        let script = AnyScript::read(&self.script)?;
+        match &script {
+            AnyScript::Cluster(script) => pages::enlarge(script.members),
+            AnyScript::Federation(_) if self.stats.is_some() => {
+                return Err(federation::unsupported(&self.script).into());
+            }
+            AnyScript::Federation(_) => {}
+        }
         if self.budget.is_some_and(|most| most.is_zero()) {
             return Err("--budget 0s: no run would begin; allowed is more, as in `60s`".to_owned().into());
         }
@@ -88,10 +96,11 @@ impl Check {
     }
 
     /// Threads take seed after seed; what each does depends on its seed alone.
-    fn run_all(&self, script: &Script, wall: Instant, printer: Printer) -> (Vec<Outcome>, Statistics) {
+    fn run_all(&self, script: &AnyScript, wall: Instant, printer: Printer) -> (Vec<Outcome>, Statistics) {
         let (from, to) = self.seeds;
         let stop = AtomicBool::new(false);
         let statistics = Mutex::new(Statistics::default());
+        let figures = Mutex::new(Figures::default());
         let bar = ProgressBar::new(to - from);
         if let Ok(style) =
             ProgressStyle::with_template("{elapsed} [{bar:40}] {pos}/{len} seeds, {eta} to go {msg}")
@@ -101,13 +110,26 @@ impl Check {
         let may_start =
             || !stop.load(Ordering::Relaxed) && self.budget.is_none_or(|most| wall.elapsed() < most);
         let outcomes = map_parallel(from..to, self.jobs.into(), &bar, may_start, |seed| {
-            let outcome = self.run_seed(script, seed, &statistics);
-            if let Some(text) = describe(&self.script, &outcome) {
+            let (violation, outcome) = match script {
+                AnyScript::Cluster(script) => {
+                    let outcome = self.run_seed(script, seed, &statistics);
+                    (describe(&self.script, &outcome), outcome)
+                }
+                AnyScript::Federation(script) => {
+                    let (outcome, measured) = federation::run_seed(script, seed, self.twice);
+                    figures.lock().unwrap_or_else(PoisonError::into_inner).merge(measured);
+                    (federation::describe(&self.script, &outcome), outcome)
+                }
+            };
+            if let Some(text) = violation {
                 bar.suspend(|| printer.print_line(text));
                 stop.store(!self.collect, Ordering::Relaxed);
             }
             outcome
         });
+        if let AnyScript::Federation(_) = script {
+            printer.print_line(figures.into_inner().unwrap_or_else(PoisonError::into_inner));
+        }
         (outcomes, statistics.into_inner().unwrap_or_else(PoisonError::into_inner))
     }
 

@@ -6,6 +6,7 @@ mod check;
 mod compare;
 mod detect;
 mod explain;
+mod federation;
 mod junit;
 mod pages;
 mod paper;
@@ -24,7 +25,8 @@ use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::files::{unreadable, unwritable};
+use self::federation::AnyScript;
+use crate::files::unwritable;
 use crate::report::Report;
 use crate::run::{Outcome, run};
 use crate::script::Script;
@@ -163,8 +165,10 @@ fn seed(text: &str) -> Result<u64, String> {
 }
 
 fn read(path: &Path) -> Result<Script, String> {
-    let bytes = fs::read(path).map_err(unreadable(path))?;
-    Script::decode(&bytes).map_err(|error| format!("{}: {error}", path.display()))
+    match AnyScript::read(path)? {
+        AnyScript::Cluster(script) => Ok(*script),
+        AnyScript::Federation(_) => Err(federation::unsupported(path)),
+    }
 }
 
 /// Prints lines. The reader may close the pipe early, as `head` does.
@@ -256,6 +260,10 @@ const DIFFERENT: &str = "M17 determinism";
 /// Runs a seed once more; a difference is a violation.
 fn run_again(script: &Script, outcome: &mut Outcome) {
     let again = run(script, outcome.seed);
+    compare_digests(outcome, &again);
+}
+
+fn compare_digests(outcome: &mut Outcome, again: &Outcome) {
     if again.digest != outcome.digest {
         outcome.violation = Some(crate::watch::Violation {
             invariant: DIFFERENT.into(),
@@ -312,7 +320,10 @@ impl Files {
 }
 
 fn run_one(path: &Path, seed: u64, twice: bool, files: &Files) -> Result<(), Failure> {
-    let script = read(path)?;
+    let script = match AnyScript::read(path)? {
+        AnyScript::Cluster(script) => script,
+        AnyScript::Federation(script) => return federation::run_one(path, &script, seed, twice, files),
+    };
     pages::enlarge(script.members);
     files.check()?;
     let printer = Printer::beside(files.json.iter().chain(&files.report))?;

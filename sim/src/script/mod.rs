@@ -3,6 +3,7 @@
 mod demand;
 mod edit;
 mod fault;
+pub(crate) mod federation;
 mod random;
 mod read;
 mod refused;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::read::text_of;
 pub use self::settings::Settings;
 use crate::defaults::{is_default, is_yes, yes};
 use crate::faults::{Core, Fault, Group, Pick};

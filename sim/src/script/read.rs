@@ -14,31 +14,34 @@ impl Script {
     /// # Errors
     /// The line, the key, and what is allowed.
     pub fn parse(text: &str) -> Result<Script, String> {
-        let text = &*text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+        let text = &normalized(text);
         let mut script: Script = toml::from_str(text).map_err(|error| unread(text, &error))?;
         script.validate().map_err(|refused| refused.describe(text))?;
         script.number_streams();
         Ok(script)
     }
+}
 
-    /// Reads a script from the bytes of a file, in UTF-8 or UTF-16.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Script, String> {
-        let utf_16 = |join: fn([u8; 2]) -> u16| {
-            let units: Option<Vec<u16>> =
-                bytes.chunks(2).map(|pair| pair.try_into().ok().map(join)).collect();
-            let text = units.and_then(|units| String::from_utf16(&units).ok());
-            text.ok_or_else(|| "it is damaged UTF-16; save the file as UTF-8".to_owned())
-        };
-        // UTF-16 begins with a byte-order mark, or with an ASCII character of which one byte is zero.
-        let text = match bytes {
-            [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => utf_16(u16::from_le_bytes),
-            [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => utf_16(u16::from_be_bytes),
-            _ => str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
-                let line = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
-                format!("line {line} is neither UTF-8 nor UTF-16; save the file as UTF-8")
-            }),
-        };
-        Script::parse(&text?)
+/// A text without a byte-order mark, and with one kind of line ends.
+pub(super) fn normalized(text: &str) -> String {
+    text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n")
+}
+
+/// The text of a file in UTF-8 or UTF-16.
+pub(crate) fn text_of(bytes: &[u8]) -> Result<String, String> {
+    let utf_16 = |join: fn([u8; 2]) -> u16| {
+        let units: Option<Vec<u16>> = bytes.chunks(2).map(|pair| pair.try_into().ok().map(join)).collect();
+        let text = units.and_then(|units| String::from_utf16(&units).ok());
+        text.ok_or_else(|| "it is damaged UTF-16; save the file as UTF-8".to_owned())
+    };
+    // UTF-16 begins with a byte-order mark, or with an ASCII character of which one byte is zero.
+    match bytes {
+        [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => utf_16(u16::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, 1..=0xff, ..] => utf_16(u16::from_be_bytes),
+        _ => str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
+            let line = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n').count();
+            format!("line {line} is neither UTF-8 nor UTF-16; save the file as UTF-8")
+        }),
     }
 }
 
@@ -85,7 +88,7 @@ fn end_of(rest: &str) -> &str {
 }
 
 /// The message for a parse error.
-fn unread(text: &str, error: &toml::de::Error) -> String {
+pub(super) fn unread(text: &str, error: &toml::de::Error) -> String {
     if let Some(cause) = pasted(text) {
         return format!("{error}this line has {cause}\n");
     }

@@ -7,6 +7,7 @@ mod wire;
 
 mod actor_requests;
 mod catalog;
+mod datacenters;
 mod detection;
 mod doctor;
 mod events;

@@ -1,0 +1,86 @@
+//! `run` and `check` for scripts of several datacentres.
+
+use std::fs;
+use std::path::Path;
+
+use super::{DIFFERENT, Failure, Files, Printer, compare_digests, quoted, write};
+use crate::federation::{self, FederationScript, Figures};
+use crate::files::unreadable;
+use crate::run::Outcome;
+use crate::script::{Script, text_of};
+
+/// A script of either kind.
+pub(super) enum AnyScript {
+    Cluster(Box<Script>),
+    Federation(FederationScript),
+}
+
+impl AnyScript {
+    pub(super) fn read(path: &Path) -> Result<AnyScript, String> {
+        let parse = |text: String| {
+            if FederationScript::is_one(&text) {
+                FederationScript::parse(&text).map(AnyScript::Federation)
+            } else {
+                Script::parse(&text).map(|script| AnyScript::Cluster(Box::new(script)))
+            }
+        };
+        let bytes = fs::read(path).map_err(unreadable(path))?;
+        text_of(&bytes).and_then(parse).map_err(|error| format!("{}: {error}", path.display()))
+    }
+}
+
+/// The error for a command or an option that takes only scripts of one cluster.
+pub(super) fn unsupported(path: &Path) -> String {
+    format!(
+        "{}: a script of several datacenters is for `run` and `check`, without --stop-at, --report, --csv and --stats",
+        path.display()
+    )
+}
+
+pub(super) fn run_seed(script: &FederationScript, seed: u64, twice: bool) -> (Outcome, Figures) {
+    let (mut outcome, figures) = federation::run(script, seed);
+    if twice && outcome.violation.is_none() {
+        compare_digests(&mut outcome, &federation::run(script, seed).0);
+    }
+    (outcome, figures)
+}
+
+/// Describes a violation, and how to reproduce it.
+pub(super) fn describe(path: &Path, outcome: &Outcome) -> Option<String> {
+    let (found, seed) = (outcome.violation.as_ref()?, outcome.seed);
+    Some(format!(
+        "violation: {}\n  seed     {seed}\n  at       {} of virtual time\n  members  {}\n  what     {}\n  build    {}\n  \
+         replay   tidings-sim run {} --seed {seed}{}",
+        found.invariant,
+        found.at,
+        found.members.join(", "),
+        found.what,
+        crate::build::id(),
+        quoted(path),
+        if found.invariant == DIFFERENT { " --twice" } else { "" },
+    ))
+}
+
+pub(super) fn run_one(
+    path: &Path,
+    script: &FederationScript,
+    seed: u64,
+    twice: bool,
+    files: &Files,
+) -> Result<(), Failure> {
+    if files.report.is_some() || files.csv.is_some() {
+        return Err(unsupported(path).into());
+    }
+    let printer = Printer::creating(files.json.iter())?;
+    let (outcome, figures) = run_seed(script, seed, twice);
+    if let Some(json) = &files.json {
+        write(json, &serde_json::to_string_pretty(&outcome.record()).map_err(|error| error.to_string())?)?;
+    }
+    printer.print_line(format_args!(
+        "seed {seed}  digest {}  {}\n{figures}",
+        outcome.digest,
+        outcome.speed()
+    ));
+    printer.print_line(describe(path, &outcome).unwrap_or_else(|| "no violation".into()));
+    if outcome.violation.is_some() { Err(Failure::Found) } else { Ok(()) }
+}

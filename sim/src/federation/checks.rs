@@ -1,0 +1,350 @@
+//! What must hold across datacentres (`sim/docs/datacenters.md#invariants`).
+
+use std::time::Duration;
+
+use tidings_core::federation::{BorderError, Reading, strangers};
+use tidings_core::{Member, Output, StreamAction, Time};
+
+use super::agent::ClientReply;
+use super::clients::{Kind, Question, Watch};
+use super::figures::Figure;
+use super::gateway::Answer;
+use super::layout::{ClusterId, Layout};
+use super::mailbox::Mailbox;
+use super::outages::latest;
+use super::simulation::Simulation;
+use crate::net::HostId;
+use crate::watch::{Observation, Violation};
+use crate::world::World;
+
+const HOME: &str = "D1 home undisturbed";
+const FAILOVER: &str = "D2 fail-over";
+const SPEED: &str = "D3 speed";
+const HEAL: &str = "D4 heal";
+const CLOSED: &str = "D5 closed border";
+const ONE_NAME: &str = "D6 one name";
+
+/// The time in which a datacentre must be known again. The other bounds apply after it.
+pub(super) const SETTLE: Duration = Duration::from_secs(30);
+/// A request at home: three of the longest round trips of a LAN.
+const LOCAL_MAX: Duration = Duration::from_micros(3 * 1400);
+const FAILOVER_MAX: Duration = Duration::from_secs(2);
+/// What a change may take beside the round trips of the link.
+const CHANGE_SLACK: Duration = Duration::from_millis(100);
+
+pub(super) type Checked = Result<(), Violation>;
+
+/// How one cluster finds another after they have become reachable.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Recovery {
+    since: Time,
+    /// When an agent last had no route, a stale copy, or an error.
+    unknown_at: Time,
+    is_measured: bool,
+}
+
+/// The state of the way from an agent to a cluster, from `SETTLE` before a moment until now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    Calm,
+    /// Gateways were down, but not all of one side.
+    Degraded,
+    Lossy,
+    Broken,
+}
+
+/// D5: a LAN node sends only to its own cluster.
+pub(super) fn stays_at_home(
+    layout: &Layout,
+    world: &World<Mailbox>,
+    host: HostId,
+    observed: &Observation<'_>,
+) -> Option<Violation> {
+    let Observation::Output(
+        Output::Datagram { to, .. } | Output::Stream { action: StreamAction::Connect { to }, .. },
+    ) = observed
+    else {
+        return None;
+    };
+    let is_home = |other| layout.agents(layout.cluster_of(host)).contains(other);
+    let crosses = layout.agent_of(host) == host && !world.net().addresses.get(to).is_some_and(is_home);
+    crosses.then(|| violation(world, CLOSED, host, format!("its LAN node sends to {}", world.name_at(*to))))
+}
+
+fn violation(world: &World<Mailbox>, invariant: &str, agent: HostId, what: String) -> Violation {
+    let members = vec![world.host(agent).name().into()];
+    Violation { invariant: invariant.into(), at: world.now(), members, what }
+}
+
+fn has_settled(since: Option<Time>, by: Time) -> bool {
+    since.is_some_and(|since| since + SETTLE <= by)
+}
+
+impl Simulation<'_> {
+    fn demand(&self, holds: bool, invariant: &str, agent: HostId, what: impl FnOnce() -> String) -> Checked {
+        if holds { Ok(()) } else { Err(violation(&self.world, invariant, agent, what())) }
+    }
+
+    fn way(&self, agent: HostId, there: ClusterId, at: Time) -> Way {
+        let (home, outages) = (self.layout.cluster_of(agent), &self.outages);
+        let reachable =
+            latest([outages.reachable_since(&self.layout, home, there), outages.running_since(agent)]);
+        if !has_settled(reachable, at) {
+            Way::Broken
+        } else if !has_settled(outages.lossless_since(home, there), at) {
+            Way::Lossy
+        } else if !has_settled(outages.calm_since(&self.layout, home, there), at) {
+            Way::Degraded
+        } else {
+            Way::Calm
+        }
+    }
+
+    /// D1: a member at home is declared failed only if it or the reporter was down.
+    pub(super) fn check_failures(&self, agent: HostId, members: &[Member]) -> Checked {
+        let was_down = |agent| {
+            let since = self.outages.running_since(agent);
+            since != Some(Time::ZERO) && !has_settled(since, self.world.now())
+        };
+        members.iter().try_for_each(|member| {
+            let is_true = was_down(agent) || self.world.host_at(member.addr()).is_some_and(was_down);
+            self.demand(is_true, HOME, agent, || format!("it declares {} failed, which runs", member.name()))
+        })
+    }
+
+    pub(super) fn check_reply(&mut self, question: &Question, reply: &ClientReply) -> Checked {
+        let (error, watch) = match (reply, question.kind) {
+            (
+                ClientReply::Foreign(result),
+                Kind::First(n) | Kind::Current(n) | Kind::Last(n) | Kind::Change(n),
+            ) => {
+                if let Ok(reading) = result {
+                    self.check_reading(question, n, reading)?;
+                }
+                (result.as_ref().err().map(BorderError::to_string), Some(n))
+            }
+            (ClientReply::Local(Err(error)), _) => (Some(error.to_string()), None),
+            _ => (None, None),
+        };
+        let took = self.world.now().since(question.asked);
+        if let Some((figure, bound)) = self.expectation(question) {
+            if let Some((invariant, most)) = bound {
+                self.demand(error.is_none() && took <= most, invariant, question.agent, || {
+                    let result = error.clone().unwrap_or_else(|| "an answer".into());
+                    format!(
+                        "{} ends after {took:?}, of {most:?} allowed, with: {result}",
+                        self.describe(question)
+                    )
+                })?;
+            }
+            let figure = if error.is_some() && figure == Figure::QuestionWithLoss {
+                Figure::ErrorWithLoss
+            } else {
+                figure
+            };
+            self.figures.add(figure, took, self.round_trip(watch));
+        }
+        if let Some(Watch { agent, datacenter, responder, .. }) = watch.map(|n| &self.clients.watches[n])
+            && error.is_some()
+            && matches!(question.kind, Kind::First(_))
+        {
+            let home = self.layout.cluster_of(*agent);
+            let is_old = |it: &&mut Recovery| {
+                self.outages.running_since(*agent).is_some_and(|since| since <= it.since)
+            };
+            match responder {
+                Some(there) => {
+                    let recovery = self.recoveries.get_mut(&(home, *there)).filter(is_old);
+                    recovery.into_iter().for_each(|it| it.unknown_at = it.unknown_at.max(question.asked));
+                }
+                None if self.layout.claimants(home, datacenter).is_empty() => {
+                    self.figures.add(Figure::OtherKey, took, None)
+                }
+                None => self.figures.add(Figure::Disputed, took, None),
+            }
+        }
+        Ok(())
+    }
+
+    /// That of the link behind a watch, if a cluster must answer it.
+    fn round_trip(&self, watch: Option<usize>) -> Option<Duration> {
+        let Watch { agent, responder, .. } = &self.clients.watches[watch?];
+        Some(self.layout.round_trip(self.layout.cluster_of(*agent), (*responder)?))
+    }
+
+    /// The figure that a question counts towards, with the invariant that bounds its time. `None`: faults excuse it.
+    fn expectation(&self, question: &Question) -> Option<(Figure, Option<(&'static str, Duration)>)> {
+        let &Question { agent, asked, kind } = question;
+        let number = match kind {
+            Kind::Local(other) => {
+                let since = latest([agent, other].map(|agent| self.outages.running_since(agent)));
+                let is_due = since == Some(Time::ZERO) || has_settled(since, asked);
+                return is_due.then_some((Figure::LocalQuestion, Some((HOME, LOCAL_MAX))));
+            }
+            Kind::First(number) | Kind::Current(number) | Kind::Last(number) => number,
+            Kind::Change(_) => return None,
+        };
+        let watch = &self.clients.watches[number];
+        let at_once = (Figure::LaterQuestion, Some((SPEED, Duration::ZERO)));
+        match (kind, self.way(agent, watch.responder?, asked)) {
+            // A copy outlasts any cut. Only gateways at home that restart may forget the datacentre.
+            (Kind::Last(_), _) => {
+                let complete = self.outages.complete_since(&self.layout, self.layout.cluster_of(agent))?;
+                watch.answered.filter(|answered| complete < *answered && *answered < asked).map(|_| at_once)
+            }
+            (Kind::First(_), Way::Calm) => {
+                let most = 3 * self.round_trip(Some(number))? + LOCAL_MAX;
+                Some((Figure::FirstQuestion, Some((SPEED, most))))
+            }
+            (_, Way::Calm) => Some(at_once),
+            (Kind::First(_), Way::Degraded) => {
+                Some((Figure::FirstWithGatewaysDown, Some((FAILOVER, FAILOVER_MAX))))
+            }
+            (_, Way::Degraded) => Some((Figure::LaterWithGatewaysDown, Some((FAILOVER, FAILOVER_MAX)))),
+            (Kind::First(_), Way::Lossy) => Some((Figure::QuestionWithLoss, None)),
+            (_, Way::Lossy | Way::Broken) => None,
+        }
+    }
+
+    fn describe(&self, question: &Question) -> String {
+        let about = |watch: usize| &self.clients.watches[watch].datacenter;
+        match question.kind {
+            Kind::Local(other) => format!("a question to {}", self.world.host(other).name()),
+            Kind::First(watch) => format!("a first question about {}", about(watch)),
+            Kind::Current(watch) => format!("a consistent question about {}", about(watch)),
+            Kind::Last(watch) | Kind::Change(watch) => format!("a repeated question about {}", about(watch)),
+        }
+    }
+
+    /// D5, D6: the answer is from the right cluster. D3: a change has arrived in time.
+    fn check_reading(&mut self, question: &Question, number: usize, reading: &Reading) -> Checked {
+        let Answer { cluster, version } = Answer::decode(&reading.body).expect("gateways send valid answers");
+        let Watch { agent, ref datacenter, responder, .. } = self.clients.watches[number];
+        let (layout, home) = (&self.layout, self.layout.cluster_of(agent));
+        let what = || format!("{} is answered by datacenter {cluster}", self.describe(question));
+        self.demand(layout.clusters[cluster].key == layout.clusters[home].key, CLOSED, agent, what)?;
+        // Which claimant has most gateways is known only when all of them are in the pool.
+        let claimants = layout.claimants(home, datacenter);
+        let calm = latest(claimants.iter().map(|there| self.outages.calm_since(layout, home, *there)));
+        let is_undecided = !has_settled(calm, self.world.now()) || !reading.age.is_zero();
+        let is_right = responder == Some(cluster) || is_undecided && claimants.contains(&cluster);
+        self.demand(is_right, ONE_NAME, agent, what)?;
+        if question.kind == Kind::Change(number) && responder == Some(cluster) {
+            let known = self.clients.watches[number].version;
+            (known..version).try_for_each(|change| self.check_change(number, cluster, change))?;
+            self.clients.watches[number].version = known.max(version);
+        }
+        Ok(())
+    }
+
+    fn check_change(&mut self, number: usize, there: ClusterId, change: usize) -> Checked {
+        let Watch { agent, answered, .. } = self.clients.watches[number];
+        let made = self.clients.changes[there][change];
+        let took = self.world.now().since(made);
+        let round_trip = self.layout.round_trip(self.layout.cluster_of(agent), there);
+        // After an answer the next request takes two and a half round trips to arrive.
+        let is_reopening = answered.is_some_and(|answered| made < answered + round_trip * 5 / 2);
+        let (figure, most) = match self.way(agent, there, made) {
+            Way::Calm if is_reopening => (Figure::CloseChange, Some(round_trip * 7 / 2)),
+            Way::Calm => (Figure::Change, Some(2 * round_trip)),
+            Way::Degraded => (Figure::ChangeWithGatewaysDown, None),
+            Way::Lossy | Way::Broken => return Ok(()),
+        };
+        self.figures.add(figure, took, Some(round_trip));
+        self.demand(most.is_none_or(|most| took <= most + CHANGE_SLACK), SPEED, agent, || {
+            format!(
+                "a change in datacenter {there} arrives after {took:?}, at a round trip of {round_trip:?}"
+            )
+        })
+    }
+
+    /// The checks of what has not happened, and of the agents' state.
+    pub(super) fn inspect(&mut self) -> Checked {
+        for question in self.clients.open.values() {
+            if let Some((_, Some((invariant, most)))) = self.expectation(question) {
+                self.demand(self.world.now() <= question.asked + most, invariant, question.agent, || {
+                    format!("{} has no answer after {most:?}", self.describe(question))
+                })?;
+            }
+        }
+        (0..self.clients.watches.len()).try_for_each(|watch| self.check_known(watch))?;
+        self.measure_recoveries();
+        self.layout.all_agents().try_for_each(|agent| self.check_pool(agent))
+    }
+
+    /// D4: the agent has a route, and its copy has the changes that the outage held back.
+    fn check_known(&mut self, number: usize) -> Checked {
+        let Watch { agent, ref datacenter, responder: Some(there), version, .. } =
+            self.clients.watches[number]
+        else {
+            return Ok(());
+        };
+        let (now, home) = (self.world.now(), self.layout.cluster_of(agent));
+        let Some(since) = self.outages.reachable_since(&self.layout, home, there) else { return Ok(()) };
+        let has_route =
+            self.agents[agent].border.routes().get(datacenter).is_some_and(|it| !it.gateways.is_empty());
+        let is_behind = self.clients.changes[there]
+            .get(version)
+            .is_some_and(|made| *made <= since || *made + SETTLE < now);
+        let is_known = has_route && !is_behind;
+        let new = Recovery { since, unknown_at: since, is_measured: false };
+        let recovery = self.recoveries.entry((home, there)).or_insert(new);
+        if recovery.since != since {
+            *recovery = new;
+        }
+        if !is_known && self.outages.running_since(agent).is_some_and(|running| running <= since) {
+            recovery.unknown_at = now;
+        }
+        let is_due = matches!(self.way(agent, there, now), Way::Calm | Way::Degraded);
+        self.demand(is_known || !is_due, HEAL, agent, || {
+            let lack = if has_route { "its copy lacks a change" } else { "it has no route" };
+            format!("{datacenter} is reachable since {since}, but {lack}")
+        })
+    }
+
+    fn measure_recoveries(&mut self) {
+        for (&(home, there), recovery) in &mut self.recoveries {
+            let since = Some(recovery.since);
+            let is_complete = has_settled(since, self.world.now())
+                && self.outages.reachable_since(&self.layout, home, there) == since;
+            if is_complete && !std::mem::replace(&mut recovery.is_measured, true) {
+                let figure = match recovery.since {
+                    Time::ZERO => Figure::KnownAfterStart,
+                    _ if self.outages.uncut_since(home, there) == since => Figure::KnownAfterCut,
+                    _ => Figure::KnownAfterReturn,
+                };
+                self.figures.add(figure, recovery.unknown_at.since(recovery.since), None);
+            }
+        }
+    }
+
+    /// D5: a pool has members of one key. D6: members that claim our name are not asked, and are named.
+    fn check_pool(&self, agent: HostId) -> Checked {
+        let (layout, home) = (&self.layout, self.layout.cluster_of(agent));
+        let name = &layout.clusters[home].name;
+        let has_route = self.agents[agent].border.routes().get(name).is_some();
+        self.demand(!has_route, ONE_NAME, agent, || "it has a route to its own datacenter's name".into())?;
+        let wan = layout.wan_host(agent).and_then(|host| self.world.host(host).node());
+        let (Some(lan), Some(wan)) = (self.world.host(agent).node(), wan) else { return Ok(()) };
+        for member in wan.members().iter() {
+            let key =
+                self.world.host_at(member.addr()).map(|host| layout.clusters[layout.cluster_of(host)].key);
+            let what = || format!("its pool has {}, which has another key", member.name());
+            self.demand(key == Some(layout.clusters[home].key), CLOSED, agent, what)?;
+        }
+        let others: Vec<ClusterId> =
+            layout.claimants(home, name).into_iter().filter(|it| *it != home).collect();
+        let calm = others.iter().map(|other| self.outages.calm_since(layout, home, *other));
+        if !has_settled(latest(calm.chain([self.outages.running_since(agent)])), self.world.now()) {
+            return Ok(());
+        }
+        let named: Vec<&str> =
+            strangers(wan.members(), lan.members(), name).into_iter().map(Member::name).collect();
+        let hosts = others.iter().flat_map(|other| layout.wan_hosts(*other));
+        let mut expected: Vec<&str> = hosts.map(|host| self.world.host(host).name()).collect();
+        expected.sort_unstable();
+        self.demand(named == expected, ONE_NAME, agent, || {
+            format!("it names {named:?} as foreign, not {expected:?}")
+        })
+    }
+}

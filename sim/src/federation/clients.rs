@@ -1,0 +1,192 @@
+//! The workload: questions at random agents, a blocking query at each agent for each other datacentre, and changes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tidings_core::Time;
+use tidings_core::federation::{Fetch, Mode, Read, ReaderId, Reading};
+
+use super::agent::ClientReply;
+use super::checks::Checked;
+use super::gateway::SERVICE;
+use super::layout::{ClusterId, Layout};
+use super::simulation::{Action, Simulation};
+use crate::net::HostId;
+use crate::registry::Registration;
+use crate::rng::{Purpose, SeededRng};
+use crate::script::federation::Control;
+
+/// The question of all blocking queries, of which each agent therefore has a copy.
+const WATCHED: Bytes = Bytes::from_static(SERVICE.as_bytes());
+
+#[derive(Clone, Debug)]
+pub(super) struct Question {
+    pub(super) agent: HostId,
+    pub(super) asked: Time,
+    pub(super) kind: Kind,
+}
+
+/// Foreign questions have the number of the agent's watch of that datacentre.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// To this other agent at home.
+    Local(HostId),
+    /// One that no agent has asked before.
+    First(usize),
+    /// The watched one, for an answer that is being renewed.
+    Current(usize),
+    /// The watched one, for the last answer.
+    Last(usize),
+    /// The blocking query.
+    Change(usize),
+}
+
+/// A series of blocking queries.
+#[derive(Clone, Debug)]
+pub(super) struct Watch {
+    pub(super) agent: HostId,
+    pub(super) datacenter: String,
+    /// The cluster that must answer; `None`: none may.
+    pub(super) responder: Option<ClusterId>,
+    /// The responder's last version that has arrived.
+    pub(super) version: usize,
+    /// When the last answer came; `None`: the agent has no copy.
+    pub(super) answered: Option<Time>,
+    index: u64,
+    is_open: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Clients {
+    pub(super) open: BTreeMap<ReaderId, Question>,
+    pub(super) watches: Vec<Watch>,
+    /// For each cluster, when the version after each one was registered.
+    pub(super) changes: Vec<Vec<Time>>,
+    asked: u64,
+    draw: SeededRng,
+}
+
+impl Clients {
+    pub(super) fn new(layout: &Layout, seed: u64) -> Clients {
+        let watches_of = |agent| {
+            let home = layout.cluster_of(agent);
+            layout.foreign_names(home).into_iter().map(move |name| Watch {
+                agent,
+                datacenter: name.into(),
+                responder: layout.responder(home, name),
+                version: 0,
+                answered: None,
+                index: 0,
+                is_open: false,
+            })
+        };
+        Clients {
+            open: BTreeMap::new(),
+            watches: layout.all_agents().flat_map(watches_of).collect(),
+            changes: vec![Vec::new(); layout.clusters.len()],
+            asked: 0,
+            draw: SeededRng::of(seed, Purpose::Work, 0),
+        }
+    }
+
+    /// An agent's process has ended.
+    pub(super) fn disconnect(&mut self, agent: HostId) {
+        self.open.retain(|_, question| question.agent != agent);
+        for watch in self.watches.iter_mut().filter(|watch| watch.agent == agent) {
+            (watch.answered, watch.index, watch.is_open) = (None, 0, false);
+        }
+    }
+
+    /// A random time with this mean, so that questions and changes meet all phases of the protocol.
+    fn pause(&mut self, mean: Duration) -> Duration {
+        self.draw.between(mean / 2, mean * 3 / 2)
+    }
+}
+
+impl Simulation<'_> {
+    /// A random agent gets one question of each kind.
+    pub(super) fn ask(&mut self) -> Checked {
+        let next = self.world.now() + self.clients.pause(self.script.question_every);
+        self.plan(next, Action::Ask);
+        let Some(last) = self.clients.watches.len().checked_sub(1) else { return Ok(()) };
+        let watch = self.clients.draw.index(last + 1);
+        let agent = self.clients.watches[watch].agent;
+        let home = self.layout.agents(self.layout.cluster_of(agent));
+        let other =
+            home.start + (agent - home.start + 1 + self.clients.draw.index(home.len() - 1)) % home.len();
+        if self.outages.running_since(agent).is_none() {
+            return Ok(());
+        }
+        for kind in [Kind::Local(other), Kind::First(watch), Kind::Current(watch), Kind::Last(watch)] {
+            self.open(agent, kind);
+        }
+        self.settle(agent)
+    }
+
+    /// Sends the blocking queries that are not open: at first, and after an error.
+    pub(super) fn resume_watches(&mut self) -> Checked {
+        for number in 0..self.clients.watches.len() {
+            let Watch { agent, is_open, .. } = self.clients.watches[number];
+            if !is_open && self.outages.running_since(agent).is_some() {
+                self.open(agent, Kind::Change(number));
+                self.settle(agent)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn open(&mut self, agent: HostId, kind: Kind) {
+        self.clients.asked += 1;
+        let (id, now) = (ReaderId(self.clients.asked), self.local_time(agent));
+        self.clients.open.insert(id, Question { agent, asked: self.world.now(), kind });
+        let (watch, question, read) = match kind {
+            Kind::Local(other) => return self.agents[agent].ask_at_home(id, self.world.host(other).name()),
+            Kind::First(watch) => (watch, format!("{SERVICE}?{}", id.0).into(), Read::Last),
+            Kind::Current(watch) => (watch, WATCHED, Read::Current),
+            Kind::Last(watch) => (watch, WATCHED, Read::Last),
+            Kind::Change(watch) => {
+                self.clients.watches[watch].is_open = true;
+                (watch, WATCHED, Read::Change(self.clients.watches[watch].index))
+            }
+        };
+        let (border, datacenter) =
+            (&mut self.agents[agent].border, self.clients.watches[watch].datacenter.as_str());
+        if self.layout.control == Some(Control::NoCopies) && read == Read::Current {
+            let fetch = Fetch { datacenter: datacenter.into(), question, mode: Mode::Read, is_urgent: false };
+            return border.handle_pass(now, id, fetch);
+        }
+        border.handle_read(now, id, datacenter, question, read);
+    }
+
+    pub(super) fn on_reply(&mut self, client: ReaderId, reply: ClientReply) -> Checked {
+        let question = self.clients.open.remove(&client).expect("each question has one reply");
+        self.check_reply(&question, &reply)?;
+        if let (Kind::Change(number), ClientReply::Foreign(result)) = (question.kind, reply) {
+            let watch = &mut self.clients.watches[number];
+            (watch.answered, watch.is_open) = (None, false);
+            if let Ok(Reading { index: Some(index), .. }) = result {
+                (watch.answered, watch.index) = (Some(self.world.now()), index);
+                self.open(question.agent, question.kind);
+            }
+        }
+        Ok(())
+    }
+
+    /// An agent that is no gateway registers the next version. Every other regular change is soon followed by one more.
+    pub(super) fn change(&mut self, cluster: ClusterId, is_regular: bool) {
+        let (now, clients) = (self.world.now(), &mut self.clients);
+        let owners = self.layout.gateways(cluster).end..self.layout.agents(cluster).end;
+        clients.changes[cluster].push(now);
+        let instance = Registration::of(SERVICE).port(clients.changes[cluster].len() as i64);
+        self.world.ask_registry(owners.start + clients.draw.index(owners.len()), instance.command());
+        if is_regular {
+            let next = now + clients.pause(self.script.change_every);
+            let again = now + clients.draw.between(Duration::ZERO, 3 * self.script.round_trip.max);
+            if clients.draw.chance(0.5) {
+                self.plan(again, Action::ChangeAgain(cluster));
+            }
+            self.plan(next, Action::Change(cluster));
+        }
+    }
+}

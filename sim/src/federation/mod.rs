@@ -1,0 +1,71 @@
+//! Several datacentres: clusters of real nodes, a pool of their gateways, and a real
+//! [`Border`](tidings_core::federation::Border) at each agent. `sim/docs/datacenters.md` is the manual.
+//!
+//! ```
+//! use tidings_sim::federation::{Figure, FederationScript, run};
+//!
+//! let script = FederationScript::parse(
+//!     r#"
+//!     time = "40s"
+//!     datacenter = [{ name = "east" }, { name = "west" }]
+//!     "#,
+//! )?;
+//! let (outcome, figures) = run(&script, 7);
+//! assert_eq!(outcome.violation, None);
+//! assert!(figures.max(Figure::FirstQuestion).is_some_and(|round_trips| round_trips < 3.2));
+//! # Ok::<(), String>(())
+//! ```
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `layout` | clusters, agents and their hosts; the distances |
+//! | `mailbox` | the rider that connects a host to its agent |
+//! | `agent`, `gateway` | what the agent's process does with its nodes and its border |
+//! | `outages` | the faults of a script, and since when each link and agent works |
+//! | `simulation` | the event loop |
+//! | `clients`, `checks`, `figures` | questions and changes, what must hold of them, and what is measured |
+
+mod agent;
+mod checks;
+mod clients;
+mod figures;
+mod gateway;
+mod layout;
+mod mailbox;
+mod outages;
+mod simulation;
+
+use std::panic::{self, AssertUnwindSafe};
+use std::time::Instant;
+
+use tidings_core::Time;
+
+pub use self::figures::{Figure, Figures};
+use self::simulation::Simulation;
+use crate::run::{Outcome, broke_down};
+pub use crate::script::federation::FederationScript;
+
+/// Runs a script, to its end or to the first violation.
+#[must_use]
+pub fn run(script: &FederationScript, seed: u64) -> (Outcome, Figures) {
+    let wall = Instant::now();
+    let mut simulation = Simulation::new(script, seed);
+    let ended = panic::catch_unwind(AssertUnwindSafe(|| simulation.run()));
+    let Simulation { world, figures, .. } = simulation;
+    let outcome = Outcome {
+        seed,
+        violation: ended
+            .map_or_else(|panicked| Some(broke_down(world.now(), panicked.as_ref())), Result::err),
+        packets: Vec::new(),
+        digest: world.digest(),
+        virtual_time: world.now().since(Time::ZERO),
+        wall_time: wall.elapsed(),
+        members: world.hosts().len(),
+        memory: None,
+        healed_after: None,
+        events: world.tally().inputs,
+        datagrams: world.net().datagrams,
+        bytes: world.net().datagram_bytes,
+    };
+    (outcome, figures)
+}

@@ -1,0 +1,265 @@
+//! Scripts of several datacentres (`sim/docs/datacenters.md`).
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use tidings_core::federation::{datacenter_of, wan_name};
+use toml::de::DeTable;
+
+use super::demand::{Checked, demand, often, share};
+use super::read::{normalized, unread};
+
+const CLUSTERS_MAX: usize = 32;
+const AGENTS_MAX: usize = 200;
+const GATEWAYS_MAX: usize = 16;
+/// A request takes three round trips, and must be accepted within 3 s.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+const TIME_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Shortest mean time for which a flapping link is up or down.
+const FLAP_MIN: Duration = Duration::from_secs(1);
+
+/// A run of several clusters with a WAN between them. [`federation::run`](crate::federation::run) runs it.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FederationScript {
+    #[serde(default, rename = "name")]
+    _name: String,
+    #[serde(with = "crate::span")]
+    pub(crate) time: Duration,
+    /// Each pair of clusters draws its own.
+    #[serde(default)]
+    pub(crate) round_trip: RoundTrips,
+    #[serde(default = "a_second", with = "crate::span")]
+    pub(crate) question_every: Duration,
+    #[serde(default = "five_seconds", with = "crate::span")]
+    pub(crate) change_every: Duration,
+    pub(crate) control: Option<Control>,
+    pub(crate) datacenter: Vec<Datacenter>,
+    #[serde(default)]
+    pub(crate) fault: Vec<WanFault>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RoundTrips {
+    #[serde(with = "crate::span")]
+    pub(crate) min: Duration,
+    #[serde(with = "crate::span")]
+    pub(crate) max: Duration,
+}
+
+impl Default for RoundTrips {
+    fn default() -> Self {
+        RoundTrips { min: Duration::from_millis(50), max: Duration::from_millis(200) }
+    }
+}
+
+/// One cluster. Two may have one name.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Datacenter {
+    pub(crate) name: String,
+    pub(crate) agents: usize,
+    /// How many of the agents are gateways.
+    pub(crate) gateways: usize,
+    /// The number of its WAN key.
+    pub(crate) key: u8,
+    /// How far its clocks are ahead.
+    #[serde(with = "crate::span")]
+    pub(crate) clock: Duration,
+}
+
+impl Default for Datacenter {
+    fn default() -> Self {
+        Datacenter { name: String::new(), agents: 5, gateways: 3, key: 1, clock: Duration::ZERO }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WanFault {
+    #[serde(with = "crate::span")]
+    pub(crate) at: Duration,
+    #[serde(default, rename = "for", with = "crate::span::option")]
+    pub(crate) lasts: Option<Duration>,
+    /// The cluster that it strikes, by its position in the script.
+    pub(crate) datacenter: usize,
+    #[serde(rename = "do")]
+    pub(crate) what: WanFaultKind,
+}
+
+/// Faults of a cluster's links, to all others or `to` one, and of some of its gateways.
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) enum WanFaultKind {
+    Cut {
+        to: Option<usize>,
+    },
+    /// Cut and healed for random times, of which `every` is the mean.
+    Flap {
+        #[serde(with = "crate::span")]
+        every: Duration,
+        to: Option<usize>,
+    },
+    Loss {
+        rate: f64,
+        to: Option<usize>,
+    },
+    Crash {
+        gateways: usize,
+    },
+    PowerLoss {
+        gateways: usize,
+    },
+    Freeze {
+        gateways: usize,
+    },
+}
+
+/// A deliberate mistake in how agents are built, to show that a check can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Control {
+    /// Gateways reach their own cluster over the WAN link.
+    SharedLink,
+    /// The border's deadlines are ignored.
+    NoHedging,
+    /// Questions that are repeated cross again.
+    NoCopies,
+    /// Gateways look for changes once a second.
+    Polling,
+    /// Gateways join once, and do not reconnect.
+    NoReconnect,
+    /// The pool is not encrypted.
+    NoKeys,
+    /// All agents dial the pool's seed addresses.
+    AllDial,
+    /// Gateways list all members of the pool that have their datacentre's name.
+    NamesAlone,
+}
+
+const fn a_second() -> Duration {
+    Duration::from_secs(1)
+}
+
+const fn five_seconds() -> Duration {
+    Duration::from_secs(5)
+}
+
+impl FederationScript {
+    /// Reads a script.
+    ///
+    /// # Errors
+    /// The line, the key, and what is allowed.
+    pub fn parse(text: &str) -> Result<FederationScript, String> {
+        let text = &normalized(text);
+        let script: FederationScript = toml::from_str(text).map_err(|error| unread(text, &error))?;
+        script.validate().map_err(|refused| refused.describe(text))?;
+        Ok(script)
+    }
+
+    /// Whether a text is a script of this kind, valid or not.
+    pub(crate) fn is_one(text: &str) -> bool {
+        DeTable::parse(&normalized(text)).is_ok_and(|table| table.get_ref().contains_key("datacenter"))
+    }
+
+    fn validate(&self) -> Checked {
+        demand(self.time <= TIME_MAX, "time", "allowed is up to 24h")?;
+        often("round_trip.min", self.round_trip.min)?;
+        let is_range = (self.round_trip.min..=ROUND_TRIP_MAX).contains(&self.round_trip.max);
+        demand(is_range, "round_trip.max", "allowed is from `min` to 1s")?;
+        often("question_every", self.question_every)?;
+        often("change_every", self.change_every)?;
+        let is_several = (2..=CLUSTERS_MAX).contains(&self.datacenter.len());
+        demand(is_several, "datacenter", format!("allowed are 2 to {CLUSTERS_MAX} of these"))?;
+        for (number, Datacenter { name, agents, gateways, clock, .. }) in self.datacenter.iter().enumerate() {
+            let path = |key| format!("datacenter.{number}.{key}");
+            let is_label = datacenter_of(&wan_name("n0", name)) == Some(name);
+            demand(is_label, path("name"), "allowed are 1 to 63 of a-z, 0-9, - and _")?;
+            demand(
+                (1..=GATEWAYS_MAX).contains(gateways),
+                path("gateways"),
+                format!("allowed are 1 to {GATEWAYS_MAX}"),
+            )?;
+            let allowed = format!("allowed are more than `gateways`, {gateways}, and up to {AGENTS_MAX}");
+            demand((gateways + 1..=AGENTS_MAX).contains(agents), path("agents"), allowed)?;
+            demand(*clock <= TIME_MAX, path("clock"), "allowed is up to 24h")?;
+        }
+        self.fault.iter().enumerate().try_for_each(|(number, fault)| self.validate_fault(number, fault))
+    }
+
+    fn validate_fault(&self, number: usize, fault: &WanFault) -> Checked {
+        let path = |key: &str| format!("fault.{number}.{key}");
+        let time = crate::span::format(self.time);
+        demand(fault.at <= self.time, path("at"), format!("allowed is up to `time`, {time}"))?;
+        demand(fault.lasts != Some(Duration::ZERO), path("for"), "allowed is more than 0s")?;
+        let last = self.datacenter.len() - 1;
+        demand(fault.datacenter <= last, path("datacenter"), format!("allowed are 0 to {last}"))?;
+        let other = |kind: &str, to: Option<usize>| {
+            let is_other = to.is_none_or(|to| to <= last && to != fault.datacenter);
+            demand(
+                is_other,
+                path(&format!("do.{kind}.to")),
+                format!("allowed are 0 to {last}, but not `datacenter`"),
+            )
+        };
+        let some = |kind: &str, count: usize| {
+            let all = self.datacenter[fault.datacenter].gateways;
+            demand(
+                (1..=all).contains(&count),
+                path(&format!("do.{kind}.gateways")),
+                format!("allowed are 1 to {all}"),
+            )
+        };
+        match fault.what {
+            WanFaultKind::Cut { to } => other("cut", to),
+            WanFaultKind::Flap { every, to } => {
+                demand(
+                    (FLAP_MIN..=TIME_MAX).contains(&every),
+                    path("do.flap.every"),
+                    "allowed is 1s to 24h",
+                )?;
+                other("flap", to)
+            }
+            WanFaultKind::Loss { rate, to } => share(path("do.loss.rate"), rate).and(other("loss", to)),
+            WanFaultKind::Crash { gateways } => some("crash", gateways),
+            WanFaultKind::PowerLoss { gateways } => some("power-loss", gateways),
+            WanFaultKind::Freeze { gateways } => some("freeze", gateways),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_line_key_and_allowed_values() {
+        let fault = |rest: &str| format!("name = 'b'\n[[fault]]\nat = '1s'\n{rest}");
+        for (rest, described) in [
+            ("name = 'B'".into(), "line 5: datacenter.name = 'B': allowed are 1 to 63 of"),
+            (
+                "name = 'b'\nagents = 3".into(),
+                "line 6: datacenter.agents = 3: allowed are more than `gateways`, 3",
+            ),
+            ("name = 'b'\ngateway = 1".into(), "unknown field `gateway`"),
+            (fault("datacenter = 2\ndo.cut = {}"), "line 8: fault.datacenter = 2: allowed are 0 to 1"),
+            (
+                fault("datacenter = 1\ndo.cut.to = 1"),
+                "line 9: fault.do.cut.to = 1: allowed are 0 to 1, but not",
+            ),
+            (
+                fault("datacenter = 1\ndo.freeze.gateways = 4"),
+                "fault.do.freeze.gateways = 4: allowed are 1 to 3",
+            ),
+            (
+                fault("datacenter = 1\ndo.flap.every = '0s'"),
+                "fault.do.flap.every = '0s': allowed is 1s to 24h",
+            ),
+        ] {
+            let text = format!("time = '5s'\n[[datacenter]]\nname = 'a'\n[[datacenter]]\n{rest}");
+            let error = FederationScript::parse(&text).unwrap_err();
+            assert!(FederationScript::is_one(&text) && error.contains(described), "{rest}: {error}");
+        }
+    }
+}
