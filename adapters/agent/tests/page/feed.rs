@@ -145,7 +145,12 @@ fn a_suspicion_and_its_refutation_are_recorded_by_both_members() {
 fn properties_of_an_embedded_member_are_no_changes() {
     let dir = tempfile::tempdir().unwrap();
     let (_agent, addr) = agent(dir.path(), "alpha", &[]);
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime =
+        std::sync::Arc::new(tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap());
+    // The member runs while this thread blocks in requests, until the test ends.
+    let (_running, ended) = tokio::sync::oneshot::channel::<()>();
+    let driver = std::sync::Arc::clone(&runtime);
+    std::thread::spawn(move || driver.block_on(ended));
     let mut config = tidings_core::Config::local("embedded", "127.0.0.1:0".parse().unwrap());
     config.registry.enabled = true;
     let member = runtime.block_on(async { tidings_tokio::spawn(config, Default::default()) }).unwrap();
