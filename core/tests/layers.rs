@@ -61,6 +61,7 @@ const AGENT: Rules = Rules {
         "config",
         "handlers store",
         "web filter",
+        "access",
         "catalog append_file socket",
         "child_process clients counters duration errors files go hostname listen log mutex output quote rng text tls uuid",
     ],

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
 use tidings_tokio::{Error, Handle, Joined, QueryStream};
 
+use crate::access::Gate;
 use crate::config::render_tags;
 use crate::files;
 use crate::log::Log;
@@ -20,6 +21,7 @@ pub struct Control(Arc<Inner>);
 struct Inner {
     node: Handle,
     log: Log,
+    gate: Gate,
     tags_file: Option<PathBuf>,
     /// The current tags. The protocol version determines which of them other members see.
     tags: Mutex<BTreeMap<String, String>>,
@@ -37,7 +39,13 @@ impl Control {
         tags_file: Option<PathBuf>,
     ) -> Control {
         let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
-        Control(Arc::new(Inner { node, log, tags_file, tags, tags_lock }))
+        let gate = Gate::new(&node.config().name, log.clone());
+        Control(Arc::new(Inner { node, log, gate, tags_file, tags, tags_lock }))
+    }
+
+    /// The agent's access control. Its servers judge their clients; these commands do not.
+    pub(crate) fn gate(&self) -> &Gate {
+        &self.0.gate
     }
 
     /// The underlying node.

@@ -1,8 +1,9 @@
 //! Publishes events to the clients' streams. A slow stream loses events without affecting the others.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-use tidings_core::Event;
+use tidings_core::{Event, QueryId};
 use tokio::sync::mpsc;
 
 use crate::handlers::EventFilter;
@@ -11,6 +12,8 @@ use crate::mutex::lock;
 
 /// Events that wait for a slow stream; further ones are dropped.
 const STREAM_EVENTS: usize = 512;
+/// Queries whose names are remembered; the oldest are forgotten first.
+const QUERIES_MAX: usize = 1024;
 
 /// All running streams. Clones share them.
 #[derive(Clone)]
@@ -19,6 +22,8 @@ pub struct Hub(Arc<Inner>);
 struct Inner {
     log: Log,
     streams: Mutex<Vec<Subscriber>>,
+    /// A response names its query by the ID, and is judged by the name.
+    queries: Mutex<VecDeque<(QueryId, String)>>,
 }
 
 struct Subscriber {
@@ -33,7 +38,7 @@ impl Hub {
     /// Creates a hub without streams.
     #[must_use]
     pub fn new(log: Log) -> Hub {
-        Hub(Arc::new(Inner { log, streams: Mutex::new(Vec::new()) }))
+        Hub(Arc::new(Inner { log, streams: Mutex::new(Vec::new()), queries: Mutex::default() }))
     }
 
     /// Events that match any of the filters, from now on. Dropping the receiver ends it.
@@ -50,7 +55,17 @@ impl Hub {
     /// Sends an event to every stream with a matching filter.
     pub fn publish(&self, event: &Arc<Event>) {
         let mut streams = lock(&self.0.streams);
+        if let (Event::Query(query), false) = (&**event, streams.is_empty()) {
+            let mut queries = lock(&self.0.queries);
+            queries.truncate(QUERIES_MAX - 1);
+            queries.push_front((query.id, query.name.to_string()));
+        }
         streams.retain_mut(|stream| stream.offer(event, &self.0.log));
+    }
+
+    /// The name of a recent query that a stream may have delivered.
+    pub(crate) fn query_name(&self, id: QueryId) -> Option<String> {
+        lock(&self.0.queries).iter().find(|(known, _)| *known == id).map(|(_, name)| name.clone())
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Not a stable API: only for this project's `fuzz/` and tests.
 
-pub use crate::config::fuzz::configuration;
+pub use crate::config::fuzz::{access_rules, configuration};
 pub use crate::consul::fuzz::query as http_query;
 pub use crate::dns::fuzz::question as dns;
 use crate::{blued, consul};

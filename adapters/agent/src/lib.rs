@@ -38,6 +38,7 @@
 //! | `persist` | the data directory, the snapshot and the keyring file |
 //! | `config` | turns files and flags into a validated configuration |
 //! | `store` | keys, sessions and locks, on this host or in etcd |
+//! | `access` | rules, tokens, and the judgement of requests |
 //! | `catalog` | the live catalog of services and checks; decoding of registrations |
 //! | `web`, `tls`, `filter`, `log` | generic HTTP, certificates, filter expressions, logging |
 //! | `files`, `append_file`, `listen`, `socket`, `clients`, `child_process`, `text` and others | utilities |
@@ -56,6 +57,7 @@
 //! | add a server | a `Bound` with `build` and `serve` as in `dns/server.rs`, called in `daemon/parts.rs` |
 #![forbid(unsafe_code)]
 
+mod access;
 mod append_file;
 #[doc(hidden)]
 pub mod blued;

@@ -77,6 +77,8 @@ fn every_command_explains_its_flags_with_their_defaults() {
         ];
         let (flag, default) = match command {
             "keygen" | "version" => continue,
+            // It calls no agent.
+            "token create" => ("--stdin", "[default: false]"),
             "handlers add" | "handlers remove" => ("--rpc-addr <ADDR>", "127.0.0.1:7373"),
             _ if command.contains(' ') || over_http.contains(&command) => {
                 ("--http-addr <ADDR>", "127.0.0.1:8500")

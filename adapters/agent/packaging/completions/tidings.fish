@@ -67,6 +67,11 @@ complete -c tidings -n '__tidings_second session' -a destroy -d 'Destroys sessio
 complete -c tidings -n '__tidings_second session' -a info -d 'Shows a session'
 complete -c tidings -n '__tidings_second session' -a list -d 'Lists the sessions of the store'
 complete -c tidings -n '__tidings_second session' -a renew -d 'Renews sessions'
+complete -c tidings -n __tidings_first -a token
+complete -c tidings -n '__tidings_second token' -a create -d 'Makes a token for the configuration'
+complete -c tidings -n '__tidings_second token' -a list -d 'Lists the tokens in force'
+complete -c tidings -n '__tidings_second token' -a may -d 'Shows whether a token has a right, and why'
+complete -c tidings -n '__tidings_second token' -a self -d 'Shows the token in use, and its rules'
 
 # agent
 complete -c tidings -n '__tidings_is agent' -o advertise -x -d 'Address advertised to other members, if not the bind address'
@@ -125,6 +130,7 @@ complete -c tidings -n '__tidings_is agent' -o help -d 'Show what the command do
 complete -c tidings -n '__tidings_is apps' -o format -x -a 'text json' -d 'Output format: json or text [default: json]'
 complete -c tidings -n '__tidings_is apps' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is apps' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is apps' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is apps' -o help -d 'Show what the command does'
 
 # deregister
@@ -134,12 +140,14 @@ complete -c tidings -n '__tidings_is deregister' -o http-ca-file -r -F -d 'PEM f
 complete -c tidings -n '__tidings_is deregister' -o meta -x -d 'Remove an instance only if it has this metadata; repeatable'
 complete -c tidings -n '__tidings_is deregister' -o port -x -d 'Remove an instance only if it has this port'
 complete -c tidings -n '__tidings_is deregister' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is deregister' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is deregister' -o help -d 'Show what the command does'
 
 # doctor
 complete -c tidings -n '__tidings_is doctor' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is doctor' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is doctor' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is doctor' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is doctor' -o help -d 'Show what the command does'
 
 # elect
@@ -151,6 +159,7 @@ complete -c tidings -n '__tidings_is elect' -o once -d 'Exit with status 4 if le
 complete -c tidings -n '__tidings_is elect' -o proposal -x -d 'Value that the leader publishes, such as its address; the host name by default'
 complete -c tidings -n '__tidings_is elect' -o store -x -d 'URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent\'s HTTP interface]'
 complete -c tidings -n '__tidings_is elect' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is elect' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is elect' -o ttl -x -d 'Time without a heartbeat after which another candidate leads; the command is stopped before [default: 15s]'
 complete -c tidings -n '__tidings_is elect' -o verbose -d 'Print progress on stderr [default: false]'
 complete -c tidings -n '__tidings_is elect' -o help -d 'Show what the command does'
@@ -160,6 +169,7 @@ complete -c tidings -n '__tidings_is event' -o coalesce -d 'Let receivers coales
 complete -c tidings -n '__tidings_is event' -o format -x -a 'text json' -d 'Output format for -wait: text or json [default: text]'
 complete -c tidings -n '__tidings_is event' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is event' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is event' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is event' -o wait -x -d 'Wait up to this time (10s if omitted) until every live member has received the event, and print how many have; the exit status is 1 if some have not'
 complete -c tidings -n '__tidings_is event' -o help -d 'Show what the command does'
 
@@ -169,6 +179,7 @@ complete -c tidings -n '__tidings_is fail' -o http-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is fail' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is fail' -o note -x -d 'Output to record for the check'
 complete -c tidings -n '__tidings_is fail' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is fail' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is fail' -o help -d 'Show what the command does'
 
 # force-leave
@@ -176,12 +187,14 @@ complete -c tidings -n '__tidings_is force-leave' -o format -x -a 'text json' -d
 complete -c tidings -n '__tidings_is force-leave' -o prune -d 'Forget the member at once, instead of after the tombstone time-out [default: false]'
 complete -c tidings -n '__tidings_is force-leave' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is force-leave' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is force-leave' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is force-leave' -o help -d 'Show what the command does'
 
 # handlers
 complete -c tidings -n '__tidings_is handlers' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is handlers' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is handlers' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is handlers' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is handlers' -o help -d 'Show what the command does'
 
 # handlers add
@@ -191,11 +204,13 @@ complete -c tidings -n '__tidings_is handlers add' -o retry -x -d 'Retries after
 complete -c tidings -n '__tidings_is handlers add' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is handlers add' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is handlers add' -o timeout -x -d 'Time-out of a run; by default none for scripts, 30s for others'
+complete -c tidings -n '__tidings_is handlers add' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is handlers add' -o help -d 'Show what the command does'
 
 # handlers remove
 complete -c tidings -n '__tidings_is handlers remove' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is handlers remove' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is handlers remove' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is handlers remove' -o help -d 'Show what the command does'
 
 # health
@@ -204,18 +219,21 @@ complete -c tidings -n '__tidings_is health' -o http-addr -x -d 'Address of the 
 complete -c tidings -n '__tidings_is health' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is health' -o state -x -a 'any passing warning critical' -d 'Only checks in this state: any, passing, warning or critical [default: any]'
 complete -c tidings -n '__tidings_is health' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is health' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is health' -o help -d 'Show what the command does'
 
 # info
 complete -c tidings -n '__tidings_is info' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is info' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is info' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is info' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is info' -o help -d 'Show what the command does'
 
 # join
 complete -c tidings -n '__tidings_is join' -o replay -d 'Deliver the user events of the time before the join as well [default: false]'
 complete -c tidings -n '__tidings_is join' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is join' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is join' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is join' -o help -d 'Show what the command does'
 
 # keygen
@@ -230,6 +248,7 @@ complete -c tidings -n '__tidings_is keys' -o remove -x -d 'Remove a key from ev
 complete -c tidings -n '__tidings_is keys' -o rotate -d 'Install a new primary key on all members, and remove all others [default: false]'
 complete -c tidings -n '__tidings_is keys' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is keys' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is keys' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is keys' -o use -x -d 'Make an installed key the primary key on every member'
 complete -c tidings -n '__tidings_is keys' -o help -d 'Show what the command does'
 
@@ -241,6 +260,7 @@ complete -c tidings -n '__tidings_is kv delete' -o http-ca-file -r -F -d 'PEM fi
 complete -c tidings -n '__tidings_is kv delete' -o modify-index -x -d 'Index of the last change that -cas expects'
 complete -c tidings -n '__tidings_is kv delete' -o recurse -d 'Delete all keys with the prefix; `/` deletes every key [default: false]'
 complete -c tidings -n '__tidings_is kv delete' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv delete' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv delete' -o help -d 'Show what the command does'
 
 # kv export
@@ -248,6 +268,7 @@ complete -c tidings -n '__tidings_is kv export' -o format -x -a 'text json' -d '
 complete -c tidings -n '__tidings_is kv export' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is kv export' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv export' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv export' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv export' -o help -d 'Show what the command does'
 
 # kv get
@@ -261,6 +282,7 @@ complete -c tidings -n '__tidings_is kv get' -o raw -d 'Only the value, without 
 complete -c tidings -n '__tidings_is kv get' -o recurse -d 'All keys that begin with the prefix, with their values [default: false]'
 complete -c tidings -n '__tidings_is kv get' -o separator -x -d 'Separator for -keys; empty: no truncation [default: /]'
 complete -c tidings -n '__tidings_is kv get' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv get' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv get' -o help -d 'Show what the command does'
 
 # kv import
@@ -269,6 +291,7 @@ complete -c tidings -n '__tidings_is kv import' -o http-addr -x -d 'Address of t
 complete -c tidings -n '__tidings_is kv import' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv import' -o prefix -x -d 'Prefix to add to each key'
 complete -c tidings -n '__tidings_is kv import' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv import' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv import' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv import' -F
 
@@ -279,6 +302,7 @@ complete -c tidings -n '__tidings_is kv list' -o http-ca-file -r -F -d 'PEM file
 complete -c tidings -n '__tidings_is kv list' -o recurse -d 'Include keys in subfolders [default: false]'
 complete -c tidings -n '__tidings_is kv list' -o separator -x -d 'Folder separator [default: /]'
 complete -c tidings -n '__tidings_is kv list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv list' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv list' -o help -d 'Show what the command does'
 
 # kv put
@@ -293,11 +317,13 @@ complete -c tidings -n '__tidings_is kv put' -o modify-index -x -d 'Index of the
 complete -c tidings -n '__tidings_is kv put' -o release -d 'Unlock the key, which the session must hold [default: false]'
 complete -c tidings -n '__tidings_is kv put' -o session -x -d 'Session for -acquire and -release'
 complete -c tidings -n '__tidings_is kv put' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv put' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv put' -o help -d 'Show what the command does'
 
 # leave
 complete -c tidings -n '__tidings_is leave' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is leave' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is leave' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is leave' -o help -d 'Show what the command does'
 
 # lock
@@ -311,6 +337,7 @@ complete -c tidings -n '__tidings_is lock' -o pass-stdin -d 'Let the command rea
 complete -c tidings -n '__tidings_is lock' -o shell -d 'Run the command through $SHELL or /bin/sh, instead of directly [default: true]'
 complete -c tidings -n '__tidings_is lock' -o timeout -x -d 'How long to wait for the lock, such as 30s; 0s: for ever [default: 0s]'
 complete -c tidings -n '__tidings_is lock' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is lock' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is lock' -o try -x -d 'Old form of -timeout'
 complete -c tidings -n '__tidings_is lock' -o verbose -d 'Print progress on stderr [default: false]'
 complete -c tidings -n '__tidings_is lock' -o help -d 'Show what the command does'
@@ -324,6 +351,7 @@ complete -c tidings -n '__tidings_is members' -o rpc-addr -x -d 'Address of the 
 complete -c tidings -n '__tidings_is members' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is members' -o status -x -d 'Only members whose status matches: alive, leaving, left, failed or none'
 complete -c tidings -n '__tidings_is members' -o tag -x -d 'Only members whose tag matches; repeatable'
+complete -c tidings -n '__tidings_is members' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is members' -o watch -d 'Also print each change, until interrupted; in JSON, each line contains all members [default: false]'
 complete -c tidings -n '__tidings_is members' -o help -d 'Show what the command does'
 
@@ -331,6 +359,7 @@ complete -c tidings -n '__tidings_is members' -o help -d 'Show what the command 
 complete -c tidings -n '__tidings_is monitor' -o log-level -x -a 'trace debug info warn err' -d 'Show lines of this level and above: trace, debug, info, warn or err [default: INFO]'
 complete -c tidings -n '__tidings_is monitor' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is monitor' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is monitor' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is monitor' -o help -d 'Show what the command does'
 
 # nodes
@@ -338,6 +367,7 @@ complete -c tidings -n '__tidings_is nodes' -o format -x -a 'text json' -d 'Outp
 complete -c tidings -n '__tidings_is nodes' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is nodes' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is nodes' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is nodes' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is nodes' -o help -d 'Show what the command does'
 
 # pass
@@ -346,6 +376,7 @@ complete -c tidings -n '__tidings_is pass' -o http-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is pass' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is pass' -o note -x -d 'Output to record for the check'
 complete -c tidings -n '__tidings_is pass' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is pass' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is pass' -o help -d 'Show what the command does'
 
 # query
@@ -357,11 +388,13 @@ complete -c tidings -n '__tidings_is query' -o rpc-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is query' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is query' -o tag -x -d 'Query only nodes whose tag matches (anywhere in its value); repeatable'
 complete -c tidings -n '__tidings_is query' -o timeout -x -d 'How long to wait for responses, such as 15s; 0: until all live members have responded [default: 0s]'
+complete -c tidings -n '__tidings_is query' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is query' -o help -d 'Show what the command does'
 
 # reachability
 complete -c tidings -n '__tidings_is reachability' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is reachability' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is reachability' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is reachability' -o verbose -d 'Show each acknowledgement and how long it took [default: false]'
 complete -c tidings -n '__tidings_is reachability' -o help -d 'Show what the command does'
 
@@ -382,6 +415,7 @@ complete -c tidings -n '__tidings_is register' -o store -x -d 'URL of the store,
 complete -c tidings -n '__tidings_is register' -o tag -x -d 'Tag of the instance; repeatable'
 complete -c tidings -n '__tidings_is register' -o tcp -x -d 'Address to connect to'
 complete -c tidings -n '__tidings_is register' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is register' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is register' -o ttl -x -d 'TTL of a check that turns critical without an update; with -keep, time without a heartbeat after which the instance is removed (15s)'
 complete -c tidings -n '__tidings_is register' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is register' -F
@@ -391,17 +425,20 @@ complete -c tidings -n '__tidings_is reload' -o config-dir -x -a '(__fish_comple
 complete -c tidings -n '__tidings_is reload' -o config-file -r -F -d 'Configuration file of the agent, to read the RPC address and key from; repeatable'
 complete -c tidings -n '__tidings_is reload' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is reload' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is reload' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is reload' -o help -d 'Show what the command does'
 
 # routers
 complete -c tidings -n '__tidings_is routers' -o format -x -a 'text json' -d 'Output format: json or text [default: json]'
 complete -c tidings -n '__tidings_is routers' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is routers' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is routers' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is routers' -o help -d 'Show what the command does'
 
 # rtt
 complete -c tidings -n '__tidings_is rtt' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is rtt' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is rtt' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is rtt' -o help -d 'Show what the command does'
 
 # service
@@ -411,6 +448,7 @@ complete -c tidings -n '__tidings_is service' -o http-ca-file -r -F -d 'PEM file
 complete -c tidings -n '__tidings_is service' -o passing -d 'Only instances that are passing [default: false]'
 complete -c tidings -n '__tidings_is service' -o tag -x -d 'Only instances with this tag; repeatable'
 complete -c tidings -n '__tidings_is service' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is service' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is service' -o wait -x -d 'Wait up to this time, such as 10s, for the agent and a non-critical instance; the exit status is 2 if none appears'
 complete -c tidings -n '__tidings_is service' -o help -d 'Show what the command does'
 
@@ -419,6 +457,7 @@ complete -c tidings -n '__tidings_is services' -o format -x -a 'text json' -d 'O
 complete -c tidings -n '__tidings_is services' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is services' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is services' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is services' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is services' -o help -d 'Show what the command does'
 
 # session create
@@ -431,6 +470,7 @@ complete -c tidings -n '__tidings_is session create' -o lock-delay -x -d 'Time a
 complete -c tidings -n '__tidings_is session create' -o name -x -d 'Name of the session, for display'
 complete -c tidings -n '__tidings_is session create' -o node -x -d 'Node whose failure invalidates it; the agent\'s by default'
 complete -c tidings -n '__tidings_is session create' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session create' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session create' -o ttl -x -d 'TTL, from 10s to 24h; without renewal the session is invalidated within twice that time. By default it needs no renewal'
 complete -c tidings -n '__tidings_is session create' -o help -d 'Show what the command does'
 
@@ -439,6 +479,7 @@ complete -c tidings -n '__tidings_is session destroy' -o format -x -a 'text json
 complete -c tidings -n '__tidings_is session destroy' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is session destroy' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session destroy' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session destroy' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session destroy' -o help -d 'Show what the command does'
 
 # session info
@@ -446,6 +487,7 @@ complete -c tidings -n '__tidings_is session info' -o format -x -a 'text json' -
 complete -c tidings -n '__tidings_is session info' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is session info' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session info' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session info' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session info' -o help -d 'Show what the command does'
 
 # session list
@@ -454,6 +496,7 @@ complete -c tidings -n '__tidings_is session list' -o http-addr -x -d 'Address o
 complete -c tidings -n '__tidings_is session list' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session list' -o node -x -d 'Only sessions of this node'
 complete -c tidings -n '__tidings_is session list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session list' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session list' -o help -d 'Show what the command does'
 
 # session renew
@@ -461,11 +504,13 @@ complete -c tidings -n '__tidings_is session renew' -o format -x -a 'text json' 
 complete -c tidings -n '__tidings_is session renew' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is session renew' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session renew' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session renew' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session renew' -o help -d 'Show what the command does'
 
 # sync
 complete -c tidings -n '__tidings_is sync' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is sync' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is sync' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is sync' -o help -d 'Show what the command does'
 
 # tags
@@ -473,12 +518,47 @@ complete -c tidings -n '__tidings_is tags' -o delete -x -d 'Remove a tag; repeat
 complete -c tidings -n '__tidings_is tags' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is tags' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is tags' -o set -x -d 'Set a tag; repeatable'
+complete -c tidings -n '__tidings_is tags' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is tags' -o help -d 'Show what the command does'
+
+# token create
+complete -c tidings -n '__tidings_is token create' -o node -x -d 'Node that it may change; repeatable'
+complete -c tidings -n '__tidings_is token create' -o policy -x -d 'Policy of the token; repeatable. global-management allows everything'
+complete -c tidings -n '__tidings_is token create' -o secret-file -r -F -d 'Write the secret to this new file, which only its owner may read, instead of showing it'
+complete -c tidings -n '__tidings_is token create' -o service -x -d 'Service that it may register; it may look up all. Repeatable'
+complete -c tidings -n '__tidings_is token create' -o stdin -d 'Read an existing secret from stdin, of 20 characters or more [default: false]'
+complete -c tidings -n '__tidings_is token create' -o ttl -x -d 'Time until it expires, from 1m to ten years, such as 12h or 90d; by default it never does'
+complete -c tidings -n '__tidings_is token create' -o help -d 'Show what the command does'
+
+# token list
+complete -c tidings -n '__tidings_is token list' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is token list' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is token list' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is token list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is token list' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is token list' -o help -d 'Show what the command does'
+
+# token may
+complete -c tidings -n '__tidings_is token may' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is token may' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is token may' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is token may' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is token may' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is token may' -o help -d 'Show what the command does'
+
+# token self
+complete -c tidings -n '__tidings_is token self' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is token self' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is token self' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is token self' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is token self' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is token self' -o help -d 'Show what the command does'
 
 # top
 complete -c tidings -n '__tidings_is top' -o interval -x -d 'Refresh interval, at least 100ms [default: 1s]'
 complete -c tidings -n '__tidings_is top' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is top' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is top' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is top' -o help -d 'Show what the command does'
 
 # version
@@ -490,6 +570,7 @@ complete -c tidings -n '__tidings_is warn' -o http-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is warn' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is warn' -o note -x -d 'Output to record for the check'
 complete -c tidings -n '__tidings_is warn' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is warn' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is warn' -o help -d 'Show what the command does'
 
 # watch
@@ -498,5 +579,6 @@ complete -c tidings -n '__tidings_is watch' -o http-addr -x -d 'Address of the a
 complete -c tidings -n '__tidings_is watch' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is watch' -o store -x -d 'URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent\'s HTTP interface]'
 complete -c tidings -n '__tidings_is watch' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is watch' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is watch' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is watch' -a service

@@ -6,6 +6,7 @@ use serde::Serialize;
 use super::app::App;
 use super::routers::{Checksum, RouterJson};
 use super::{Blued, Refusal, address};
+use crate::access::{Caller, Need, Resource};
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::log::Log;
 use crate::web::access::Access;
@@ -36,24 +37,41 @@ impl Api for Blued {
 
     fn refusal(&self, head: &Head<'_>) -> Option<Answer> {
         // Without a token it is served on the loopback only, or was opened to all.
-        Access { token: self.0.config.token.as_deref(), open: true }.refusal(head)
+        let (access, gate) =
+            (Access { token: self.0.config.token.as_deref(), open: true }, self.0.control.gate());
+        access.admit(gate, head).or_else(|| Access { open: false, ..access }.refuse_page(gate, head))
     }
 
     async fn answer(&self, request: Request) -> Answer {
-        match call(&request.method, &request.path) {
-            Some(Call::Register) => register(self, &request.body).await,
-            Some(Call::Refresh(part)) => match address::from_path(part) {
-                Some(addr) => refresh(self, &addr).await,
-                None => no_address(),
-            },
-            Some(Call::Fetch(part)) => match address::from_path(part) {
-                Some(addr) => {
-                    self.0.directory.synced().await;
-                    fetch(self, &addr)
-                }
-                None => no_address(),
-            },
-            None => Answer::error(StatusCode::NOT_FOUND, "404 page not found"),
+        let Request { method, path, body, credentials, .. } = &request;
+        let Some(call) = call(method, path) else {
+            return Answer::error(StatusCode::NOT_FOUND, "404 page not found");
+        };
+        let caller = self.0.control.gate().identify(*credentials);
+        let answer = Answer::from(serve(self, &caller, call, body).await);
+        let (is_change, status) = (call == Call::Register, answer.status.as_u16());
+        caller.record(format_args!("{method} {path}"), format_args!(" (apps)"), is_change, &status);
+        caller.warning().into_iter().fold(answer, |answer, warning| answer.with("x-tidings-warning", warning))
+    }
+}
+
+async fn serve(blued: &Blued, caller: &Caller, call: Call<'_>, body: &[u8]) -> Result<Answer, Answer> {
+    let is_list = matches!(call, Call::Fetch(_));
+    caller.check(
+        if is_list { Need::Sees(&[Resource::Service, Resource::Node]) } else { Need::InHandler },
+        "",
+    )?;
+    match call {
+        Call::Register => Ok(register(blued, caller, body).await),
+        Call::Refresh(part) => {
+            let addr = address::from_path(part).ok_or_else(no_address)?;
+            blued.require_renewal(caller, &addr)?;
+            Ok(refresh(blued, caller, &addr).await)
+        }
+        Call::Fetch(part) => {
+            let addr = address::from_path(part).ok_or_else(no_address)?;
+            blued.0.directory.synced().await;
+            Ok(fetch(blued, caller, &addr))
         }
     }
 }
@@ -73,7 +91,7 @@ fn no_address() -> Answer {
     problem(StatusCode::BAD_REQUEST, "error decoding addr")
 }
 
-async fn register(blued: &Blued, body: &[u8]) -> Answer {
+async fn register(blued: &Blued, caller: &Caller, body: &[u8]) -> Answer {
     let Ok((addr, providers, consumers)) = read(body) else {
         return problem(StatusCode::BAD_REQUEST, "problem decoding body");
     };
@@ -81,6 +99,9 @@ async fn register(blued: &Blued, body: &[u8]) -> Answer {
         Ok(app) => app,
         Err(words) => return problem(StatusCode::BAD_REQUEST, &words),
     };
+    if let Err(denied) = blued.require_registration(caller, &app) {
+        return denied.into();
+    }
     match blued.register(app).await {
         Ok(()) => json(StatusCode::CREATED, &()),
         Err(Refusal::Full(words)) => problem(StatusCode::SERVICE_UNAVAILABLE, &words),
@@ -103,9 +124,10 @@ struct State {
     checksum: String,
 }
 
-async fn refresh(blued: &Blued, addr: &str) -> Answer {
+async fn refresh(blued: &Blued, caller: &Caller, addr: &str) -> Answer {
     let state = blued.refresh(addr).await;
-    json(StatusCode::ACCEPTED, &State { is_live: state.live, checksum: state.checksum.hex() })
+    let checksum = blued.visible_checksum(caller, addr, state.checksum).hex();
+    json(StatusCode::ACCEPTED, &State { is_live: state.live, checksum })
 }
 
 #[derive(Serialize)]
@@ -114,8 +136,8 @@ struct Fetched {
     checksum: String,
 }
 
-fn fetch(blued: &Blued, addr: &str) -> Answer {
-    let Some(routers) = blued.fetch(addr) else { return json(StatusCode::OK, &()) };
+fn fetch(blued: &Blued, caller: &Caller, addr: &str) -> Answer {
+    let Some(routers) = blued.fetch_visible(caller, addr) else { return json(StatusCode::OK, &()) };
     if routers.is_empty() {
         return json(StatusCode::OK, &Fetched { routers: None, checksum: String::new() });
     }

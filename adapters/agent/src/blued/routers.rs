@@ -115,7 +115,7 @@ impl From<Router> for RouterJson {
     }
 }
 
-fn sum_of<'a>(addrs: impl Iterator<Item = &'a str>) -> Checksum {
+pub(super) fn sum_of<'a>(addrs: impl Iterator<Item = &'a str>) -> Checksum {
     let mut sum = Checksum::default();
     addrs.for_each(|addr| sum.add(Checksum(Md5::digest(addr).into())));
     sum

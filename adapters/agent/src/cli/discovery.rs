@@ -42,11 +42,15 @@ impl StoreFlag {
                 )));
             }
             Some(url) => Discovery::open(url),
-            None => Discovery::from_vars(|name| match web.variable(name) {
-                Some(value) => Some(value),
-                None if web.names_agent() && VARIABLES.contains(&name) => None,
-                None => (terminal.env)(name),
-            }),
+            None => {
+                let token = web.token(terminal)?;
+                Discovery::from_vars(|name| match web.variable(name) {
+                    Some(value) => Some(value),
+                    None if name == "TIDINGS_HTTP_TOKEN" => token.clone(),
+                    None if web.names_agent() && VARIABLES.contains(&name) => None,
+                    None => (terminal.env)(name),
+                })
+            }
         };
         Ok(found?)
     }

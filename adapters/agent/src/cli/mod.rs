@@ -52,6 +52,8 @@ mod table;
 mod tag;
 mod tags;
 pub(crate) mod terminal;
+mod token;
+mod token_file;
 mod top;
 mod version;
 mod watch;
@@ -188,6 +190,10 @@ const COMMANDS: &[Command] = &[
     client!(Own, session::RenewFlags, session::renew, "session renew", "Renews sessions"),
     client!(Own, sync, "sync", "Copies the service addresses that another agent knows"),
     client!(Serf, tags, "tags", "Modify tags of a running agent"),
+    client!(Own, token::CreateFlags, token::create, "token create", "Makes a token for the configuration"),
+    client!(Own, token::ListFlags, token::list, "token list", "Lists the tokens in force"),
+    client!(Own, token::MayFlags, token::may, "token may", "Shows whether a token has a right, and why"),
+    client!(Own, token::SelfFlags, token::itself, "token self", "Shows the token in use, and its rules"),
     client!(Own, top, "top", "Shows members, health and traffic live"),
     Command {
         name: "version",

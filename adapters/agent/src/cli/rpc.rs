@@ -1,11 +1,14 @@
 //! The flags every client command has, and the connection they describe.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tidings_client::{Client, Error};
 
 use super::terminal::{Context as _, Failure, Terminal};
+use super::token_file;
 
 /// Where the agent is, and its key.
 #[derive(Debug, Args)]
@@ -19,6 +22,15 @@ pub(crate) struct RpcFlags {
     /// [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]
     #[arg(long, value_name = "KEY")]
     rpc_auth: Option<String>,
+
+    /// File with a token, in place of that key
+    /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+
+    /// The key is that of a configuration, which the agent may not have loaded yet.
+    #[arg(skip)]
+    is_configured: bool,
 }
 
 impl RpcFlags {
@@ -26,15 +38,20 @@ impl RpcFlags {
     pub(crate) fn or(mut self, addr: &str, key: &str) -> RpcFlags {
         let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
         self.rpc_addr = self.rpc_addr.or_else(|| given(addr));
-        self.rpc_auth = self.rpc_auth.or_else(|| given(key));
+        if self.rpc_auth.is_none() && self.token_file.is_none() {
+            (self.rpc_auth, self.is_configured) = (given(key), !key.is_empty());
+        }
         self
     }
 
     /// The RPC key; flags override the environment.
-    pub(crate) fn key(&self, terminal: &Terminal<'_>) -> Option<String> {
+    pub(crate) fn key(&self, terminal: &Terminal<'_>) -> Result<Option<String>, Failure> {
+        if let (None, Some(path)) = (&self.rpc_auth, &self.token_file) {
+            return token_file::read(path).map(Some);
+        }
         let key = self.rpc_auth.clone();
         let key = key.or_else(|| terminal.variable(&["TIDINGS_RPC_AUTH", "SERF_RPC_AUTH"]));
-        key.filter(|key| !key.is_empty())
+        Ok(key.filter(|key| !key.is_empty()))
     }
 
     /// Connects to the agent; flags override the environment.
@@ -42,7 +59,17 @@ impl RpcFlags {
         let addr = self.rpc_addr.clone();
         let addr = addr.or_else(|| terminal.variable(&["TIDINGS_RPC_ADDR", "SERF_RPC_ADDR"]));
         let addr = addr.unwrap_or_else(|| "127.0.0.1:7373".to_owned());
-        Client::connect(&addr, self.key(terminal).as_deref()).await.context("Error connecting to Serf agent")
+        // An agent without rules takes no token, although the environment has one for HTTP.
+        let (key, is_optional) = match (self.key(terminal)?, token_file::of_environment(terminal)) {
+            (None, Some(path)) => (token_file::read(&path).ok(), true),
+            (key, _) => (key, self.is_configured),
+        };
+        let mut connected = Client::connect(&addr, key.as_deref()).await;
+        if is_optional && matches!(connected, Err(Error::Agent(_))) {
+            let without = Client::connect(&addr, Some("")).await;
+            connected = without.or(connected);
+        }
+        connected.context("Error connecting to Serf agent")
     }
 }
 

@@ -82,7 +82,8 @@ fn reachable(text: &str, home: Option<IpAddr>) -> Result<String, String> {
 async fn read(rpc: &RpcFlags, terminal: &Terminal<'_>, addr: &str) -> Result<Vec<Router>, String> {
     let mut limits = Limits::default();
     limits.connect = TIMEOUT;
-    let key = rpc.key(terminal);
+    // The own agent was reached with it, so its file can be read.
+    let key = rpc.key(terminal).unwrap_or_default();
     let reading = async {
         let other = Client::connect_with(addr, key.as_deref(), limits).await?;
         other.routers().await

@@ -1,7 +1,9 @@
 //! The agent's HTTP interface, as the commands about services use it.
 
+use std::io::Write as _;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
+use std::sync::Once;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +18,9 @@ use tidings_net::tls::Security;
 
 use super::format::Format;
 use super::terminal::{Failure, Terminal};
+use super::token_file;
 use crate::go;
+use crate::quote::EscapedText;
 use crate::text;
 
 /// The port of an agent's HTTP where none is given.
@@ -45,6 +49,11 @@ pub(crate) struct HttpFlags {
     #[arg(long, value_name = "TOKEN")]
     token: Option<String>,
 
+    /// File with that token, which no process list shows
+    /// [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+
     /// Output format: text or json
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     format: String,
@@ -54,18 +63,29 @@ impl HttpFlags {
     /// Builds the client; flags override the environment.
     pub(crate) fn client(&self, terminal: &Terminal<'_>) -> Result<HttpClient, Failure> {
         let (secure, addr) = self.server(terminal);
-        let token = self.token.clone();
-        let token = token.or_else(|| terminal.variable(&["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"]));
-        let token = token.map(|token| text::trimmed(&token).to_owned());
+        let token = self.token(terminal)?;
         let authorities = self.http_ca_file.clone();
         let authorities = authorities
             .or_else(|| terminal.variable(&["TIDINGS_HTTP_CA_FILE", "CONSUL_CACERT"]).map(PathBuf::from));
         let security = secure.then_some(Security { ca: authorities, identity: None });
         let client = Client::new(addr, security, ANSWER_MAX);
         match token.map(|token| HeaderValue::from_str(&token)) {
-            None => Ok(HttpClient(client)),
-            Some(Ok(token)) => Ok(HttpClient(client.with_header(TOKEN, token))),
+            None => Ok(HttpClient(client, Once::new())),
+            Some(Ok(token)) => Ok(HttpClient(client.with_header(TOKEN, token), Once::new())),
             Some(Err(_)) => Err(Failure::Line("The token has characters that no header can hold".to_owned())),
+        }
+    }
+
+    /// The secret. Flags count before variables, and among either a secret before a file.
+    pub(crate) fn token(&self, terminal: &Terminal<'_>) -> Result<Option<String>, Failure> {
+        let variable = || terminal.variable(&["TIDINGS_HTTP_TOKEN", "CONSUL_HTTP_TOKEN"]);
+        match (&self.token, &self.token_file) {
+            (Some(token), _) => Ok(Some(text::trimmed(token).to_owned())),
+            (None, Some(path)) => token_file::read(path).map(Some),
+            (None, None) if variable().is_some() => Ok(variable()),
+            (None, None) => {
+                token_file::of_environment(terminal).map(|path| token_file::read(&path)).transpose()
+            }
         }
     }
 
@@ -95,6 +115,10 @@ impl HttpFlags {
             }
             return Some(format!("{}://{addr}", if secure { "https" } else { "http" }));
         }
+        if name == "TIDINGS_HTTP_TOKEN" {
+            // `client` reports a file that cannot be read.
+            return self.token(terminal).ok().flatten();
+        }
         self.variable(name).or_else(|| (terminal.env)(name))
     }
 
@@ -105,14 +129,13 @@ impl HttpFlags {
 
     /// Whether any flag is about the agent.
     pub(crate) fn has_agent_flags(&self) -> bool {
-        self.names_agent() || self.http_ca_file.is_some() || self.token.is_some()
+        self.names_agent() || self.http_ca_file.is_some() || self.token.is_some() || self.token_file.is_some()
     }
 
     /// The value of the flag that overrides this variable.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
         match name {
             "TIDINGS_HTTP_ADDR" => self.http_addr.clone(),
-            "TIDINGS_HTTP_TOKEN" => self.token.clone(),
             "TIDINGS_HTTP_CA_FILE" => {
                 self.http_ca_file.as_ref().map(|file| file.to_string_lossy().into_owned())
             }
@@ -138,8 +161,9 @@ fn with_port(addr: &str) -> String {
     }
 }
 
+/// A client, and whether it has printed a warning of the agent.
 #[derive(Debug)]
-pub(crate) struct HttpClient(Client);
+pub(crate) struct HttpClient(Client, Once);
 
 /// A raw response with any status.
 #[derive(Debug)]
@@ -264,6 +288,7 @@ impl HttpClient {
         body: impl Into<Bytes>,
         limit: Duration,
     ) -> Result<Reply, RequestError> {
+        let reads = method == Method::GET;
         let response = self.0.ask(method, path, body, limit).await;
         let reply = response.map_err(|error| {
             let advice = if error.contains("connection refused") || error.contains("connect: no such file") {
@@ -275,6 +300,17 @@ impl HttpClient {
             };
             RequestError::Unavailable(format!("{error}{advice}"))
         })?;
+        // An export that lacks keys must not pass for a backup.
+        let is_partial =
+            path.contains("recurse") && reply.headers.contains_key("x-consul-results-filtered-by-acls");
+        let warning =
+            reply.headers.get("x-tidings-warning").map(|text| String::from_utf8_lossy(text.as_bytes()));
+        let warning =
+            warning.or(is_partial.then_some("the rules of this token may hide some of these keys".into()));
+        // It is printed at once, since the command may go on for ever.
+        if let Some(warning) = warning.filter(|_| reads) {
+            self.1.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
+        }
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =
             reply.headers.get("x-tidings-next-page").and_then(|value| value.to_str().ok()).map(part);
@@ -339,6 +375,7 @@ mod tests {
                 http_addr: Some(addr.into()),
                 http_ca_file: None,
                 token: None,
+                token_file: None,
                 format: "text".into(),
             };
             let client = flags.client(&terminal).unwrap();

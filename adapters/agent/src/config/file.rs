@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::access::Block;
 use super::definitions::{Definition, DefinitionKind};
 use super::error::ConfigError;
 use super::hcl;
@@ -110,6 +111,7 @@ fn read_file(path: &Path) -> Result<Settings, ConfigError> {
         let hint = text.trim().is_empty().then(empty).or_else(|| keys_hint(&reason));
         ConfigError::Decode { path: path.to_owned(), reason, hint }
     })?;
+    settings.access.set_source(path, &text);
     for definition in &mut settings.definitions {
         definition.file = path.to_owned();
     }
@@ -285,6 +287,7 @@ fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
         (Slot::Map(_) | Slot::Group, _) => {
             errors.push(format!("'{key}' expected a map, got '{}'", kind(value)))
         }
+        (Slot::Access(field), _) => field.push(Block::new(value.clone())),
         (Slot::Definitions(field), _) => fill_definitions(key, field, value, errors),
         (Slot::Timing(settings, timing), _) => match timing.read(value) {
             Ok(amount) => settings.put(timing, amount),

@@ -160,7 +160,7 @@ impl Flags {
                 })?;
                 field.insert(key, value);
             }
-            Some(Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
+            Some(Slot::Access(_) | Slot::Definitions(_) | Slot::Timing(..) | Slot::Group | Slot::Ignored) => {
                 unreachable!("no flag stands for such a setting")
             }
         }
@@ -193,6 +193,11 @@ impl Flags {
     #[must_use]
     pub fn is_check(&self) -> bool {
         self.is_check
+    }
+
+    /// Whether a secret is among the flags, which every user of the host can read.
+    pub(crate) fn has_secret(&self) -> bool {
+        !self.settings.http_token.is_empty()
     }
 
     /// The help text.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::definitions::Defined;
 use super::keys::decode_key;
 use super::resolve::ReloadableConfig;
-use super::{file, hcl};
+use super::{AccessConfig, access, file, hcl};
+use crate::access::{Rights, rules};
 use crate::catalog::Allowed;
 use crate::duration;
 use crate::text;
@@ -23,7 +24,7 @@ pub fn configuration(bytes: &[u8]) {
     let Ok(settings) = file::decode(text) else { return };
     let mut merged = settings.clone();
     merged.merge(settings.clone());
-    let _ = ReloadableConfig::new(&settings);
+    let _ = (ReloadableConfig::new(&settings), AccessConfig::new(&settings));
     let Ok(defined) = Defined::read(&settings.definitions, Allowed::ALL) else { return };
     let (mut services, mut checks) = (BTreeMap::new(), BTreeMap::new());
     for each in Defined::parse_each(&Defined::render([&defined])) {
@@ -35,4 +36,18 @@ pub fn configuration(bytes: &[u8]) {
         (defined.services, defined.checks),
         "stanzas are not read as they are written"
     );
+}
+
+/// Parses rules, and round-trips them. The text is also read as an `access` block, whose faults are looked up in it.
+pub fn access_rules(bytes: &[u8]) {
+    let Ok(text) = str::from_utf8(bytes) else { return };
+    if let Ok(value) = hcl::parse(text) {
+        let mut settings = super::Settings::default();
+        settings.access.blocks.push(access::Block::new(value));
+        settings.access.set_source("fuzzed.hcl".as_ref(), text);
+        drop(AccessConfig::new(&settings));
+    }
+    let Ok(all) = access::parse_rules(text) else { return };
+    let again = access::parse_rules(&rules::render(&all)).map(Rights::new);
+    assert_eq!(again, Ok(Rights::new(all)), "rules are not read as they are written");
 }

@@ -201,7 +201,9 @@ impl<'a> Parser<'a> {
         };
         number.map(Value::from).ok_or(()).or_else(|()| {
             self.at = start;
-            self.wrong(format!("'{word}' is no number; a text stands in quotes"))
+            // A long one may be a secret without its quotes.
+            let shown = if word.len() > 16 { "this".to_owned() } else { format!("'{word}'") };
+            self.wrong(format!("{shown} is no number; a text stands in quotes"))
         })
     }
 
@@ -404,6 +406,7 @@ mod tests {
             ("a = \"x\nb = 1", "missing at line 1 column 5"),
             ("a = \u{201c}x\u{201d}", "typographic"),
             ("a = 12ab", "'12ab' is no number"),
+            ("hash = 6f1c1a52-8d0e-4c7b-9a55-0b1f6e2d3c4a", "this is no number"),
             ("a b", "'a' needs a '='"),
         ] {
             let error = parse(text).unwrap_err();

@@ -2,6 +2,7 @@
 //!
 //! Every setting is a row in `settings.rs`: start there to add one.
 
+mod access;
 mod control;
 mod definitions;
 mod dns;
@@ -26,6 +27,7 @@ mod tags;
 mod timings;
 mod values;
 
+pub use self::access::{AccessConfig, AccessSettings};
 pub use self::control::{ControlSettings, EncryptionConfig};
 pub use self::definitions::{Defined, Definition, DefinitionKind};
 pub use self::dns::{DnsConfig, ServiceTtl, Soa, Truncation};

@@ -23,6 +23,7 @@ fn row(setting: &Setting) -> String {
         Slot::Handlers(_) => "list of strings or objects",
         Slot::Map(_) => "map of strings",
         Slot::Definitions(_) => "object or list of objects",
+        Slot::Access(_) => "object",
         Slot::Group | Slot::Ignored | Slot::Timing(..) => "any",
     }
     .to_owned();

@@ -9,6 +9,7 @@ use tidings_client::socket_path;
 use tidings_core::Config;
 use tidings_core::registry::node::NodeInfo;
 
+use super::access::AccessConfig;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
 use super::net;
@@ -98,6 +99,8 @@ pub struct RegistryConfig {
     pub domain: String,
     /// What clients may register.
     pub allowed: Allowed,
+    /// Who may do what.
+    pub access: AccessConfig,
     /// Limits for HTTP and REST clients.
     pub limits: Limits,
     /// Does not store the output of checks.
@@ -134,6 +137,7 @@ impl RegistryConfig {
             .map_err(|what| format!("Invalid node metadata: {what}"))
             .map_err(ConfigError::setting("node_meta"))?;
         Ok(RegistryConfig {
+            access: AccessConfig::new(settings)?,
             http: http(settings)?,
             rest: rest(settings)?,
             dns: DnsConfig::new(settings)?,
@@ -302,7 +306,8 @@ fn served(
     let addr =
         net::resolve_with_port(text, port).map_err(|error| format!("Invalid {what} address: {error}"))?;
     let token = Some(settings.http_token.clone()).filter(|token| !token.is_empty());
-    if !addr.ip().is_loopback() && token.is_none() && !tls && !settings.http_open {
+    let has_rules = || AccessConfig::new(settings).is_ok_and(|access| access.is_enforced());
+    if !addr.ip().is_loopback() && token.is_none() && !tls && !settings.http_open && !has_rules() {
         let or_tls = if what == "HTTP" { ", -http-cert-file and -http-key-file" } else { "" };
         return Err(format!(
             "{what} on {addr} can be reached from other hosts, who could register and deregister services: \

@@ -146,6 +146,7 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
     let mdns = mdns::config(settings)?;
     let registry = RegistryConfig::new(settings)?;
     registry.warn_of_unused(settings, notice);
+    registry.access.warn(settings, notice);
     control::warn_if_uncontrollable(settings, registry.http.is_some(), notice);
     registry.fill_core(&mut core);
 
@@ -427,6 +428,9 @@ impl AgentConfig {
     /// # Errors
     /// The first problem, with Serf's error text where there is one.
     pub fn check_core(&self) -> Result<(), ConfigError> {
+        let security = &self.core.security;
+        let is_closed = !security.keys.is_empty() && security.verify_incoming;
+        self.registry.access.check_gossip(is_closed || self.bind.ip().is_loopback())?;
         self.core.validate().map_err(|error| match error {
             CoreError::KeySize => {
                 let reason = format!("Failed to create memberlist: {error}");

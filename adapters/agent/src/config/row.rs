@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::access::Block;
 use super::definitions::Definition;
 use super::error::ConfigError;
 use super::settings::SECTIONS;
@@ -66,7 +67,9 @@ impl Setting {
             Slot::Duration(value) => duration::format(time(self.key, *value)),
             Slot::Texts(value) | Slot::Handlers(value) => format!("{value:?}"),
             Slot::Map(value) => format!("{value:?}"),
-            Slot::Definitions(_) | Slot::Group | Slot::Ignored | Slot::Timing(..) => String::new(),
+            Slot::Access(_) | Slot::Definitions(_) | Slot::Group | Slot::Ignored | Slot::Timing(..) => {
+                String::new()
+            }
         }
     }
 }
@@ -87,6 +90,8 @@ pub(super) enum Slot<'a> {
     Map(&'a mut BTreeMap<String, String>),
     /// Services or checks, which are parsed once all settings are known.
     Definitions(&'a mut Vec<Definition>),
+    /// Policies and tokens, which are parsed once all files are read.
+    Access(&'a mut Vec<Block>),
     /// An object that contains other settings.
     Group,
     /// Accepts any value, without effect.

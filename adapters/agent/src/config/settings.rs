@@ -133,6 +133,12 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "limits.http_max_conns_per_client" => Int(http.connections_per_client), "Connections per client address",
             default("200"), range(1, 65_536);
     }
+    "Access control" {
+        "access" => Access(access.blocks), "[Policies and tokens](../docs/access.md); even an empty block turns them on",
+            reloadable();
+        "http_hosts" => Texts(access.hosts), "Host names of web pages that may change things without a token",
+            reloadable();
+    }
     "Services and health checks" {
         "service" => Definitions(definitions), "[Services](../docs/http.md#services) to register", reloadable();
         "services" => Definitions(definitions), "The same as `service`", reloadable();

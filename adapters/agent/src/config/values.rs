@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tidings_core::ConfigError as CoreError;
 
+use super::access::AccessSettings;
 use super::control::ControlSettings;
 use super::definitions::Definition;
 use super::dns_settings::DnsSettings;
@@ -116,6 +117,8 @@ pub struct Settings {
     pub ui: bool,
     /// Accepts writes over HTTP from other hosts without a token or a certificate.
     pub http_open: bool,
+    /// Policies and tokens.
+    pub access: AccessSettings,
     /// Rules and limits of HTTP.
     pub http: HttpSettings,
     /// Does not store the output of checks.
@@ -222,6 +225,8 @@ impl Settings {
         row::all()
             .filter(|row| !row.is_reloadable && row.effective(&mut before) != row.effective(&mut after))
             .map(|row| row.key)
+            // With rules these are tokens like the others.
+            .filter(|key| later.access.blocks.is_empty() || !matches!(*key, "http_token" | "rpc_auth"))
             .chain((self.timings != later.timings).then_some("timings"))
             .collect()
     }
@@ -254,6 +259,7 @@ impl Settings {
                 (Slot::Texts(ours), Slot::Texts(theirs)) => ours.append(theirs),
                 (Slot::Handlers(ours), Slot::Handlers(theirs)) => ours.append(theirs),
                 (Slot::Map(ours), Slot::Map(theirs)) => ours.append(theirs),
+                (Slot::Access(ours), Slot::Access(theirs)) => ours.append(theirs),
                 (Slot::Definitions(ours), Slot::Definitions(theirs)) => ours.append(theirs),
                 _ => {}
             }

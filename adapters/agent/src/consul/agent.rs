@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 use tidings_core::{Member, Status};
 
 use super::ConsulApi;
-use super::json;
+use super::{json, judge};
+use crate::access::{Need, Resource};
 use crate::log::Level;
 use crate::operations::stats;
 use crate::web::answer::{Answer, Body};
@@ -136,7 +137,8 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
         return Answer::json(Value::Null);
     }
     let view = api.control.node().view();
-    Answer::json(view.iter().map(|it| member(api, it)).collect())
+    let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
+    Answer::json(visible.map(|it| member(api, it)).collect())
 }
 
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
@@ -186,5 +188,6 @@ pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Answer {
         return Answer::bad(format!("Bad request: Unknown log level: {name}"));
     };
     let lines = api.control.log().subscribe(level, "a monitor over HTTP".into()).live;
+    let lines = judge::while_allowed(lines, request.caller.clone(), Need::Read(Resource::Agent));
     Answer::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
 }

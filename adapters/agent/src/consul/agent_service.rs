@@ -16,7 +16,8 @@ use tokio::time::Instant;
 
 use super::ConsulApi;
 use super::catalog_read::ListFilter;
-use super::json;
+use super::{json, judge};
+use crate::access::{Caller, Denied, Level, Resource};
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::catalog::registration::{self, RegistrationError};
 use crate::catalog::{Watch, warnings};
@@ -24,11 +25,14 @@ use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::SERVICE;
 use crate::web::answer::{self, Answer, Body};
-use crate::web::params::{Params, Since};
+use crate::web::params::Since;
 use crate::web::request::Request;
 
-/// Runs a registry command. Once it is acknowledged, reads see its effect.
-pub(super) async fn run_command(api: &ConsulApi, command: RegistryCommand) -> Answer {
+/// Runs a registry command if the client may. Once it is acknowledged, reads see its effect.
+pub(super) async fn run_command(api: &ConsulApi, caller: &Caller, command: RegistryCommand) -> Answer {
+    if let Err(denied) = judge::registry::require(api, caller, &command) {
+        return denied.into();
+    }
     match api.catalog.node().register(command).await {
         Ok(()) => {
             api.catalog.refresh();
@@ -58,7 +62,9 @@ pub(super) async fn register_service(api: &ConsulApi, request: &Request) -> Resu
         registration::own_service(fields, api.registry.allowed)?;
     let replace_checks = request.params.get("replace-existing-checks").is_some_and(is_on);
     let warnings = warnings(&service);
-    let answer = run_command(api, RegistryCommand::Register { id, service, checks, replace_checks }).await;
+    let answer =
+        run_command(api, &request.caller, RegistryCommand::Register { id, service, checks, replace_checks })
+            .await;
     Ok(warned(api, answer, warnings))
 }
 
@@ -81,7 +87,7 @@ fn is_on(text: &str) -> bool {
 pub(super) async fn register_check(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let fields = Fields::parse(&request.body).map_err(RegistrationError::Body)?;
     let spec = registration::lone_check(fields, api.registry.allowed)?;
-    Ok(run_command(api, RegistryCommand::RegisterCheck(spec)).await)
+    Ok(run_command(api, &request.caller, RegistryCommand::RegisterCheck(spec)).await)
 }
 
 pub(super) async fn deregister_service(api: &ConsulApi, request: &Request) -> Answer {
@@ -89,7 +95,7 @@ pub(super) async fn deregister_service(api: &ConsulApi, request: &Request) -> An
     if id.is_empty() {
         return Answer::refused("ServiceID missing");
     }
-    run_command(api, RegistryCommand::Deregister(id.as_str().into())).await
+    run_command(api, &request.caller, RegistryCommand::Deregister(id.as_str().into())).await
 }
 
 pub(super) async fn deregister_check(api: &ConsulApi, request: &Request) -> Answer {
@@ -97,7 +103,7 @@ pub(super) async fn deregister_check(api: &ConsulApi, request: &Request) -> Answ
     if id.is_empty() {
         return Answer::refused("CheckID missing");
     }
-    run_command(api, RegistryCommand::DeregisterCheck(id.as_str().into())).await
+    run_command(api, &request.caller, RegistryCommand::DeregisterCheck(id.as_str().into())).await
 }
 
 pub(super) async fn pass_check(api: &ConsulApi, request: &Request) -> Answer {
@@ -114,12 +120,13 @@ pub(super) async fn fail_check(api: &ConsulApi, request: &Request) -> Answer {
 
 async fn report(api: &ConsulApi, request: &Request, status: Health) -> Answer {
     let output = request.params.get("note").unwrap_or_default().to_owned();
-    update_status(api, &request.argument, status, output).await
+    update_status(api, request, status, output).await
 }
 
 /// Updates the status of a TTL check.
-async fn update_status(api: &ConsulApi, id: &str, status: Health, output: String) -> Answer {
-    run_command(api, RegistryCommand::Report { check: id.into(), status, output }).await
+async fn update_status(api: &ConsulApi, request: &Request, status: Health, output: String) -> Answer {
+    let id = request.argument.as_str();
+    run_command(api, &request.caller, RegistryCommand::Report { check: id.into(), status, output }).await
 }
 
 /// Parses the status and output of a check update.
@@ -132,28 +139,30 @@ pub(super) async fn update_check(api: &ConsulApi, request: &Request) -> Result<A
     let (word, output) = read_report(&request.body).map_err(RegistrationError::Body)?;
     let status =
         Health::from_word(&word).ok_or_else(|| Answer::bad(format!("Invalid check status: '{word}'")))?;
-    Ok(update_status(api, &request.argument, status, output).await)
+    Ok(update_status(api, request, status, output).await)
 }
 
 pub(super) async fn maintain_service(api: &ConsulApi, request: &Request) -> Answer {
     match request.argument.as_str() {
         "" => Answer::bad("Missing service ID"),
-        id => maintain(api, &request.params, Some(id)).await,
+        id => maintain(api, request, Some(id)).await,
     }
 }
 
 pub(super) async fn maintain_node(api: &ConsulApi, request: &Request) -> Answer {
-    maintain(api, &request.params, None).await
+    maintain(api, request, None).await
 }
 
 /// Maintenance of an instance; `None`: of the node.
-async fn maintain(api: &ConsulApi, params: &Params, service: Option<&str>) -> Answer {
+async fn maintain(api: &ConsulApi, request: &Request, service: Option<&str>) -> Answer {
+    let params = &request.params;
     let Some(text) = params.non_empty("enable") else { return Answer::bad("Missing value for enable") };
     let Some(enable) = go::parse_bool(text) else {
         return Answer::bad(format!("Invalid value for enable: {text:?}"));
     };
     let reason = enable.then(|| params.get("reason").unwrap_or_default().to_owned());
-    run_command(api, RegistryCommand::Maintain { service: service.map(Into::into), reason }).await
+    run_command(api, &request.caller, RegistryCommand::Maintain { service: service.map(Into::into), reason })
+        .await
 }
 
 /// Reads the agent's own node under the catalog's lock.
@@ -166,17 +175,23 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
     let all = own(api, |node| {
         let services = node.services().filter_map(|shown| {
             let id = &**shown.id();
-            let value = json::own_service(id, shown.record().service()?);
+            let service = shown.record().service()?;
+            let value = json::own_service(id, service);
             // Hide the store's own service: a client would take it for a foreign registration.
-            (id != SERVICE && filter.passes(&value)).then_some((id, value))
+            (id != SERVICE && request.caller.sees(Resource::Service, &*service.name) && filter.passes(&value))
+                .then_some((id, value))
         });
         answer::written(&services.collect::<BTreeMap<_, _>>())
     });
     Ok(Answer::written(all.unwrap_or_else(|| "{}".into())))
 }
 
-fn one(api: &ConsulApi, id: &str) -> Option<Value> {
-    own(api, |node| Some(json::value(&json::own_service(id, node.service(id)?.record().service()?))))?
+fn one(api: &ConsulApi, caller: &Caller, id: &str) -> Result<Option<Value>, Denied> {
+    let found =
+        own(api, |node| Some(json::value(&json::own_service(id, node.service(id)?.record().service()?))));
+    let found = found.flatten();
+    let name = found.as_ref().and_then(|service| service["Service"].as_str());
+    caller.require_by_id(Level::Read, Resource::Service, name, id).map(|()| found)
 }
 
 /// An instance with its content hash. With `hash`, blocks until the hash differs.
@@ -188,7 +203,7 @@ pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
     });
     let mut changed = api.catalog.watch(Watch::Node(api.name().into()));
     loop {
-        let Some(mut value) = one(api, id) else {
+        let Some(mut value) = one(api, &request.caller, id)? else {
             return Err(Answer::error(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")));
         };
         let hash = content_hash(&value);
@@ -234,7 +249,11 @@ async fn own_checks(api: &ConsulApi) -> Vec<(String, Value)> {
 
 pub(super) async fn checks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let filter = ListFilter::of(&request.params, selectors::CHECK)?;
-    let all = own_checks(api).await.into_iter().filter(|(_, check)| filter.passes(check));
+    let sees = |check: &Value| match check["ServiceName"].as_str().unwrap_or_default() {
+        "" => request.caller.sees(Resource::Node, api.name()),
+        service => request.caller.sees(Resource::Service, service),
+    };
+    let all = own_checks(api).await.into_iter().filter(|(_, check)| sees(check) && filter.passes(check));
     Ok(Answer::json(all.collect::<Map<String, Value>>().into()))
 }
 
@@ -253,7 +272,8 @@ fn by_instance(checks: &[(String, Value)]) -> HashMap<&str, Vec<&Value>> {
     groups
 }
 
-fn aggregate(id: &str, service: Value, checks: &HashMap<&str, Vec<&Value>>) -> Aggregate {
+/// The checks of a hidden node count, but are not shown.
+fn aggregate(caller: &Caller, id: &str, service: Value, checks: &HashMap<&str, Vec<&Value>>) -> Aggregate {
     let mut of_it: Vec<&Value> = [id, ""].iter().filter_map(|id| checks.get(id)).flatten().copied().collect();
     of_it.sort_by_key(|check| check["CheckID"].as_str());
     let maintenance = |check: &Value| {
@@ -263,6 +283,9 @@ fn aggregate(id: &str, service: Value, checks: &HashMap<&str, Vec<&Value>>) -> A
     let health = |check: &&Value| check["Status"].as_str().and_then(Health::from_word);
     let worst = of_it.iter().filter_map(health).max().unwrap_or(Health::Passing);
     let word = if of_it.iter().any(|check| maintenance(check)) { "maintenance" } else { worst.as_str() };
+    of_it.retain(|it| {
+        it["ServiceID"] != "" || caller.sees(Resource::Node, it["Node"].as_str().unwrap_or_default())
+    });
     let shown: Vec<Value> = of_it.iter().map(|check| json::aggregated_check(check)).collect();
     let entry = json!({ "AggregatedStatus": word, "Service": service, "Checks": shown });
     Aggregate { word, entry }
@@ -283,18 +306,19 @@ fn health_response(status: StatusCode, word: &str, reason: &str, body: Value, as
     answer.with("x-consul-reason", reason)
 }
 
-pub(super) async fn health_by_id(api: &ConsulApi, request: &Request) -> Answer {
+pub(super) async fn health_by_id(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let (id, as_text) = (&request.argument, request.as_text);
     if id.is_empty() {
-        return Answer::refused("Bad request: Missing serviceID");
+        return Err(Answer::refused("Bad request: Missing serviceID"));
     }
-    let Some(service) = one(api, id) else {
+    let Some(service) = one(api, &request.caller, id)? else {
         let body = json!({ "AggregatedStatus": "critical", "Service": null, "Checks": null });
         let reason = format!("ServiceId {id} not found");
-        return health_response(StatusCode::NOT_FOUND, "critical", &reason, body, as_text);
+        return Ok(health_response(StatusCode::NOT_FOUND, "critical", &reason, body, as_text));
     };
-    let Aggregate { word, entry } = aggregate(id, service, &by_instance(&own_checks(api).await));
-    health_response(status_of(word), word, word, entry, as_text)
+    let Aggregate { word, entry } =
+        aggregate(&request.caller, id, service, &by_instance(&own_checks(api).await));
+    Ok(health_response(status_of(word), word, word, entry, as_text))
 }
 
 pub(super) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer {
@@ -312,8 +336,11 @@ pub(super) async fn health_by_name(api: &ConsulApi, request: &Request) -> Answer
     });
     let checks = own_checks(api).await;
     let checks = by_instance(&checks);
-    let all: Vec<Aggregate> =
-        named.into_iter().flatten().map(|(id, service)| aggregate(&id, service, &checks)).collect();
+    let all: Vec<Aggregate> = named
+        .into_iter()
+        .flatten()
+        .map(|(id, service)| aggregate(&request.caller, &id, service, &checks))
+        .collect();
     if all.is_empty() {
         let reason = format!("ServiceName {name} Not Found");
         return health_response(StatusCode::NOT_FOUND, "critical", &reason, json!([]), as_text);

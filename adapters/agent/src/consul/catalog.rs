@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::json;
-use tidings_core::registry::catalog::{Catalog, Node};
+use tidings_core::registry::catalog::{Catalog, Instance, Node};
 use tidings_core::registry::check::Health;
 use tidings_core::registry::service::Text;
 
@@ -12,15 +12,30 @@ use super::ConsulApi;
 use super::catalog_read::{ListFilter, read};
 use super::json::{self, CheckEntry};
 use super::near::Near;
+use crate::access::{Caller, Resource};
 use crate::filter::selectors;
 use crate::go;
 use crate::store::announce::SERVICE;
 use crate::web::answer::{self, Answer};
-use crate::web::params::Params;
 use crate::web::request::Request;
 
 fn words<'a>(texts: impl Iterator<Item = &'a Text>) -> Vec<&'a str> {
     texts.map(|text| &**text).collect()
+}
+
+fn sees_node(caller: &Caller, node: &Node) -> bool {
+    caller.sees(Resource::Node, &**node.name())
+}
+
+/// The instances of a service that a client may see.
+pub(super) fn instances<'a>(
+    catalog: &'a Catalog,
+    caller: &Caller,
+    name: &str,
+) -> impl Iterator<Item = Instance<'a>> {
+    // Judged by the name that was requested, so that a response is marked as filtered whether it exists or not.
+    let sees_service = caller.sees(Resource::Service, name);
+    catalog.service(name).filter(move |it| sees_service && sees_node(caller, it.node))
 }
 
 pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
@@ -32,7 +47,8 @@ pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, 
     let filter = ListFilter::of(params, selectors::NODE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
-        let mut nodes: Vec<_> = catalog.nodes().filter(|node| filter.node(node)).collect();
+        let mut nodes: Vec<_> =
+            catalog.nodes().filter(|node| sees_node(&request.caller, node) && filter.node(node)).collect();
         near.sort(&mut nodes, |node| node.name());
         let list = filter.list(nodes.into_iter().map(|node| json::node(node, &api.registry.datacenter)));
         (catalog.nodes_index(), list)
@@ -54,6 +70,7 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
     let filter = ListFilter::of(&params.clone().without(&["filter"]), selectors::NODE)?;
     read(api, params, |catalog| {
         let index = catalog.services_index();
+        let is_shown = |name: &str| is_shown(name) && request.caller.sees(Resource::Service, name);
         if !params.has("node-meta") {
             let all = catalog.services();
             let all = all.iter().filter(|(name, _)| is_shown(name));
@@ -64,14 +81,13 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Result<Answe
         // Only services on nodes with the requested meta data.
         let mut found = BTreeMap::new();
         for name in catalog.services().into_keys().filter(|name| is_shown(name)) {
-            let mut tags: Vec<&Text> = catalog
-                .service(name)
+            let mut tags: Vec<&Text> = instances(catalog, &request.caller, name)
                 .filter(|it| filter.node(it.node))
                 .flat_map(|it| &it.service.tags)
                 .collect();
             tags.sort();
             tags.dedup();
-            if catalog.service(name).any(|it| filter.node(it.node)) {
+            if instances(catalog, &request.caller, name).any(|it| filter.node(it.node)) {
                 found.insert(&**name, words(tags.into_iter()));
             }
         }
@@ -84,7 +100,8 @@ pub(super) async fn service(api: &ConsulApi, request: &Request) -> Result<Answer
     let filter = ListFilter::of(params, selectors::CATALOG_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
-        let mut found: Vec<_> = catalog.service(name).filter(|it| filter.instance(it)).collect();
+        let mut found: Vec<_> =
+            instances(catalog, &request.caller, name).filter(|it| filter.instance(it)).collect();
         near.sort(&mut found, |it| it.node.name());
         let list = filter.list(found.iter().map(|it| json::catalog_service(it, &api.registry.datacenter)));
         (catalog.service_index(name), list)
@@ -120,12 +137,15 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
     let (params, name) = (&request.params, required(request, "node name")?);
     let filter = ListFilter::of(params, selectors::SERVICE)?;
     read(api, params, |catalog| {
-        let Some(node) = node_named(catalog, name) else {
+        let is_visible = request.caller.sees(Resource::Node, name);
+        let Some(node) = node_named(catalog, name).filter(|_| is_visible) else {
             return (catalog.node_index(name), answer::written(&()));
         };
         let index = catalog.node_index(node.name());
         let services = node.services().filter(|shown| is_shown(shown.id())).filter_map(|shown| {
-            let entry = json::service(shown, shown.record().service()?);
+            let service =
+                shown.record().service().filter(|it| request.caller.sees(Resource::Service, &*it.name))?;
+            let entry = json::service(shown, service);
             filter.passes(&entry).then_some((&**shown.id(), entry))
         });
         let services = if as_list {
@@ -139,24 +159,29 @@ fn with_services(api: &ConsulApi, request: &Request, as_list: bool) -> Result<An
 }
 
 pub(super) async fn health_node(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let (params, name) = (&request.params, required(request, "node name")?);
-    health_checks(api, params, |catalog| {
-        let node = node_named(catalog, name);
+    let name = required(request, "node name")?;
+    let is_visible = request.caller.sees(Resource::Node, name);
+    health_checks(api, request, |catalog| {
+        let node = node_named(catalog, name).filter(|_| is_visible);
         let index = catalog.node_index(node.map_or(name, |node| node.name()));
         (index, node.map(json::all_checks).unwrap_or_default())
     })
 }
 
 pub(super) async fn health_of_service(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let (params, name) = (&request.params, required(request, "service name")?);
-    health_checks(api, params, |catalog| {
-        (catalog.service_index(name), json::checks_of_service(catalog, name))
+    let name = required(request, "service name")?;
+    let is_visible = request.caller.sees(Resource::Service, name);
+    health_checks(api, request, |catalog| {
+        (
+            catalog.service_index(name),
+            if is_visible { json::checks_of_service(catalog, name) } else { Vec::new() },
+        )
     })
 }
 
 pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let (params, state) = (&request.params, required(request, "check state")?);
-    health_checks(api, params, |catalog| {
+    let state = required(request, "check state")?;
+    health_checks(api, request, |catalog| {
         let checks = match (state, Health::from_word(state)) {
             ("any", _) => json::checks_with_status(catalog, None),
             (_, Some(health)) => json::checks_with_status(catalog, Some(health)),
@@ -168,15 +193,18 @@ pub(super) async fn health_state(api: &ConsulApi, request: &Request) -> Result<A
 
 fn health_checks(
     api: &ConsulApi,
-    params: &Params,
+    request: &Request,
     checks: impl for<'a> Fn(&'a Catalog) -> (u64, Vec<CheckEntry<'a>>),
 ) -> Result<Answer, Answer> {
+    let params = &request.params;
     let filter = ListFilter::of(params, selectors::CHECK)?;
     read(api, params, |catalog| {
         let (index, checks) = checks(catalog);
         let on_matching_node =
             |check: &CheckEntry<'_>| catalog.node(check.node).is_some_and(|node| filter.node(node));
-        (index, filter.list(checks.into_iter().filter(on_matching_node)))
+        let visible =
+            checks.into_iter().filter(|check| request.caller.sees_on(check.node, check.service_name));
+        (index, filter.list(visible.filter(on_matching_node)))
     })
 }
 
@@ -191,8 +219,7 @@ pub(super) async fn health_service(api: &ConsulApi, request: &Request) -> Result
     let filter = ListFilter::of(params, selectors::HEALTH_SERVICE)?;
     let near = Near::of(api, params).await;
     read(api, params, |catalog| {
-        let mut found: Vec<_> = catalog
-            .service(name)
+        let mut found: Vec<_> = instances(catalog, &request.caller, name)
             .filter(|it| filter.instance(it) && (!passing || it.health() == Health::Passing))
             .collect();
         near.sort(&mut found, |it| it.node.name());

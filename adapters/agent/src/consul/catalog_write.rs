@@ -11,6 +11,7 @@ use tidings_core::registry::service::{Service, Text};
 use super::ConsulApi;
 use super::agent_service::{run_command, warned};
 use super::catalog::node_named;
+use crate::access::{Level, Resource};
 use crate::catalog::decode::{DecodeError, Fields, positive};
 use crate::catalog::registration::{self, Allowed, RegistrationError};
 use crate::catalog::{warning_of, warnings};
@@ -27,7 +28,11 @@ pub(super) async fn register(api: &ConsulApi, request: &Request) -> Result<Answe
     let write = Write { node: as_spelt(api, write.node), ..write };
     let service = write.service.iter().flat_map(|(_, service)| warnings(service));
     let warnings = write.info.iter().filter_map(|info| warning_of(&info.address)).chain(service).collect();
-    Ok(warned(api, true_on_success(run_command(api, RegistryCommand::Write(write)).await), warnings))
+    Ok(warned(
+        api,
+        true_on_success(run_command(api, &request.caller, RegistryCommand::Write(write)).await),
+        warnings,
+    ))
 }
 
 pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
@@ -35,8 +40,9 @@ pub(super) async fn deregister(api: &ConsulApi, request: &Request) -> Result<Ans
     api.check_datacenter(&datacenter)?;
     let erase = Erase { node: as_spelt(api, erase.node), ..erase };
     if erase.what != Erased::Node || !has_failed(api, &erase.node) {
-        return Ok(true_on_success(run_command(api, RegistryCommand::Erase(erase)).await));
+        return Ok(true_on_success(run_command(api, &request.caller, RegistryCommand::Erase(erase)).await));
     }
+    request.caller.require(Level::Write, Resource::Node, &*erase.node)?;
     // It cannot leave by itself any more.
     let left = api.control.force_leave(erase.node.to_string(), false).await;
     left.map(|()| Answer::json(json!(true))).map_err(|error| Answer::refused(error.to_string()))

@@ -37,7 +37,7 @@ const fn method(operation: &operations::Operation) -> Method {
 }
 
 pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let operator = operator(api)?;
+    let operator = &Operator { caller: request.caller.clone(), ..operator(api)?.clone() };
     let operation = operations::find(&request.argument).map_err(refusal)?;
     // POST is always allowed, so that a long request can be sent as a body.
     let is_get = operation.reads && request.method == Method::GET;
@@ -55,6 +55,12 @@ pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
     } else {
         operation.run(operator.clone(), request.body.clone().into()).await
     };
+    let refusal = |error| match error {
+        OperationError::Failed(reason) if request.caller.was_refused() => {
+            Answer::error(StatusCode::FORBIDDEN, reason)
+        }
+        other => refusal(other),
+    };
     Ok(match outcome.map_err(refusal)? {
         Outcome::Done(Done { body, last }) => Answer { last, ..Answer::written(body.into()) },
         Outcome::Lines(lines) => Answer::new(StatusCode::OK, Body::Lines(lines)),
@@ -63,6 +69,7 @@ pub(super) async fn operate(api: &ConsulApi, request: &Request) -> Result<Answer
 
 fn refusal(error: OperationError) -> Answer {
     let status = match error {
+        OperationError::Denied(denied) => return denied.into(),
         OperationError::Unknown(_) => StatusCode::NOT_FOUND,
         OperationError::Request(_) | OperationError::Streaming(_) => StatusCode::BAD_REQUEST,
         OperationError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,

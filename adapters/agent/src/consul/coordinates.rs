@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::catalog_write::as_spelt;
 use super::external_coordinates::EXTERNAL_MAX;
 use super::{ConsulApi, catalog_read, json};
+use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
 use crate::mutex::lock;
@@ -25,6 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Sets the coordinate of an external node; members measure their own.
 pub(super) async fn update(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let (node, coordinate) = read(&request.body)?;
+    request.caller.require(Level::Write, Resource::Node, &node)?;
     let external = |name: &str| {
         let view = api.control.node().view();
         api.catalog.catalog().node(name).is_some() && view.get(name).is_none()
@@ -115,7 +117,12 @@ async fn awaited(api: &ConsulApi, params: &Params) -> Result<(u64, Bytes), Answe
 }
 
 pub(super) async fn nodes(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let (index, all) = awaited(api, &request.params).await?;
+    let (index, mut all) = awaited(api, &request.params).await?;
+    if !request.caller.may_all(Level::Read, Resource::Node, "") {
+        let mut list: Vec<Value> = serde_json::from_slice(&all).unwrap_or_default();
+        list.retain(|it| request.caller.sees(Resource::Node, it["Node"].as_str().unwrap_or_default()));
+        all = answer::written(&list);
+    }
     Ok(catalog_read::state(index, Body::Written(EncodedJson::new(all))))
 }
 

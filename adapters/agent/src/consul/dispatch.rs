@@ -5,7 +5,7 @@ use tidings_core::registry::catalog::Catalog;
 
 use super::catalog::node_named;
 use super::routes::{self, Endpoint};
-use super::{ConsulApi, catalog_read, control, kv, txn, ui, unsupported};
+use super::{ConsulApi, catalog_read, control, judge, kv, txn, ui, unsupported};
 use crate::catalog::Watch;
 use crate::log::Log;
 use crate::store::forward::ForwardResult;
@@ -50,11 +50,15 @@ impl Api for ConsulApi {
             return None;
         }
         let commands = head.method != Method::GET && control::has(head.path);
-        if self.config.token.is_none() && commands && is_cross_origin(head.headers) {
+        let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
+        let gate = self.control.gate();
+        if commands && is_cross_origin(head.headers) && !access.has_token(gate, head) {
             return Some(Answer::error(StatusCode::FORBIDDEN, CROSS_SITE));
         }
-        let access = Access { token: self.config.token.as_deref(), open: self.config.rules.is_open() };
-        access.refusal(head).or_else(|| kv::refuse_body(head, self.registry.limits))
+        access
+            .admit(gate, head)
+            .or_else(|| access.refuse_page(gate, head))
+            .or_else(|| kv::refuse_body(head, self.registry.limits))
     }
 
     fn headers(&self) -> &[(HeaderName, HeaderValue)] {
@@ -104,8 +108,13 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
             ForwardResult::Forwarded(answer) => return answer,
         }
     }
+    judge::answer(api, endpoint, request).await
+}
+
+/// Runs the handler for a client that has the endpoint's right.
+pub(super) async fn serve(api: &ConsulApi, endpoint: &Endpoint, request: &mut Request) -> Answer {
     let Some(watched) = endpoint.watched else {
-        return (endpoint.handler)(api, &request).await;
+        return (endpoint.handler)(api, request).await;
     };
     api.catalog.synced().await;
     let waiting = match request.params.waiting() {
@@ -113,8 +122,17 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
         Err(message) => return Answer::bad(message),
     };
     let watch = watched(&request.argument);
-    let request = Request { params: request.params.without(&["index", "wait", "hash"]), ..request };
-    let now = || look_up(api, endpoint, &watch, &request);
+    let substitute = judge::substitute(&request.caller, &watch);
+    let (is_hidden, watch) = (substitute.is_some(), substitute.unwrap_or(watch));
+    request.params = std::mem::take(&mut request.params).without(&["index", "wait", "hash"]);
+    let request = &*request;
+    let now = || async {
+        let mut answer = look_up(api, endpoint, &watch, request).await;
+        if is_hidden {
+            judge::replace_index(&mut answer, stamp(&api.catalog.catalog(), &watch));
+        }
+        answer
+    };
     match waiting {
         Some(waiting @ BlockingQuery { since: Since::Index(index), .. }) => {
             catalog_read::wait(api, watch.clone(), index, waiting.end(), now).await
@@ -129,13 +147,13 @@ async fn look_up(api: &ConsulApi, endpoint: &Endpoint, part: &Watch, request: &R
     if request.params.has("near") {
         return (endpoint.handler)(api, request).await;
     }
-    let key = request.params.name(&request.path, &["pretty", "token"]);
+    let key = judge::cache_key(&request.caller, request.params.name(&request.path, &["pretty", "token"]));
     // Read the index first, so that stale data is never cached under a newer one.
     let stamp = stamp(&api.catalog.catalog(), part);
     if let Some(answer) = api.cache.get(stamp, &key) {
         return answer;
     }
-    let answer = (endpoint.handler)(api, request).await;
+    let answer = judge::mark_filtered(&request.caller, (endpoint.handler)(api, request).await);
     api.cache.put(stamp, key, &answer);
     answer
 }

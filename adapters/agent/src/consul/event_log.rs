@@ -14,11 +14,12 @@ use tidings_core::{Event, LamportTime, UserEvent};
 use tidings_tokio::Notice;
 use tokio::sync::watch;
 
+use crate::access::{Caller, Resource};
 use crate::catalog::LiveCatalog;
 use crate::mutex::lock;
 
 /// The prefix of event names in gossip.
-pub(super) const PREFIX: &str = "consul:event:";
+pub(super) const PREFIX: &str = crate::operations::judge::CONSUL_EVENT;
 /// Events retained; the oldest are dropped first.
 const EVENTS_MAX: usize = 256;
 
@@ -154,10 +155,11 @@ impl EventLog {
         }
     }
 
-    /// The events with this name, or all, and the index of the last one.
-    pub(super) fn read(&self, name: &str) -> (u64, Value) {
+    /// The events with this name, or all, that the client may see, and the index of the last one.
+    pub(super) fn read(&self, caller: &Caller, name: &str) -> (u64, Value) {
         let recent = lock(&self.0.recent);
-        let matching: Vec<&Fired> = recent.iter().filter(|it| name.is_empty() || it.name == name).collect();
+        let visible = recent.iter().filter(|it| caller.sees(Resource::Event, &it.name));
+        let matching: Vec<&Fired> = visible.filter(|it| name.is_empty() || it.name == name).collect();
         let index = matching.last().map_or(1, |last| index_of(&last.id));
         (index, matching.into_iter().map(Fired::shown).collect())
     }

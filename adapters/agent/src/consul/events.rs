@@ -44,7 +44,7 @@ pub(super) async fn list(api: &ConsulApi, request: &Request) -> Result<Answer, A
     let known = waiting.and_then(|waiting| Some((waiting.index()?, Instant::now() + waiting.wait)));
     let mut changed = api.events.subscribe();
     loop {
-        let (index, events) = api.events.read(name);
+        let (index, events) = api.events.read(&request.caller, name);
         let over = match known {
             Some((known, end)) if known == index => {
                 !matches!(tokio::time::timeout_at(end, changed.changed()).await, Ok(Ok(())))

@@ -18,7 +18,7 @@ struct WaitLimit {
     conditions: ConditionLog,
 }
 
-/// Serves requests until aborted. The forwarding agent has already authenticated the client.
+/// Serves requests until aborted. They are judged like those of this agent's own clients.
 pub(super) async fn answer_all(api: Arc<ConsulApi>, mut requests: mpsc::Receiver<MemberRequest>) {
     let max = waiting_max(api.catalog.node().config().requests.open_max);
     let conditions = ConditionLog::new(api.control.log().clone(), "store");

@@ -12,6 +12,8 @@ use tidings_core::store::{Condition, Entry, Failure, Operation, SessionId};
 
 use super::ConsulApi;
 use super::catalog_read;
+use super::judge::store::{self as judge, Visible};
+use crate::access::{Caller, Level, Resource};
 use crate::quote::Quoted;
 use crate::store::{PAGE_BYTES, ReadResult, ReadTarget, StoreError, WaitOptions, page_size};
 use crate::web::answer::{self, Answer, Body};
@@ -40,9 +42,9 @@ pub(super) async fn kv(api: &ConsulApi, request: &Request) -> Result<Answer, Ans
     }
     let key: Bytes = percent_decode_str(path).collect::<Vec<u8>>().into();
     match request.method {
-        Method::GET => get(api, &request.params, key).await,
+        Method::GET => get(api, request, key).await,
         Method::PUT => put(api, request, key).await,
-        Method::DELETE => delete(api, &request.params, key).await,
+        Method::DELETE => delete(api, request, key).await,
         _ => Err(not_allowed(request, "OPTIONS,GET,PUT,DELETE")),
     }
 }
@@ -146,19 +148,25 @@ pub(super) fn with_index(index: u64, list: &impl Serialize) -> Answer {
     catalog_read::state(index.max(1), Body::Written(EncodedJson::new(answer::written(list))))
 }
 
-async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Answer> {
+async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+    let Request { params, caller, .. } = request;
     let (keys, recurse) = (params.has("keys"), params.has("recurse"));
     if key.is_empty() && !keys && !recurse {
         return Err(Answer::bad("Missing key name"));
     }
+    let visible = match keys || recurse {
+        true => Visible::below(caller, &key),
+        false => caller.require(Level::Read, Resource::Key, &key).map(|()| Visible::All)?,
+    };
     let what = match params.get("page") {
         _ if keys => ReadTarget::Names(key.clone()),
-        Some(cursor) if recurse => return page(api, params, key, cursor).await,
+        Some(cursor) if recurse => return page(api, request, visible, key, cursor).await,
         _ if recurse => ReadTarget::Prefix(key.clone()),
         _ => ReadTarget::Key(key.clone()),
     };
-    let ReadResult { index, entries, .. } = read_store(api, params, what).await?;
-    if entries.is_empty() {
+    let ReadResult { index, mut entries, .. } = read_store(api, params, visible.target(what)).await?;
+    visible.retain(caller, &mut entries);
+    if entries.is_empty() && !(keys && visible == Visible::Nothing) {
         return Ok(Answer {
             status: StatusCode::NOT_FOUND,
             ..catalog_read::state(index.max(1), Body::Empty)
@@ -180,13 +188,28 @@ async fn get(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Ans
 }
 
 /// One page of the entries below a prefix, and the cursor of the next one.
-async fn page(api: &ConsulApi, params: &Params, prefix: Bytes, cursor: &str) -> Result<Answer, Answer> {
+async fn page(
+    api: &ConsulApi,
+    request: &Request,
+    visible: Visible,
+    prefix: Bytes,
+    cursor: &str,
+) -> Result<Answer, Answer> {
     let invalid = |_| Answer::bad("page must be empty, or the header X-Tidings-Next-Page of the page before");
     let from = URL_SAFE_NO_PAD.decode(cursor).map_err(invalid)?.into();
-    let ReadResult { index, entries, .. } =
-        read_store(api, params, ReadTarget::Page { prefix, from }).await?;
-    let is_full = entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
-    let (true, [.., last, next]) = (is_full, &entries[..]) else {
+    let is_full = |entries: &[Entry]| entries.iter().map(page_size).sum::<usize>() >= PAGE_BYTES;
+    let target = |from| visible.target(ReadTarget::Page { prefix: prefix.clone(), from });
+    let ReadResult { index, entries: mut read, .. } = read_store(api, &request.params, target(from)).await?;
+    let mut entries = Vec::new();
+    // Hidden keys do not fill a page: the cursor would show the beginning of one.
+    loop {
+        let rest = read.last().filter(|_| is_full(&read)).map(|last| [&last.key[..], &[0]].concat());
+        visible.retain(&request.caller, &mut read);
+        entries.append(&mut read);
+        let Some(from) = rest.filter(|_| !is_full(&entries)) else { break };
+        read = api.store_backend()?.read(target(from.into()), None, false).await?.entries;
+    }
+    let (true, [.., last, next]) = (is_full(&entries), &entries[..]) else {
         return Ok(with_index(index, &Listing { entries: &entries, is_page: true }));
     };
     // The shortest cursor between the two: a key may be longer than a URL.
@@ -214,6 +237,7 @@ async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
     if key.is_empty() {
         return Err(Answer::bad("Missing key name"));
     }
+    request.caller.require(Level::Write, Resource::Key, &key)?;
     refuse_conflicts(params, &["cas", "acquire", "release"])?;
     let flags = number(params, "flags")?.unwrap_or(0);
     let condition = if let Some(index) = number(params, "cas")? {
@@ -229,22 +253,25 @@ async fn put(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
     } else {
         Condition::Always
     };
-    write(api, Operation::Put { key, value: request.body.clone().into(), flags, condition }).await
+    write(api, &request.caller, Operation::Put { key, value: request.body.clone().into(), flags, condition })
+        .await
 }
 
-async fn delete(api: &ConsulApi, params: &Params, key: Bytes) -> Result<Answer, Answer> {
+async fn delete(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, Answer> {
+    let Request { params, caller, .. } = request;
     refuse_conflicts(params, &["recurse", "cas"])?;
     if params.has("recurse") {
-        return write(api, Operation::DeleteTree { prefix: key }).await;
+        return write(api, caller, Operation::DeleteTree { prefix: key }).await;
     }
     if key.is_empty() {
         return Err(Answer::bad("Missing key name"));
     }
-    write(api, Operation::Delete { key, index: number(params, "cas")? }).await
+    write(api, caller, Operation::Delete { key, index: number(params, "cas")? }).await
 }
 
 /// Writes, and reports whether the condition held.
-async fn write(api: &ConsulApi, operation: Operation) -> Result<Answer, Answer> {
+async fn write(api: &ConsulApi, caller: &Caller, operation: Operation) -> Result<Answer, Answer> {
+    judge::operation(caller, &operation)?;
     let failed = api.store_backend()?.transact(vec![operation]).await?.err().unwrap_or_default();
     match failed.into_iter().next().map(|failed| failed.failure) {
         None => Ok(Answer::json(true.into())),
@@ -282,7 +309,7 @@ fn refuse_conflicts(params: &Params, names: &[&str]) -> Result<(), Answer> {
     if names.iter().filter(|name| params.has(name)).count() < 2 {
         return Ok(());
     }
-    Err(Answer::bad(format!("Conflicting flags: {}", params.sorted())))
+    Err(Answer::bad(format!("Conflicting flags: {}", params.clone().without(&["token"]).sorted())))
 }
 
 #[cfg(test)]

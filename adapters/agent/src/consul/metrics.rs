@@ -42,7 +42,8 @@ impl Counted {
         ];
         let handlers = api.operator.as_ref().map(|operator| &operator.handlers);
         gauges.extend(handlers.map(|handlers| ("agent.handlers.waiting", handlers.waiting() as u64)));
-        let counters = counters::counters(&core).chain(api.dns_counts.named());
+        let counters =
+            counters::counters(&core).chain(api.dns_counts.named()).chain(api.control.gate().counters());
         let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
         let counters = counters.map(|(name, n)| (name, n, n));
         let counters = counters.chain(counters::sums(&core)).collect();

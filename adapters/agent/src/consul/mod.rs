@@ -5,9 +5,10 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `routes` | the table: method, path, handler, and what of the catalog a look-up depends on |
+//! | `routes` | the table: method, path, right, handler, and what of the catalog a look-up depends on |
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
 //! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `status`, `txn`, `txn_registry` | handlers, by path |
+//! | `judge`, `acl` | access control: the right of a row, what handlers judge; the tokens in force |
 //! | `control` | the operations that RPC offers too |
 //! | `forwarded` | store requests that other agents forward |
 //! | `unsupported` | Consul endpoints that this agent lacks |
@@ -16,6 +17,7 @@
 //! | `event_log`, `history`, `query_store`, `external_coordinates` | state that only this API has |
 //! | `template` | prepared query templates |
 
+mod acl;
 mod agent;
 mod agent_service;
 mod cache;
@@ -34,6 +36,7 @@ pub(crate) mod fuzz;
 mod history;
 mod host;
 pub(crate) mod json;
+mod judge;
 mod kv;
 mod metrics;
 mod near;

@@ -10,7 +10,8 @@ use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::check::Health;
 
 use super::catalog::is_shown;
-use super::{ConsulApi, kv};
+use super::{ConsulApi, judge, kv};
+use crate::access::Resource;
 use crate::store::ReadTarget;
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
@@ -39,10 +40,11 @@ impl Summary<'_> {
     }
 }
 
-pub(super) async fn services(api: &ConsulApi, _: &Request) -> Answer {
+pub(super) async fn services(api: &ConsulApi, request: &Request) -> Answer {
     api.catalog.synced().await;
     let catalog = api.catalog.catalog();
     let mut all = BTreeMap::new();
+    let is_shown = |name: &str| is_shown(name) && request.caller.sees(Resource::Service, name);
     for (name, tags) in catalog.services().into_iter().filter(|(name, _)| is_shown(name)) {
         let mut summary =
             Summary { tags: tags.into_iter().map(|tag| &**tag).collect(), ..Summary::default() };
@@ -54,7 +56,8 @@ pub(super) async fn services(api: &ConsulApi, _: &Request) -> Answer {
 
 /// The keys that sessions hold, by session; those without any are not named.
 pub(super) async fn locks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let found = kv::read_store(api, &request.params, ReadTarget::Prefix(Bytes::new())).await?;
+    let mut found = kv::read_store(api, &request.params, ReadTarget::Prefix(Bytes::new())).await?;
+    judge::store::retain_locks(api, &request.caller, &mut found.entries).await?;
     let mut held = BTreeMap::<String, Vec<Cow<'_, str>>>::new();
     for entry in &found.entries {
         if let Some(session) = entry.session {

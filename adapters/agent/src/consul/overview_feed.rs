@@ -16,6 +16,7 @@ use tidings_core::{Member, View};
 use super::ConsulApi;
 use super::catalog::is_shown;
 use super::history::{self, Change, DatedEntry, check_state, member_state, prefix};
+use crate::access::{Caller, Resource};
 use crate::config::StoreConfig;
 use crate::mutex::lock;
 use crate::store::announce;
@@ -29,9 +30,17 @@ const INTERVAL_MS: u64 = 500;
 /// Bytes of a check's output, and of its notes.
 const OUTPUT_MAX: usize = 512;
 
-/// The latest response, by the client's index and the current one.
 #[derive(Default)]
-pub(super) struct LatestResponse(Mutex<Option<(u64, u64, Arc<EncodedJson>)>>);
+pub(super) struct LatestResponse(Mutex<Option<Response>>);
+
+/// A response, for clients with this index and these rights.
+struct Response {
+    known: u64,
+    rights: (u64, usize),
+    index: u64,
+    body: Arc<EncodedJson>,
+    is_filtered: bool,
+}
 
 pub(super) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let waiting = request.params.waiting().map_err(Answer::bad)?;
@@ -47,16 +56,26 @@ pub(super) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answe
     }
     let mut latest = lock(&api.latest_overview.0);
     let current = api.history.index();
-    let (_, index, body) = match &*latest {
-        Some(response) if (response.0, response.1) == (known, current) => response,
+    let (caller, rights) = (&request.caller, request.caller.rights_id());
+    let response = match &*latest {
+        Some(it) if (it.known, it.rights, it.index) == (known, rights, current) => it,
         _ => {
-            let (index, body) = encode(api, known);
-            &*latest.insert((known, index, body))
+            let (index, body) = encode(api, caller, known);
+            &*latest.insert(Response { known, rights, index, body, is_filtered: caller.take_filtered() })
         }
     };
-    Ok(Answer::new(StatusCode::OK, Body::Written(Arc::clone(body)))
-        .with("x-consul-index", index)
-        .with("x-tidings-time", history::now()))
+    if response.is_filtered {
+        caller.hide();
+    }
+    let answer = Answer::new(StatusCode::OK, Body::Written(Arc::clone(&response.body)))
+        .with("x-consul-index", response.index)
+        .with("x-tidings-time", history::now());
+    // Changes are of no use to a client that has read the rest with other rights.
+    Ok(if caller.is_enforced() {
+        answer.with("x-tidings-rights", format!("{}.{}", rights.0, rights.1))
+    } else {
+        answer
+    })
 }
 
 #[derive(Serialize)]
@@ -73,8 +92,9 @@ struct Overview<'a> {
 }
 
 /// The current index, and the response for a client at `known`.
-fn encode(api: &ConsulApi, known: u64) -> (u64, Arc<EncodedJson>) {
-    let update = api.history.read(history::now(), known);
+fn encode(api: &ConsulApi, caller: &Caller, known: u64) -> (u64, Arc<EncodedJson>) {
+    let mut update = api.history.read(history::now(), known);
+    update.retain_visible(caller);
     // After reading the history, so that the catalog has every change up to that index.
     api.catalog.refresh();
     let (catalog, view) = (api.catalog.catalog(), api.catalog.node().view());
@@ -103,7 +123,8 @@ fn encode(api: &ConsulApi, known: u64) -> (u64, Arc<EncodedJson>) {
         agent: complete.then(|| agent(api)),
         nodes: selections
             .iter()
-            .map(|(name, it)| (*name, NodeJson::new(&catalog, &view, name, it)))
+            .filter(|(name, _)| caller.sees(Resource::Node, name))
+            .map(|(name, it)| (*name, NodeJson::new(&catalog, &view, caller, name, it)))
             .collect(),
         history: &update.entries,
         history_since: &update.since,
@@ -179,7 +200,13 @@ struct MemberJson {
 
 impl<'a> NodeJson<'a> {
     /// A member that has left is in the view only, an external node in the catalog only.
-    fn new(catalog: &'a Catalog, view: &View, name: &str, selection: &Selection<'a>) -> Option<Self> {
+    fn new(
+        catalog: &'a Catalog,
+        view: &View,
+        caller: &Caller,
+        name: &str,
+        selection: &Selection<'a>,
+    ) -> Option<Self> {
         let (node, member) = (catalog.node(name), view.get(name));
         let info = node.and_then(Node::info);
         let address = match member {
@@ -187,6 +214,10 @@ impl<'a> NodeJson<'a> {
             None => info?.address.to_string(),
         };
         let Selection { complete, services, checks } = selection;
+        let sees = |entry: &&CatalogEntry| match (entry.record().service(), entry.record().check()) {
+            (Some(service), _) => !is_shown(&service.name) || caller.sees_on(name, &service.name),
+            (_, check) => check.is_some_and(|check| caller.sees_on(name, &check.service_name)),
+        };
         Some(NodeJson {
             complete: *complete,
             state: member.and_then(member_state).unwrap_or("external"),
@@ -200,12 +231,17 @@ impl<'a> NodeJson<'a> {
                 tidings: member.identity().on_rings() || member.identity().keeps_registry(),
             }),
             services: select(
-                node.into_iter().flat_map(Node::services),
+                node.into_iter().flat_map(Node::services).filter(sees),
                 *complete,
                 services,
                 ServiceJson::new,
             ),
-            checks: select(node.into_iter().flat_map(Node::checks), *complete, checks, CheckJson::new),
+            checks: select(
+                node.into_iter().flat_map(Node::checks).filter(sees),
+                *complete,
+                checks,
+                CheckJson::new,
+            ),
         })
     }
 }

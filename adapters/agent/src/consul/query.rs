@@ -11,9 +11,11 @@ use serde_json::{Value, json};
 use super::ConsulApi;
 use super::catalog_read;
 use super::json;
+use super::judge::query as judge;
 use super::near::Near;
 use super::query_store::QUERIES_MAX;
 use super::template;
+use crate::access::{Caller, Level, Need, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
 use crate::web::answer::{self, Answer};
@@ -24,9 +26,12 @@ use crate::web::request::Request;
 /// `/v1/query`: lists queries, or creates one.
 pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     match request.method {
-        Method::POST => create(api, &request.body).await,
+        Method::POST => create(api, &request.caller, &request.body).await,
         Method::GET => {
-            let all = || api.queries.all().into_values().collect();
+            request.caller.on_list(Resource::Query);
+            let all = || {
+                api.queries.all().into_values().filter_map(|it| judge::shown(&request.caller, it)).collect()
+            };
             blocking(api, &request.params, all).await
         }
         _ => Err(not_allowed(request, "OPTIONS,GET,POST")),
@@ -39,24 +44,36 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
     let argument = request.argument.as_str();
     let of = |suffix: &str| argument.strip_suffix(suffix).filter(|_| request.method == Method::GET);
     if let Some(name) = of("/execute") {
-        return execute(api, &request.params, name).await;
+        return execute(api, &request.caller, &request.params, name).await;
     }
     if let Some(name) = of("/explain") {
-        let query = resolved(api, name)?;
+        judge::require(&request.caller, Level::Read, api.queries.find(name).as_ref(), name)?;
+        let query = judge::shown(&request.caller, resolved(api, name)?);
         return Ok(with_index(
             json!({ "Query": query, "Index": 0, "LastContact": 0, "KnownLeader": true, "ConsistencyLevel": "leader" }),
             1,
         ));
     }
+    let level = if request.method == Method::GET { Level::Read } else { Level::Write };
+    if request.method != Method::OPTIONS {
+        judge::require(&request.caller, level, api.queries.all().get(argument), argument)?;
+    }
     match request.method {
         Method::GET => {
-            let one = || api.queries.all().remove(argument).into_iter().collect::<Value>();
+            let one = || {
+                api.queries
+                    .all()
+                    .remove(argument)
+                    .and_then(|it| judge::shown(&request.caller, it))
+                    .into_iter()
+                    .collect::<Value>()
+            };
             if one().as_array().is_none_or(Vec::is_empty) {
                 return Err(unknown());
             }
             blocking(api, &request.params, one).await
         }
-        Method::PUT => update(api, argument, &request.body).await,
+        Method::PUT => update(api, &request.caller, argument, &request.body).await,
         Method::DELETE => {
             let done = api
                 .queries
@@ -103,8 +120,9 @@ async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) 
     Ok(with_index(reader(), index))
 }
 
-async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
+async fn create(api: &ConsulApi, caller: &Caller, body: &[u8]) -> Result<Answer, Answer> {
     let query = read(body)?;
+    judge::require_new(caller, &query)?;
     let id = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
     let answer = Answer::json(json!({ "ID": id }));
     let done = api.queries.change(move |all, index| {
@@ -116,8 +134,9 @@ async fn create(api: &ConsulApi, body: &[u8]) -> Result<Answer, Answer> {
     done.await.map(|()| answer).map_err(Answer::refused)
 }
 
-async fn update(api: &ConsulApi, id: &str, body: &[u8]) -> Result<Answer, Answer> {
+async fn update(api: &ConsulApi, caller: &Caller, id: &str, body: &[u8]) -> Result<Answer, Answer> {
     let query = read(body)?;
+    judge::require_new(caller, &query)?;
     let done = api.queries.change(|all, index| {
         let created = all.get(id).ok_or_else(|| missing(id))?["CreateIndex"].as_u64().unwrap_or(index);
         put(all, id.to_owned(), query, created, index)
@@ -211,7 +230,8 @@ pub(super) fn read(body: &[u8]) -> Result<Value, RegistrationError> {
     Ok(query)
 }
 
-async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer, Answer> {
+async fn execute(api: &ConsulApi, caller: &Caller, params: &Params, name: &str) -> Result<Answer, Answer> {
+    caller.check(Need::Sees(&[Resource::Service, Resource::Node]), "")?;
     let text = params.non_empty("limit").unwrap_or("0");
     let limit = match text.parse() {
         Ok(0) => usize::MAX,
@@ -226,7 +246,7 @@ async fn execute(api: &ConsulApi, params: &Params, name: &str) -> Result<Answer,
     let only_passing = params.has("passing-only") || criteria["OnlyPassing"] == true;
     let mut nodes: Vec<Value> = {
         let catalog = api.catalog.catalog();
-        let mut found: Vec<_> = catalog.service(service).collect();
+        let mut found: Vec<_> = super::catalog::instances(&catalog, caller, service).collect();
         // Spreads the load of clients that use the first instance.
         if let Some(rng) = &api.queries.rng {
             rng.shuffle(&mut found);

@@ -6,9 +6,11 @@ use std::pin::Pin;
 use http::Method;
 
 use super::{
-    ConsulApi, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv, metrics,
-    overview, overview_feed, query, session, status, txn, unsupported,
+    ConsulApi, acl, agent, agent_service, catalog, catalog_write, control, coordinates, events, host, kv,
+    metrics, overview, overview_feed, query, session, status, txn, unsupported,
 };
+use crate::access::Need::{self, InHandler, Nothing, Read, ReadNamed, Sees, Write, WriteNamed};
+use crate::access::Resource::{Acl, Agent, Event, Key, Node, Operator, Service, Session};
 use crate::catalog::Watch;
 use crate::web::answer::Answer;
 use crate::web::request::Request;
@@ -20,6 +22,8 @@ pub(super) struct Endpoint {
     pub(super) method: Option<Method>,
     /// Ends in `*` if what follows is the handler's argument, which may be empty.
     path: &'static str,
+    /// The right that is checked before the handler runs.
+    pub(super) need: Need,
     pub(super) handler: Handler,
     /// The part of the catalog that the answer for this argument depends on. Clients can wait for a change of
     /// it, and the answer is cached until then.
@@ -28,18 +32,19 @@ pub(super) struct Endpoint {
     pub(super) stored: bool,
 }
 
-/// `route!(METHOD "/path", handler)`
+/// `route!(METHOD "/path", right, handler)`
 macro_rules! route {
-    (ANY $path:literal, $handler:path) => {
-        route!(@ None, $path, $handler)
+    (ANY $path:literal, $need:expr, $handler:path) => {
+        route!(@ None, $path, $need, $handler)
     };
-    ($method:ident $path:literal, $handler:path) => {
-        route!(@ Some(Method::$method), $path, $handler)
+    ($method:ident $path:literal, $need:expr, $handler:path) => {
+        route!(@ Some(Method::$method), $path, $need, $handler)
     };
-    (@ $method:expr, $path:literal, $handler:path) => {
+    (@ $method:expr, $path:literal, $need:expr, $handler:path) => {
         Endpoint {
             method: $method,
             path: $path,
+            need: $need,
             handler: |api, request| Box::pin(async move { Answer::from($handler(api, request).await) }),
             watched: None,
             stored: false,
@@ -49,69 +54,70 @@ macro_rules! route {
 
 /// The first match wins, so a path must come before its prefixes.
 const ROUTES: &[Endpoint] = &[
-    route!(GET "/v1/agent/self", agent::itself),
-    route!(GET "/v1/agent/version", agent::version),
-    route!(GET "/v1/agent/host", host::host),
-    route!(GET "/v1/agent/members", agent::members),
-    route!(GET "/v1/agent/overview", overview_feed::overview),
-    route!(PUT "/v1/agent/join/*", agent::join),
-    route!(PUT "/v1/agent/leave", agent::leave),
-    route!(PUT "/v1/agent/force-leave/*", agent::force_leave),
-    route!(PUT "/v1/agent/reload", agent::reload),
-    route!(GET "/v1/agent/monitor", agent::monitor),
-    route!(GET "/v1/agent/metrics", metrics::metrics),
-    route!(GET "/metrics", metrics::prometheus),
-    route!(GET "/v1/control", control::operations),
-    route!(ANY "/v1/control/*", control::operate),
-    route!(PUT "/v1/agent/service/register", agent_service::register_service),
-    route!(PUT "/v1/agent/service/deregister/*", agent_service::deregister_service),
-    route!(PUT "/v1/agent/service/maintenance/*", agent_service::maintain_service),
-    route!(GET "/v1/agent/service/*", agent_service::service),
-    route!(GET "/v1/agent/services", agent_service::services),
-    route!(PUT "/v1/agent/maintenance", agent_service::maintain_node),
-    route!(PUT "/v1/agent/check/register", agent_service::register_check),
-    route!(PUT "/v1/agent/check/deregister/*", agent_service::deregister_check),
-    route!(PUT "/v1/agent/check/pass/*", agent_service::pass_check),
-    route!(PUT "/v1/agent/check/warn/*", agent_service::warn_check),
-    route!(PUT "/v1/agent/check/fail/*", agent_service::fail_check),
-    route!(PUT "/v1/agent/check/update/*", agent_service::update_check),
-    route!(GET "/v1/agent/checks", agent_service::checks),
-    route!(GET "/v1/agent/health/service/id/*", agent_service::health_by_id),
-    route!(GET "/v1/agent/health/service/name/*", agent_service::health_by_name),
-    route!(GET "/v1/catalog/datacenters", catalog::datacenters),
-    route!(GET "/v1/catalog/nodes", catalog::nodes).watching(|_| Watch::Nodes),
-    route!(GET "/v1/catalog/services", catalog::services).watching(|_| Watch::Services),
-    route!(GET "/v1/catalog/service/*", catalog::service).watching(service),
-    route!(GET "/v1/catalog/node/*", catalog::node).watching(node),
-    route!(GET "/v1/catalog/node-services/*", catalog::node_services).watching(node),
-    route!(PUT "/v1/catalog/register", catalog_write::register),
-    route!(PUT "/v1/catalog/deregister", catalog_write::deregister),
-    route!(GET "/v1/health/services", overview::services),
-    route!(GET "/v1/health/node/*", catalog::health_node).watching(node),
-    route!(GET "/v1/health/checks/*", catalog::health_of_service).watching(service),
-    route!(GET "/v1/health/state/*", catalog::health_state).watching(|_| Watch::Checks),
-    route!(GET "/v1/health/service/*", catalog::health_service).watching(service),
-    route!(PUT "/v1/event/fire/*", events::fire),
-    route!(GET "/v1/event/list", events::list),
-    route!(GET "/v1/status/leader", status::leader),
-    route!(GET "/v1/status/peers", status::peers),
-    route!(GET "/v1/coordinate/nodes", coordinates::nodes),
-    route!(GET "/v1/coordinate/node/*", coordinates::node),
-    route!(GET "/v1/coordinate/datacenters", coordinates::datacenters),
-    route!(PUT "/v1/coordinate/update", coordinates::update),
-    route!(ANY "/v1/query", query::queries),
-    route!(ANY "/v1/query/*", query::query),
-    route!(GET "/v1/catalog/connect/*", unsupported::mesh),
-    route!(GET "/v1/health/connect/*", unsupported::mesh),
-    route!(GET "/v1/health/ingress/*", unsupported::mesh),
-    route!(ANY "/v1/agent/token/*", unsupported::acl),
-    route!(ANY "/v1/acl/*", unsupported::acl),
-    route!(ANY "/v1/kv", kv::keys),
-    route!(ANY "/v1/kv/*", kv::kv).stored(),
-    route!(GET "/v1/session/locks", overview::locks).stored(),
-    route!(ANY "/v1/session/*", session::session).stored(),
-    route!(ANY "/v1/txn", txn::txn).stored(),
-    route!(ANY "/v1/snapshot", unsupported::snapshot),
+    route!(GET "/v1/agent/self", Read(Agent), agent::itself),
+    route!(GET "/v1/agent/version", Read(Agent), agent::version),
+    route!(GET "/v1/agent/host", Read(Operator), host::host),
+    route!(GET "/v1/agent/members", Sees(&[Node]), agent::members),
+    route!(GET "/v1/agent/overview", Sees(&[Node, Service]), overview_feed::overview),
+    route!(PUT "/v1/agent/join/*", Write(Agent), agent::join),
+    route!(PUT "/v1/agent/leave", Write(Agent), agent::leave),
+    route!(PUT "/v1/agent/force-leave/*", Write(Operator), agent::force_leave),
+    route!(PUT "/v1/agent/reload", Write(Agent), agent::reload),
+    route!(GET "/v1/agent/monitor", Read(Agent), agent::monitor),
+    route!(GET "/v1/agent/metrics", Read(Agent), metrics::metrics),
+    route!(GET "/metrics", Read(Agent), metrics::prometheus),
+    route!(GET "/v1/control", Nothing, control::operations),
+    route!(ANY "/v1/control/*", InHandler, control::operate),
+    route!(PUT "/v1/agent/service/register", InHandler, agent_service::register_service),
+    route!(PUT "/v1/agent/service/deregister/*", InHandler, agent_service::deregister_service),
+    route!(PUT "/v1/agent/service/maintenance/*", InHandler, agent_service::maintain_service),
+    route!(GET "/v1/agent/service/*", InHandler, agent_service::service),
+    route!(GET "/v1/agent/services", Sees(&[Service]), agent_service::services),
+    route!(PUT "/v1/agent/maintenance", Write(Node), agent_service::maintain_node),
+    route!(PUT "/v1/agent/check/register", InHandler, agent_service::register_check),
+    route!(PUT "/v1/agent/check/deregister/*", InHandler, agent_service::deregister_check),
+    route!(PUT "/v1/agent/check/pass/*", InHandler, agent_service::pass_check),
+    route!(PUT "/v1/agent/check/warn/*", InHandler, agent_service::warn_check),
+    route!(PUT "/v1/agent/check/fail/*", InHandler, agent_service::fail_check),
+    route!(PUT "/v1/agent/check/update/*", InHandler, agent_service::update_check),
+    route!(GET "/v1/agent/checks", Sees(&[Service]), agent_service::checks),
+    route!(GET "/v1/agent/health/service/id/*", InHandler, agent_service::health_by_id),
+    route!(GET "/v1/agent/health/service/name/*", ReadNamed(Service), agent_service::health_by_name),
+    route!(GET "/v1/catalog/datacenters", Nothing, catalog::datacenters),
+    route!(GET "/v1/catalog/nodes", Sees(&[Node]), catalog::nodes).watching(|_| Watch::Nodes),
+    route!(GET "/v1/catalog/services", Sees(&[Service]), catalog::services).watching(|_| Watch::Services),
+    route!(GET "/v1/catalog/service/*", Sees(&[Service, Node]), catalog::service).watching(service),
+    route!(GET "/v1/catalog/node/*", Sees(&[Node]), catalog::node).watching(node),
+    route!(GET "/v1/catalog/node-services/*", Sees(&[Node]), catalog::node_services).watching(node),
+    route!(PUT "/v1/catalog/register", InHandler, catalog_write::register),
+    route!(PUT "/v1/catalog/deregister", InHandler, catalog_write::deregister),
+    route!(GET "/v1/health/services", Sees(&[Service]), overview::services),
+    route!(GET "/v1/health/node/*", Sees(&[Node]), catalog::health_node).watching(node),
+    route!(GET "/v1/health/checks/*", Sees(&[Service, Node]), catalog::health_of_service).watching(service),
+    route!(GET "/v1/health/state/*", Sees(&[Node]), catalog::health_state).watching(|_| Watch::Checks),
+    route!(GET "/v1/health/service/*", Sees(&[Service, Node]), catalog::health_service).watching(service),
+    route!(PUT "/v1/event/fire/*", WriteNamed(Event), events::fire),
+    route!(GET "/v1/event/list", Sees(&[Event]), events::list),
+    route!(GET "/v1/status/leader", Nothing, status::leader),
+    route!(GET "/v1/status/peers", Nothing, status::peers),
+    route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes),
+    route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node),
+    route!(GET "/v1/coordinate/datacenters", Nothing, coordinates::datacenters),
+    route!(PUT "/v1/coordinate/update", InHandler, coordinates::update),
+    route!(ANY "/v1/query", InHandler, query::queries),
+    route!(ANY "/v1/query/*", InHandler, query::query),
+    route!(GET "/v1/catalog/connect/*", Nothing, unsupported::mesh),
+    route!(GET "/v1/health/connect/*", Nothing, unsupported::mesh),
+    route!(GET "/v1/health/ingress/*", Nothing, unsupported::mesh),
+    route!(ANY "/v1/agent/token/*", Write(Agent), acl::agent_token),
+    route!(ANY "/v1/acl/*", InHandler, acl::acl),
+    route!(ANY "/v1/internal/acl/authorize", InHandler, acl::authorize),
+    route!(ANY "/v1/kv", Nothing, kv::keys),
+    route!(ANY "/v1/kv/*", InHandler, kv::kv).stored(),
+    route!(GET "/v1/session/locks", Sees(&[Session, Key]), overview::locks).stored(),
+    route!(ANY "/v1/session/*", InHandler, session::session).stored(),
+    route!(ANY "/v1/txn", InHandler, txn::txn).stored(),
+    route!(ANY "/v1/snapshot", Write(Acl), unsupported::snapshot),
 ];
 
 fn node(name: &str) -> Watch {

@@ -165,7 +165,7 @@ impl Server {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
-        let forwarder = Forwarder::new(directory.clone(), control.log().clone());
+        let forwarder = Forwarder::new(directory.clone(), control.log().clone(), control.gate().clone());
         let api = Arc::new(ConsulApi {
             config,
             registry,

@@ -12,7 +12,9 @@ use tokio::time::Instant;
 use super::ConsulApi;
 use super::catalog::node_named;
 use super::catalog_write::as_spelt;
+use super::judge::store::{change_session, node_of};
 use super::kv::{NO_UUID, read_store, with_index};
+use crate::access::{Level, Resource};
 use crate::catalog::decode::{self, DecodeError, Fields};
 use crate::catalog::registration::RegistrationError;
 use crate::duration;
@@ -46,13 +48,17 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
     match verb {
         "create" => create(api, request).await,
         "destroy" => {
-            api.store_backend()?.destroy_session(id(argument)?).await?;
+            api.store_backend()?.destroy_session(change_session(api, request, id(argument)?).await?).await?;
             Ok(Answer::json(true.into()))
         }
-        "renew" => match api.store_backend()?.renew(id(argument)?).await? {
-            Some(session) => Ok(Answer::json(json!([SessionJson::from(&session)]))),
-            None => Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found"))),
-        },
+        "renew" => {
+            match api.store_backend()?.renew(change_session(api, request, id(argument)?).await?).await? {
+                Some(session) => Ok(Answer::json(json!([SessionJson::from(&session)]))),
+                None => {
+                    Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
+                }
+            }
+        }
         "info" => list(api, request, ReadTarget::Session(id(argument)?), |_| true).await,
         "node" if argument.is_empty() => Err(Answer::bad("Missing node name")),
         "node" => {
@@ -76,9 +82,15 @@ async fn list(
     what: ReadTarget,
     is_selected: impl Fn(&Session) -> bool,
 ) -> Result<Answer, Answer> {
+    request.caller.on_list(Resource::Session);
+    // A lease has no node. It is listed only for who may read all sessions, since its ID is enough to end it.
+    let is_by_id = matches!(what, ReadTarget::Session(_));
+    let sees = |it: &Session| {
+        request.caller.sees(Resource::Session, if is_by_id { node_of(api, request, it) } else { &it.node })
+    };
     let found = read_store(api, &request.params, what).await?;
     let sessions: Vec<_> =
-        found.sessions.iter().filter(|it| is_selected(it)).map(SessionJson::from).collect();
+        found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(SessionJson::from).collect();
     Ok(with_index(found.index, &sessions))
 }
 
@@ -124,6 +136,7 @@ impl<'a> From<&'a Session> for SessionJson<'a> {
 
 async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let New { mut session, is_lease } = read(&request.body)?;
+    request.caller.require(Level::Write, Resource::Session, node_of(api, request, &session))?;
     if is_lease {
         let id = session.id.to_string();
         api.store_backend()?.create_session(session).await?;

@@ -9,7 +9,8 @@ use tidings_core::store::{Condition, Operation};
 
 use super::kv::{EntryJson, NO_UUID, number};
 use super::txn_registry::{self, Step};
-use super::{ConsulApi, unsupported};
+use super::{ConsulApi, judge, unsupported};
+use crate::access::{Caller, Resource};
 use crate::catalog::decode::{self, DecodeError, Fields, Names};
 use crate::quote::Quoted;
 use crate::store::INDEX_MAX;
@@ -37,10 +38,25 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     }
     request.params.consistency().map_err(Answer::bad)?;
     let parsed = read(&request.body)?;
-    let TransactionRequest { keys, key_positions, mut registry, writes } = parsed;
-    if !registry.is_empty() {
+    let TransactionRequest { mut keys, mut key_positions, mut registry, writes } = parsed;
+    let caller = &request.caller;
+    // Keys are judged where the store is.
+    let mut refused = if api.store_backend.is_some() {
+        judge_keys(caller, &mut keys, &mut key_positions)
+    } else {
+        Vec::new()
+    };
+    let has_registry = !registry.is_empty();
+    if has_registry {
         api.catalog.synced().await;
         registry.iter_mut().for_each(|(_, step)| step.resolve_node(api));
+        refused.append(&mut txn_registry::judge(api, caller, &mut registry));
+    }
+    if !refused.is_empty() {
+        refused.sort();
+        return Ok(failure(refused.into_iter(), writes));
+    }
+    if has_registry {
         // Validate before any change.
         let faults = txn_registry::faults(&api.catalog.catalog(), &registry);
         if !faults.is_empty() {
@@ -50,7 +66,10 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     }
     let reached = match number(&request.params, "above")? {
         None => None,
-        Some(above) if above <= INDEX_MAX => Some(api.store_backend()?.raise(above).await?),
+        Some(above) if above <= INDEX_MAX => {
+            judge::store::raise(api, caller, above).await?;
+            Some(api.store_backend()?.raise(above).await?)
+        }
         Some(above) => {
             return Err(Answer::bad(format!("above={above} is too large, {INDEX_MAX} is the most")));
         }
@@ -58,10 +77,11 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
     let mut results = Vec::new();
     if !keys.is_empty() && api.store_backend.is_none() {
         results = forward_keys(api, request, &key_positions).await?;
-    } else if !keys.is_empty() || registry.is_empty() {
+    } else if !keys.is_empty() || !has_registry {
         match api.store_backend()?.transact(keys).await? {
             Ok(entries) => {
-                results.extend(entries.iter().map(|entry| json!({ "KV": EntryJson::from(entry) })))
+                let visible = entries.iter().filter(|entry| caller.sees(Resource::Key, &entry.key));
+                results.extend(visible.map(|entry| json!({ "KV": EntryJson::from(entry) })))
             }
             Err(failed) => {
                 let failed = failed.into_iter().map(|it| (key_positions[it.at], it.failure.to_string()));
@@ -69,12 +89,32 @@ pub(super) async fn txn(api: &ConsulApi, request: &Request) -> Result<Answer, An
             }
         }
     }
-    results.append(&mut txn_registry::carry_out(api, registry).await?);
+    results.append(&mut txn_registry::carry_out(api, caller, registry).await?);
     let answer = done(results, writes);
     Ok(match reached {
         Some(index) => answer.with("x-consul-index", index),
         None => answer,
     })
+}
+
+/// Leaves out the reads of hidden keys. Returns the position and reason of each operation that is refused.
+fn judge_keys(
+    caller: &Caller,
+    keys: &mut Vec<Operation>,
+    positions: &mut Vec<usize>,
+) -> Vec<(usize, String)> {
+    let mut refused = Vec::new();
+    for (operation, at) in std::mem::take(keys).into_iter().zip(std::mem::take(positions)) {
+        match judge::store::operation(caller, &operation) {
+            Ok(true) => {
+                keys.push(operation);
+                positions.push(at);
+            }
+            Ok(false) => {}
+            Err(denied) => refused.push((at, denied.to_string())),
+        }
+    }
+    refused
 }
 
 /// Whether a request is a transaction on nodes, services or checks. It is not forwarded as a whole: each agent has its own
@@ -93,7 +133,11 @@ async fn forward_keys(api: &ConsulApi, request: &Request, positions: &[usize]) -
         }
     }
     let keys = Request { body: body.to_string().into(), ..request.clone() };
-    match api.forwarder.answer(false, &keys).await {
+    let mut result = api.forwarder.answer(false, &keys).await;
+    if let ForwardResult::Forwarded(answer) = &mut result {
+        judge::adopt_filtered(&request.caller, answer);
+    }
+    match result {
         ForwardResult::Forwarded(Answer { status: StatusCode::OK, body: Body::Written(json), .. }) => {
             let outcome: Value =
                 serde_json::from_slice(json.plain()).map_err(|error| Answer::refused(error.to_string()))?;

@@ -11,6 +11,8 @@ use super::ConsulApi;
 use super::agent_service::{refusal, run_command};
 use super::catalog_write::{as_spelt, read_erase, read_write};
 use super::json as shown;
+use super::judge::registry::RegistryJudge;
+use crate::access::{Caller, Level, Resource};
 use crate::catalog::RegistrationError;
 use crate::catalog::decode::{DecodeError, Fields};
 use crate::quote::Quoted;
@@ -23,6 +25,7 @@ enum Kind {
     Check,
 }
 
+#[derive(Clone)]
 pub(super) struct Step {
     kind: Kind,
     verb: String,
@@ -108,6 +111,42 @@ fn modified(entry: &Value) -> u64 {
     record.and_then(|record| record["ModifyIndex"].as_u64()).unwrap_or(0)
 }
 
+/// Leaves out the reads of hidden records. Returns the position and reason of each operation that is refused.
+pub(super) fn judge(
+    api: &ConsulApi,
+    caller: &Caller,
+    steps: &mut Vec<(usize, Step)>,
+) -> Vec<(usize, String)> {
+    let catalog = api.catalog.catalog();
+    steps.retain(|(_, step)| step.writes() || sees(caller, &catalog, step));
+    let mut judge = RegistryJudge::new(caller, &catalog, api.name());
+    let refused = steps.iter().filter(|(_, step)| step.writes()).filter_map(|(at, step)| {
+        let judged = match command(&[(*at, step.clone())]) {
+            Ok(Some(command)) if step.kind != Kind::Node => judge.command(&command),
+            // The result shows the node, even if it does not change.
+            Ok(Some(command)) => caller
+                .require(Level::Write, Resource::Node, &step.node)
+                .and_then(|()| judge.command(&command)),
+            // An invalid operation is reported after its index is compared, which takes a right as well.
+            _ => caller.require(Level::Write, Resource::Node, &step.node),
+        };
+        judged.err().map(|denied| (*at, denied.to_string()))
+    });
+    refused.collect()
+}
+
+/// Whether a client may read a record. That there is none is reported only to who would have seen it.
+fn sees(caller: &Caller, catalog: &Catalog, step: &Step) -> bool {
+    let found = entry(catalog, step, "");
+    let service = match (step.kind, &found) {
+        (Kind::Node, _) => Some(""),
+        (Kind::Service, Some(found)) => found["Service"]["Service"].as_str(),
+        (Kind::Check, Some(found)) => found["Check"]["ServiceName"].as_str(),
+        (_, None) => caller.may_all(Level::Read, Resource::Service, "").then_some(""),
+    };
+    service.map_or_else(|| !caller.hide(), |service| caller.sees_on(&step.node, service))
+}
+
 /// The error of each invalid operation, by position.
 pub(super) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, String)> {
     steps.iter().filter_map(|(at, step)| Some((*at, step.fault(catalog)?))).collect()
@@ -117,11 +156,15 @@ pub(super) fn faults(catalog: &Catalog, steps: &[(usize, Step)]) -> Vec<(usize, 
 ///
 /// # Errors
 /// An owner refuses an operation. Earlier ones stay applied.
-pub(super) async fn carry_out(api: &ConsulApi, steps: Vec<(usize, Step)>) -> Result<Vec<Value>, Answer> {
+pub(super) async fn carry_out(
+    api: &ConsulApi,
+    caller: &Caller,
+    steps: Vec<(usize, Step)>,
+) -> Result<Vec<Value>, Answer> {
     let mut results = Vec::new();
     for now in batches(&steps) {
         if let Some(command) = command(now)? {
-            let answer = run_command(api, command).await;
+            let answer = run_command(api, caller, command).await;
             if !matches!(answer.body, Body::Empty) {
                 return Err(answer);
             }

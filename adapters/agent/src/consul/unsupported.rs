@@ -25,8 +25,3 @@ pub(super) async fn snapshot(_: &ConsulApi, _: &Request) -> Answer {
 pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Answer {
     Answer::json(json!([]))
 }
-
-/// Access control lists.
-pub(super) async fn acl(_: &ConsulApi, _: &Request) -> Answer {
-    Answer::error(StatusCode::UNAUTHORIZED, "ACL support disabled")
-}

@@ -11,7 +11,8 @@ use super::error::ReloadError;
 use super::signals::{AgentSignal, Signals};
 use super::{Agent, telemetry};
 use crate::config::{
-    AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig, Settings,
+    AccessConfig, AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig,
+    Settings,
 };
 use crate::joining::{mdns, retry};
 use crate::log::{Console, Log};
@@ -138,11 +139,14 @@ impl MainLoop<'_> {
     async fn reload(&mut self, agent: &Agent) -> Result<(), ReloadError> {
         self.outputs.out.headline("Reloading configuration...");
         let console = self.outputs.out.clone();
-        let done = match read_again(self.flags.clone(), console).await {
-            Ok(read) => agent.parts.reload(&self.live, &read.0, &self.log).await.map(|()| read),
-            Err(error) => Err(error),
+        let done = async {
+            let (live, access, settings) = read_again(self.flags.clone(), console).await?;
+            agent.check_access(&access, &live.encryption, self.config).await?;
+            agent.parts.reload(&self.live, &live, &self.log).await?;
+            agent.reload_access(&access, &settings.rpc_auth).await;
+            Ok::<_, ReloadError>((live, settings))
         };
-        let (live, settings) = match done {
+        let (live, settings) = match done.await {
             Ok(done) => done,
             Err(error) => {
                 report_error(self.outputs, &error, error.hint());
@@ -199,6 +203,12 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
         Ok(encryption) => node.command(Command::Encrypt(encryption)).await.map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
+    if changed.is_ok() {
+        agent
+            .control()
+            .gate()
+            .set_gossip_encrypted((was_encrypted || !now.key.is_empty()) && now.verify_outgoing);
+    }
     let on = |on| if on { "on" } else { "off" };
     match changed {
         Ok(_) => log.info(
@@ -214,15 +224,19 @@ async fn encrypt(agent: &Agent, before: &EncryptionConfig, now: &EncryptionConfi
 }
 
 /// Reads files and flags on another thread, because resolving their host names may block.
-async fn read_again(flags: Flags, console: Console) -> Result<(ReloadableConfig, Settings), ReloadError> {
+async fn read_again(
+    flags: Flags,
+    console: Console,
+) -> Result<(ReloadableConfig, AccessConfig, Settings), ReloadError> {
     let read = tokio::task::spawn_blocking(move || {
         let settings = flags.read()?;
         settings.warn_of_unread(&mut |notice| console.headline(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
         // Also validates settings that need a restart, so that the next start does not fail.
-        RegistryConfig::new(&settings)?;
-        Ok::<_, ConfigError>((live, settings))
+        let access = RegistryConfig::new(&settings)?.access;
+        access.warn(&settings, &mut |notice| console.headline(notice));
+        Ok::<_, ConfigError>((live, access, settings))
     });
     Ok(read.await??)
 }

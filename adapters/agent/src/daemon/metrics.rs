@@ -35,7 +35,7 @@ impl Agent {
             ("agent.handlers.waiting", self.handlers.waiting()),
         ];
         let own = [("agent.ipc.accept", accepted), ("agent.ipc.command", commands)];
-        let own = own.into_iter().chain(self.handlers.totals());
+        let own = own.into_iter().chain(self.handlers.totals()).chain(self.control.gate().counters());
         let counters = own.chain(counters::counters(&core)).map(|(name, n)| (name, n, n));
         let counters = counters.chain(counters::sums(&core)).collect();
         let times = self.handlers.times().into_iter();

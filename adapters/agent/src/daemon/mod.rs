@@ -6,8 +6,10 @@
 //! | `main_loop`, `signals` | signals, reloads and the exit status |
 //! | `event_dispatch` | delivers the node's events to the log, event handlers and streams |
 //! | `config_services` | registers the services and checks of configuration files |
+//! | `access` | puts policies and tokens in force |
 //! | `metrics`, `telemetry` | collects metrics, and sends them to statsd and statsite |
 
+mod access;
 pub(crate) mod config_services;
 pub(crate) mod error;
 mod event_dispatch;
@@ -27,6 +29,7 @@ use tokio::task::JoinHandle;
 use self::error::{Interface, StartError};
 use self::event_dispatch::Dispatcher;
 use self::parts::{BoundParts, Parts};
+use crate::access::Caller;
 use crate::blued::Rest;
 use crate::config::AgentConfig;
 use crate::consul;
@@ -102,7 +105,8 @@ impl Agent {
         let listener = listener.map_err(StartError::listen(Interface::Rpc))?;
         let rpc_addr = listener.as_ref().map_or(Ok(listen::NOWHERE), RpcListener::local_addr);
         let rpc_addr = rpc_addr.map_err(StartError::listen(Interface::Rpc))?;
-        if rpc_addr.port() != 0 && !rpc_addr.ip().is_loopback() && config.rpc_auth.is_empty() {
+        let is_open = config.rpc_auth.is_empty() && !config.registry.access.is_enforced();
+        if rpc_addr.port() != 0 && !rpc_addr.ip().is_loopback() && is_open {
             log.warn(
                 "agent.ipc",
                 format_args!(
@@ -112,6 +116,9 @@ impl Agent {
         }
         let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
         let control = Control::new(node.clone(), log.clone(), tags, tags_file);
+        access::install(control.gate(), &config.registry.access);
+        let security = &config.core.security;
+        control.gate().set_gossip_encrypted(!security.keys.is_empty() && security.verify_outgoing);
         let hub = Hub::new(log.clone());
         let scripts = Arc::clone(&config.live.handlers);
         let programs = config.registry.allowed.scripts;
@@ -125,6 +132,7 @@ impl Agent {
             scripts: Arc::clone(&scripts),
             hub: hub.clone(),
             process: process.clone(),
+            caller: Caller::default(),
         };
         let parts = parts.serve(config, &operator, rpc_addr).await?;
         let (lost, name_lost) = watch::channel(false);

@@ -16,6 +16,7 @@ use super::error::{Interface, ReloadError, ServicesError, StartError};
 use crate::catalog::{self, LiveCatalog};
 use crate::checks::ProbeQueue;
 use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
+use crate::control::Control;
 use crate::log::Log;
 use crate::operations::Operator;
 use crate::persist::data_dir::DataDir;
@@ -82,9 +83,8 @@ impl BoundParts {
             return Ok(parts);
         };
         let (store_id, forwarded) = self.store.shared.unzip();
-        if let Err(error) = announce::publish(control.node(), store_id.as_deref()).await {
-            log.error("store", format_args!("Failed to announce the store to other agents: {error}"));
-        }
+        announce(control, store_id.as_deref()).await;
+        parts.store_id = store_id;
         let catalog = LiveCatalog::new(control.node().clone());
         if self.joins {
             catalog.delay_until_synced();
@@ -102,7 +102,9 @@ impl BoundParts {
             parts.rest = Some(server.map_err(StartError::listen(Interface::Rest))?);
         }
         if let Some(dns) = self.dns {
-            parts.dns = Some(dns.serve(registry, &catalog).map_err(StartError::listen(Interface::Dns))?);
+            parts.dns = Some(
+                dns.serve(registry, &catalog, control.gate()).map_err(StartError::listen(Interface::Dns))?,
+            );
         }
         if self.http.is_some() || forwarded.is_some() {
             let slot = if self.http.is_some() { &mut parts.http } else { &mut parts.forwarded_only };
@@ -114,6 +116,12 @@ impl BoundParts {
             parts.tasks.spawn(catalog.follow());
         }
         Ok(parts)
+    }
+}
+
+async fn announce(control: &Control, store_id: Option<&str>) {
+    if let Err(error) = announce::publish(control.node(), store_id, control.gate().mode()).await {
+        control.log().error("store", format_args!("Failed to announce the store to other agents: {error}"));
     }
 }
 
@@ -161,6 +169,8 @@ pub(super) struct Parts {
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,
     store: Option<Arc<StoreBackend>>,
+    /// The ID of the cluster's store, if this agent hosts it.
+    store_id: Option<String>,
     services: Option<ConfigServices>,
 }
 
@@ -187,6 +197,13 @@ impl Parts {
             commit();
         }
         Ok(())
+    }
+
+    /// Announces the store again, with whether this agent judges the requests for it.
+    pub(super) async fn announce_store(&self, control: &Control) {
+        if self.store_id.is_some() {
+            announce(control, self.store_id.as_deref()).await;
+        }
     }
 
     /// Replaces the services and checks from configuration files: all of them or none.

@@ -13,6 +13,7 @@ use super::reach::{FOLLOWED_MAX, Reached, Target};
 use super::record::{Data, Rcode, Record, Reply, kind};
 use super::truncate::{RECORD_MIN, least};
 use super::zone::{Domain, Zone};
+use crate::access::Caller;
 use crate::config::DnsConfig;
 use crate::rng::SharedRng;
 
@@ -67,6 +68,7 @@ pub(super) struct Lookup<'a> {
     pub(super) domain: &'a Domain,
     pub(super) config: &'a DnsConfig,
     pub(super) rng: &'a SharedRng,
+    pub(super) caller: &'a Caller,
     /// Records that could ever fit into the answer.
     pub(super) records_max: usize,
 }
@@ -76,16 +78,19 @@ impl Lookup<'_> {
     pub(super) fn answer(&self, name: &Name, kind: u16) -> Outcome {
         Outcome::Reply(match query_target(self.zone, name) {
             QueryTarget::Foreign => return Outcome::NotAuthoritative(Reply::failed(Rcode::Refused)),
+            _ if self.is_refused(name) => Reply::failed(Rcode::Refused),
             _ if matches!(kind, kind::AXFR | kind::IXFR) => Reply::failed(Rcode::NotImp),
             QueryTarget::Reverse(addr) => return self.reverse(name, addr, kind),
             QueryTarget::Zone => self.apex(kind),
             QueryTarget::Between => self.nothing_of_this_type(),
-            QueryTarget::Node(node) => match self.catalog.node_in_any_spelling(&node) {
-                Some(node) => self.node(name, node, kind),
-                // Names of nodes may have dots.
-                None if self.catalog.has_nodes_below(&node) => self.nothing_of_this_type(),
-                None => self.nothing(),
-            },
+            QueryTarget::Node(node) => {
+                match self.catalog.node_in_any_spelling(&node).filter(|it| self.sees_node(it)) {
+                    Some(node) => self.node(name, node, kind),
+                    // Names of nodes may have dots.
+                    None if self.sees_nodes_below(&node) => self.nothing_of_this_type(),
+                    None => self.nothing(),
+                }
+            }
             QueryTarget::Service { name: service, tag } => self.service(name, &service, tag.as_deref(), kind),
             query_target @ (QueryTarget::Address(_) | QueryTarget::Server) => {
                 let mut reached = Reached::new(kind, self.records_max);
@@ -133,9 +138,9 @@ impl Lookup<'_> {
     fn servers(&self) -> (Vec<Record>, Vec<Record>) {
         let agent = &self.zone.agent;
         let others = self.catalog.name_servers_from(agent).filter(|node| **node.name() != **agent);
-        let named = |node: &Node| self.domain.node(node.name());
+        let named = |node: &Node| self.domain.node(node.name()).filter(|_| self.sees_node(node));
         let mut servers: Vec<Name> = others.filter_map(named).take(OTHER_SERVERS).collect();
-        servers.extend(self.domain.node(agent));
+        servers.extend(self.domain.node(agent).filter(|_| self.caller.sees_on(agent, "")));
         self.rng.shuffle(&mut servers);
         let ttl = self.config.node_ttl;
         let record =
@@ -148,8 +153,11 @@ impl Lookup<'_> {
         // The apex of the reverse zone is unknown, so there is no SOA record.
         let empty = Reply::of(Vec::new());
         let Some(addr) = addr else { return Outcome::NotAuthoritative(empty) };
-        let node = || self.domain.node(self.catalog.nodes_at(addr).next()?.name());
-        let service = || self.domain.service(&self.catalog.instances_at(addr).next()?.service.name);
+        let node = || self.domain.node(self.catalog.nodes_at(addr).find(|it| self.sees_node(it))?.name());
+        let service = || {
+            self.domain
+                .service(&self.catalog.instances_at(addr).find(|it| self.sees_instance(it))?.service.name)
+        };
         match node().or_else(service) {
             Some(name) if matches!(kind, kind::PTR | kind::ANY) => {
                 let (owner, ttl) = (owner.clone(), self.config.node_ttl);
@@ -229,7 +237,7 @@ impl Lookup<'_> {
         let tagged = |instance: &Instance<'_>| {
             tag.is_none_or(|tag| instance.service.tags.iter().any(|own| own.to_lowercase() == tag))
         };
-        let instances = self.catalog.service(service).filter(tagged);
+        let instances = self.catalog.service(service).filter(|it| self.sees_instance(it)).filter(tagged);
         let usable = instances.map(|instance| Usable { health: instance.health(), instance });
         let mut found: Vec<_> = usable.filter(|usable| usable.health <= worst).collect();
         self.rng.shuffle(&mut found);

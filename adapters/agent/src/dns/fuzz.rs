@@ -18,8 +18,10 @@ use super::recursor;
 use super::request::{Parsed, Request, parse};
 use super::truncate::{SizeLimit, Transport, fitted};
 use super::zone::Zone;
+use crate::access::{Credentials, Gate};
 use crate::config::Truncation;
 use crate::config::{DnsConfig, ServiceTtl, Soa};
+use crate::log::{Level, Log};
 use crate::rng::SharedRng;
 
 /// Service, ID, tag and address of each instance. Many share a service, so that answers overflow; an address may be a
@@ -75,6 +77,7 @@ fn answered(mode: u8, request: &Request) -> Vec<u8> {
         domain,
         config: &config,
         rng: &rng,
+        caller: &Gate::new("fuzzed", Log::new(Level::Info, None)).identify(Credentials::DNS),
         records_max: room.records(),
     };
     let (Outcome::Reply(reply) | Outcome::NotAuthoritative(reply)) =

@@ -11,6 +11,7 @@
 //! | `request` | from bytes to a question |
 //! | `zone`, `question` | which names are ours, and what they refer to |
 //! | `answer` | looks up the records for a question |
+//! | `judge` | which names the rules of access control show |
 //! | `reach` | addresses of nodes and instances, and their names |
 //! | `truncate`, `encode` | fits a reply into the size limit, and encodes it |
 //! | `recursor` | upstream servers for names outside the domain |
@@ -26,6 +27,7 @@ mod datagrams;
 mod decode;
 mod encode;
 pub(crate) mod fuzz;
+mod judge;
 pub(crate) mod multicast;
 mod name;
 mod question;

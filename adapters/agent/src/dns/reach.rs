@@ -126,7 +126,7 @@ impl Lookup<'_> {
             }
             _ => None,
         };
-        if let Some(node) = node {
+        if let Some(node) = node.filter(|node| self.sees_node(node)) {
             self.follow_node(node, depth, reached);
         }
     }

@@ -14,6 +14,7 @@ use super::recursor::Recursors;
 use super::request::{Parsed, Request, parse};
 use super::truncate::{SizeLimit, Transport, fitted};
 use super::zone::Zone;
+use crate::access::{Credentials, Gate};
 use crate::catalog::LiveCatalog;
 use crate::config::DnsConfig;
 use crate::rng::SharedRng;
@@ -29,6 +30,7 @@ pub(super) struct Responder {
     pub(super) rng: Arc<SharedRng>,
     pub(super) recursors: Arc<Recursors>,
     pub(super) counts: Arc<Counts>,
+    pub(super) gate: Gate,
 }
 
 /// What is to be sent back.
@@ -82,13 +84,15 @@ impl Responder {
             return (refusal, Some(QueryKind::Refused));
         }
         let records_max = self.room(&request, transport).records();
+        let caller = &self.gate.identify(Credentials::DNS);
         let outcome = {
             let catalog = &self.directory.catalog();
             let (zone, config, rng) = (&self.zone, &self.config, &*self.rng);
             let domain = zone.domain_of(&request.name);
-            let lookup = Lookup { catalog, zone, domain, config, rng, records_max };
+            let lookup = Lookup { catalog, zone, domain, config, rng, caller, records_max };
             lookup.answer(&request.name, request.kind)
         };
+        super::judge::record(caller, &request.name);
         let others = !self.recursors.is_empty();
         let later = |request, known| Response::Later(PendingQuestion { request, transport, known });
         match outcome {

@@ -20,9 +20,11 @@ use super::recursor::Recursors;
 use super::respond::{Responder, Response};
 use super::truncate::Transport;
 use super::zone::Zone;
+use crate::access::Gate;
 use crate::catalog::LiveCatalog;
 use crate::config::{DnsConfig, RegistryConfig};
 use crate::errors::ListenError;
+use crate::log::{Level, Log};
 use crate::rng::SharedRng;
 
 /// Datagrams answered before yielding to other tasks.
@@ -119,11 +121,20 @@ impl Bound {
         Ok(Bound(Sockets::bind(config.addr)?, config.clone()))
     }
 
-    pub(crate) fn serve(self, registry: &RegistryConfig, catalog: &LiveCatalog) -> io::Result<Server> {
+    pub(crate) fn serve(
+        self,
+        registry: &RegistryConfig,
+        catalog: &LiveCatalog,
+        gate: &Gate,
+    ) -> io::Result<Server> {
         let Bound(sockets, config) = self;
         let (domain, datacenter) = (registry.domain.clone(), registry.datacenter.clone());
         let (directory, limits, counts) = (catalog.clone(), Limits::default(), Arc::default());
-        Server::start(sockets, Setup { directory, config, domain, datacenter, limits, counts })
+        Server::start_with(
+            sockets,
+            Setup { directory, config, domain, datacenter, limits, counts },
+            gate.clone(),
+        )
     }
 }
 
@@ -154,10 +165,16 @@ impl Server {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn start(sockets: Sockets, setup: Setup) -> io::Result<Server> {
+        let gate = Gate::new(&setup.directory.node().config().name, Log::new(Level::Info, None));
+        Server::start_with(sockets, setup, gate)
+    }
+
+    /// Like [`start`](Self::start), under an agent's access control.
+    fn start_with(sockets: Sockets, setup: Setup, gate: Gate) -> io::Result<Server> {
         let Setup { directory, config, domain, datacenter, limits, counts } = setup;
         let rng = Arc::new(SharedRng::seeded().map_err(|error| io::Error::other(error.to_string()))?);
-        let responder =
-            responder(directory, config, (&domain, &datacenter), rng, counts).map_err(io::Error::other)?;
+        let responder = responder(directory, config, (&domain, &datacenter), rng, counts, gate)
+            .map_err(io::Error::other)?;
         let udp = UdpSocket::from_std(sockets.udp)?;
         let tcp = TcpListener::from_std(sockets.tcp)?;
         let addr = udp.local_addr()?;
@@ -184,7 +201,8 @@ impl Server {
         }
         let (directory, rng, counts) =
             (before.directory.clone(), Arc::clone(&before.rng), Arc::clone(&before.counts));
-        let responder = responder(directory, config, (&self.domain, &self.datacenter), rng, counts)?;
+        let responder =
+            responder(directory, config, (&self.domain, &self.datacenter), rng, counts, before.gate.clone())?;
         *self.serving.responder.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(responder);
         Ok(())
     }
@@ -206,12 +224,13 @@ fn responder(
     (domain, datacenter): (&str, &str),
     rng: Arc<SharedRng>,
     counts: Arc<Counts>,
+    gate: Gate,
 ) -> Result<Responder, NamesTooLong> {
     let agent = directory.node().config().name.clone();
     let zone = Zone::new(domain, config.alt_domain.as_deref(), datacenter, &agent)
         .ok_or_else(|| NamesTooLong(domain.to_owned()))?;
     let recursors = Arc::new(Recursors::new(config.recursors.clone(), config.recursor_timeout));
-    Ok(Responder { directory, zone, config, rng, recursors, counts })
+    Ok(Responder { directory, zone, config, rng, recursors, counts, gate })
 }
 
 struct Serving {

@@ -4,6 +4,7 @@
 mod clock;
 mod conditions;
 mod console;
+mod rate_limited;
 mod render;
 mod syslog;
 
@@ -17,6 +18,7 @@ use tokio::sync::mpsc;
 use self::clock::Clock;
 pub(crate) use self::conditions::ConditionLog;
 pub use self::console::Console;
+pub(crate) use self::rate_limited::RateLimitedLog;
 pub use self::render::Renderer;
 pub use self::syslog::Facility;
 pub(crate) use self::syslog::Syslog;

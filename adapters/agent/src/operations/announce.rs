@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidings_core::{Command, EventReceipts, Reply};
 
-use super::Operator;
+use super::{Operator, judge};
 use crate::duration;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -57,6 +57,7 @@ impl From<EventReceipts> for Answer {
 
 pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, String> {
     let Request { name, payload, payload_base64, coalesce, wait } = request;
+    judge::require_event(&operator.caller, &name)?;
     if name.is_empty() {
         return Err("\"name\" is missing: the name of the event".to_owned());
     }

@@ -9,6 +9,7 @@ use tidings_core::serf::filter;
 use tidings_core::wire::msgpack::{Dialect, Writer};
 use tidings_core::{Member, View};
 
+use crate::access::{Caller, Resource};
 use crate::mutex::lock;
 
 /// The last list of all members, to be sent again while nothing changes.
@@ -31,7 +32,7 @@ impl MembersCache {
 }
 
 /// The body of a response that lists these members.
-fn encode<'a>(count: usize, members: impl Iterator<Item = &'a Member>) -> Vec<u8> {
+pub(crate) fn encode<'a>(count: usize, members: impl Iterator<Item = &'a Member>) -> Vec<u8> {
     let mut out = Vec::with_capacity(16 + count * 160);
     Writer::new(&mut out, Dialect::Rpc).map(1).str("Members").array(count);
     for member in members {
@@ -100,8 +101,9 @@ impl Filter {
         self.tags.iter().all(|(key, regex)| regex.is_match(tags.get(key).unwrap_or_default().as_bytes()))
     }
 
-    pub(crate) fn encoded(&self, view: &View) -> Vec<u8> {
-        let passing: Vec<&Member> = view.iter().filter(|member| self.passes(member)).collect();
+    pub(crate) fn encoded(&self, view: &View, caller: &Caller) -> Vec<u8> {
+        let visible = view.iter().filter(|member| caller.sees(Resource::Node, member.name()));
+        let passing: Vec<&Member> = visible.filter(|member| self.passes(member)).collect();
         encode(passing.len(), passing.iter().copied())
     }
 }

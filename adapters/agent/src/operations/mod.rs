@@ -7,6 +7,7 @@
 pub(crate) mod announce;
 pub(crate) mod examine;
 pub(crate) mod handlers;
+pub(crate) mod judge;
 mod keys;
 pub(crate) mod members;
 mod payload;
@@ -29,6 +30,9 @@ use tokio::sync::{mpsc, oneshot};
 pub(crate) use self::keys::Report as KeyReport;
 pub(crate) use self::process::Process;
 pub use self::process::ReloadRequest;
+use crate::access::Need::{InHandler, Read, Sees, Write};
+use crate::access::Resource::{Agent, Keyring, Node};
+use crate::access::{Caller, Denied, Need, Resource};
 use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::handlers::{EventScript, Handlers};
@@ -42,6 +46,8 @@ pub(crate) struct Operator {
     pub(crate) scripts: Arc<[EventScript]>,
     pub(crate) hub: Hub,
     pub(crate) process: Process,
+    /// The client for which an operation runs. The servers set it for each request.
+    pub(crate) caller: Caller,
 }
 
 #[derive(Debug, Error)]
@@ -52,6 +58,9 @@ pub(crate) enum OperationError {
     /// The operation streams its response, which `call` does not support.
     #[error("\"{0}\" streams its response: use its own RPC command, or HTTP")]
     Streaming(&'static str),
+    /// The client lacks the right that the operation's row names.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// The request is malformed.
     #[error("{0}")]
     Request(serde_json::Error),
@@ -87,55 +96,61 @@ pub(crate) struct Operation {
     pub(crate) name: &'static str,
     /// The operation changes nothing, and reveals no secret.
     pub(crate) reads: bool,
+    need: Need,
     run: Run,
 }
 
-/// `operation!(GET "name", module::function)`, or `POST` if it changes state or reveals a secret. `LINES` marks a streaming
+/// `operation!(GET "name", right, module::function)`, or `POST` if it changes state or reveals a secret. `LINES` marks a streaming
 /// response.
 macro_rules! operation {
-    (GET $name:literal, $run:path) => {
-        operation!(@ $name, true, Run::Once(|operator, body| Box::pin(answer(operator, body, $run))))
+    (GET $name:literal, $need:expr, $run:path) => {
+        operation!(@ $name, $need, true, Run::Once(|operator, body| Box::pin(answer(operator, body, $run))))
     };
-    (POST $name:literal, $run:path) => {
-        operation!(@ $name, false, Run::Once(|operator, body| Box::pin(answer(operator, body, $run))))
+    (POST $name:literal, $need:expr, $run:path) => {
+        operation!(@ $name, $need, false, Run::Once(|operator, body| Box::pin(answer(operator, body, $run))))
     };
-    (GET LINES $name:literal, $run:path) => {
-        operation!(@ $name, true, Run::Streaming(|operator, body| Box::pin(open(operator, body, $run))))
+    (GET LINES $name:literal, $need:expr, $run:path) => {
+        operation!(@ $name, $need, true, Run::Streaming(|operator, body| Box::pin(open(operator, body, $run))))
     };
-    (POST LINES $name:literal, $run:path) => {
-        operation!(@ $name, false, Run::Streaming(|operator, body| Box::pin(open(operator, body, $run))))
+    (POST LINES $name:literal, $need:expr, $run:path) => {
+        operation!(@ $name, $need, false, Run::Streaming(|operator, body| Box::pin(open(operator, body, $run))))
     };
-    (@ $name:literal, $reads:literal, $run:expr) => {
-        Operation { name: $name, reads: $reads, run: $run }
+    (@ $name:literal, $need:expr, $reads:literal, $run:expr) => {
+        Operation { name: $name, need: $need, reads: $reads, run: $run }
     };
 }
 
 /// Sorted by name.
 const OPERATIONS: &[Operation] = &[
-    operation!(POST "add-handler", handlers::add),
-    operation!(POST "announce", announce::run),
-    operation!(POST "event", serf::event),
-    operation!(GET "examine", examine::run),
-    operation!(POST "force-leave", serf::force_leave),
-    operation!(GET "get-coordinate", serf::coordinate),
-    operation!(GET "handlers", handlers::list),
-    operation!(POST "install-key", keys::install),
-    operation!(POST "join", serf::join),
-    Operation { name: "leave", reads: false, run: Run::Once(|operator, _| Box::pin(leave(operator))) },
-    operation!(POST "list-keys", keys::list),
-    operation!(GET "members", serf::members),
-    operation!(GET LINES "monitor", streams::monitor),
-    operation!(POST LINES "query", streams::query),
-    operation!(POST "reload", serf::reload),
-    operation!(POST "remove", remove::run),
-    operation!(POST "remove-handler", handlers::remove),
-    operation!(POST "remove-key", keys::remove),
-    operation!(POST "respond", serf::respond),
-    operation!(GET "stats", serf::stats),
-    operation!(GET LINES "stream", streams::stream),
-    operation!(POST "tags", serf::tags),
-    operation!(GET "traffic", traffic::run),
-    operation!(POST "use-key", keys::r#use),
+    operation!(POST "add-handler", Write(Agent), handlers::add),
+    operation!(POST "announce", InHandler, announce::run),
+    operation!(POST "event", InHandler, serf::event),
+    operation!(GET "examine", Read(Agent), examine::run),
+    operation!(POST "force-leave", Write(Resource::Operator), serf::force_leave),
+    operation!(GET "get-coordinate", InHandler, serf::coordinate),
+    operation!(GET "handlers", Read(Agent), handlers::list),
+    operation!(POST "install-key", Write(Keyring), keys::install),
+    operation!(POST "join", Write(Agent), serf::join),
+    Operation {
+        name: "leave",
+        need: Write(Agent),
+        reads: false,
+        run: Run::Once(|operator, _| Box::pin(leave(operator))),
+    },
+    operation!(POST "list-keys", Read(Keyring), keys::list),
+    operation!(GET "members", Sees(&[Node]), serf::members),
+    operation!(GET LINES "monitor", Read(Agent), streams::monitor),
+    operation!(POST LINES "query", InHandler, streams::query),
+    operation!(POST "reload", Write(Agent), serf::reload),
+    operation!(POST "remove", Write(Resource::Operator), remove::run),
+    operation!(POST "remove-handler", Write(Agent), handlers::remove),
+    operation!(POST "remove-key", Write(Keyring), keys::remove),
+    operation!(POST "respond", InHandler, serf::respond),
+    operation!(GET "stats", Read(Agent), serf::stats),
+    operation!(GET LINES "stream", InHandler, streams::stream),
+    operation!(POST "tags", Write(Agent), serf::tags),
+    operation!(GET "traffic", Read(Agent), traffic::run),
+    operation!(POST "use-key", Write(Keyring), keys::r#use),
 ];
 
 /// All operations, sorted by name.
@@ -151,6 +166,7 @@ pub(crate) fn find(name: &str) -> Result<&'static Operation, OperationError> {
 /// Runs a non-streaming operation. An empty body counts as `{}`.
 pub(crate) async fn run(operator: Operator, name: &str, body: Bytes) -> Result<Done, OperationError> {
     let operation = find(name)?;
+    operator.caller.check_command(operation.need, "")?;
     match operation.run {
         Run::Once(run) => run(operator, body).await,
         Run::Streaming(_) => Err(OperationError::Streaming(operation.name)),
@@ -160,6 +176,7 @@ pub(crate) async fn run(operator: Operator, name: &str, body: Bytes) -> Result<D
 impl Operation {
     /// Runs the operation. An empty body counts as `{}`.
     pub(crate) async fn run(&self, operator: Operator, body: Bytes) -> Result<Outcome, OperationError> {
+        operator.caller.check_command(self.need, "")?;
         match self.run {
             Run::Once(run) => run(operator, body).await.map(Outcome::Done),
             Run::Streaming(run) => run(operator, body).await.map(Outcome::Lines),

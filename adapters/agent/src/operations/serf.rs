@@ -8,7 +8,8 @@ use tidings_client::protocol::{self, MembersFiltered, StatsResponse};
 use tidings_core::{LamportTime, QueryId};
 
 use super::members::{Filter, to_protocol};
-use super::{Operator, payload};
+use super::{Operator, judge, payload};
+use crate::access::{Level, Resource};
 use crate::text;
 
 /// An empty request or response.
@@ -26,6 +27,7 @@ pub(super) struct Event {
 }
 
 pub(super) async fn event(operator: Operator, request: Event) -> Result<Nothing, String> {
+    judge::require_event(&operator.caller, &request.name)?;
     let payload = payload::read(request.payload, &request.payload_base64)?;
     let sent = operator.control.user_event(request.name, payload, request.coalesce).await;
     done(sent)
@@ -129,7 +131,8 @@ pub(super) async fn members(operator: Operator, request: Members) -> Result<Memb
     let tags = tags.into_iter().map(|(key, Expression(value))| (key, value)).collect();
     let filter = Filter::new(&MembersFiltered { name, status, tags })?;
     let view = operator.control.node().view();
-    let members = view.iter().filter(|member| filter.passes(member)).map(|it| to_protocol(it).into());
+    let visible = view.iter().filter(|member| operator.caller.sees(Resource::Node, member.name()));
+    let members = visible.filter(|member| filter.passes(member)).map(|it| to_protocol(it).into());
     Ok(MemberList { members: members.collect() })
 }
 
@@ -155,6 +158,7 @@ pub(super) struct Coordinate {
 }
 
 pub(super) async fn coordinate(operator: Operator, request: Node) -> Result<Located, String> {
+    operator.caller.require(Level::Read, Resource::Node, &request.node)?;
     let found = operator.control.node().inspect(move |core| core.coordinate(&request.node)).await;
     let coord = found.map_err(|error| error.to_string())?.map(|found| Coordinate {
         vec: found.vec.to_vec(),
@@ -197,6 +201,7 @@ pub(super) struct Respond {
 pub(super) async fn respond(operator: Operator, request: Respond) -> Result<Nothing, String> {
     let payload = payload::read(request.payload, &request.payload_base64)?;
     let id = parse_id(&request.id).ok_or("invalid query id: use the one from an event stream")?;
+    judge::require_response(&operator.caller, &operator.hub, id)?;
     done(operator.control.node().respond(id, payload).await)
 }
 

@@ -13,7 +13,8 @@ use tokio::sync::mpsc;
 
 use super::members::to_protocol;
 use super::serf::query_id;
-use super::{Lines, Operator, payload};
+use super::{Lines, Operator, judge, payload};
+use crate::access::{Need, Resource};
 use crate::duration;
 use crate::handlers::EventFilter;
 use crate::log::{Level, Line, Subscription};
@@ -32,12 +33,17 @@ pub(super) struct Stream {
 }
 
 pub(super) async fn stream(operator: Operator, request: Stream) -> Result<Lines, String> {
+    let mut caller = operator.caller;
+    judge::require_stream(&caller)?;
     let filters = EventFilter::parse_list(&request.r#type).map_err(|_| "Invalid event filter".to_owned())?;
     let mut events = operator.hub.subscribe(filters, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
     tokio::spawn(async move {
         while let Some(Some(event)) = unless_closed(&sender, events.recv()).await {
-            if let Some(record) = event_record(&event)
+            if !caller.keeps(judge::require_stream) {
+                return;
+            }
+            if let Some(record) = judge::visible(&caller, event).as_ref().and_then(event_record)
                 && sender.send(line(record)).await.is_err()
             {
                 return;
@@ -59,6 +65,7 @@ pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Line
     let level = Level::parse(name).ok_or_else(|| format!("Unknown log level: {}", name.to_uppercase()))?;
     let Subscription { backlog, mut live } = operator.control.log().subscribe(level, CLIENT.to_owned());
     let (sender, lines) = mpsc::channel(LINES_WAITING);
+    let mut caller = operator.caller;
     let render = |it: Line| line(json!({"log": &*it.text}));
     tokio::spawn(async move {
         for it in backlog {
@@ -67,7 +74,8 @@ pub(super) async fn monitor(operator: Operator, request: Monitor) -> Result<Line
             }
         }
         while let Some(Some(it)) = unless_closed(&sender, live.recv()).await {
-            if sender.send(render(it)).await.is_err() {
+            let is_allowed = caller.keeps(|caller| caller.check(Need::Read(Resource::Agent), ""));
+            if !is_allowed || sender.send(render(it)).await.is_err() {
                 return;
             }
         }
@@ -90,6 +98,7 @@ pub(super) struct Query {
 }
 
 pub(super) async fn query(operator: Operator, request: Query) -> Result<Lines, String> {
+    judge::require_query(&operator.caller, &request.name)?;
     let timeout = match duration::from_json(&request.timeout) {
         None if request.timeout.is_null() => 0,
         None => return Err("timeout must be a duration such as 5s".to_owned()),

@@ -3,6 +3,7 @@
 use tidings_client::protocol::{Message as _, MicroApp, Request};
 
 use super::connection::Connection;
+use crate::access::{Caller, Level, Resource};
 use crate::blued::Blued;
 
 /// The error if the REST interface is off.
@@ -14,8 +15,14 @@ impl Connection<'_> {
         let blued = self.shared.blued.clone();
         let mut body = Vec::new();
         match request {
-            Request::ListMicroApps => blued.as_ref().map(micro_apps).unwrap_or_default().encode(&mut body),
-            Request::ListRouters => blued.as_ref().map(Blued::routers).unwrap_or_default().encode(&mut body),
+            Request::ListMicroApps => {
+                blued.as_ref().map(|it| micro_apps(it, &self.caller)).unwrap_or_default().encode(&mut body);
+            }
+            Request::ListRouters => {
+                let mut routers = blued.as_ref().map(Blued::routers).unwrap_or_default();
+                routers.retain(|router| self.caller.sees(Resource::Service, &router.service));
+                routers.encode(&mut body);
+            }
             Request::UpdateRouters(routers) => {
                 if let Some(blued) = &blued {
                     blued.replace_routers(routers);
@@ -28,11 +35,20 @@ impl Connection<'_> {
     }
 }
 
-fn micro_apps(blued: &Blued) -> Vec<MicroApp> {
+/// The apps that provide a service which the client may see, without the others.
+fn micro_apps(blued: &Blued, caller: &Caller) -> Vec<MicroApp> {
+    let visible =
+        |names: &[String]| names.iter().filter(|it| caller.sees(Resource::Service, it)).cloned().collect();
     let app = |app: std::sync::Arc<crate::blued::App>| MicroApp {
         addr: app.addr.clone(),
-        consumers: app.consumers.clone(),
-        providers: app.providers.clone(),
+        consumers: visible(&app.consumers),
+        providers: visible(&app.providers),
     };
-    blued.apps().into_iter().map(app).collect()
+    let sees_all = caller.may_all(Level::Read, Resource::Service, "");
+    blued
+        .apps()
+        .into_iter()
+        .map(app)
+        .filter(|it| sees_all || !it.providers.is_empty() || !caller.hide())
+        .collect()
 }

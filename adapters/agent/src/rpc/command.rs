@@ -11,11 +11,14 @@ use tidings_core::{CommandError, KeyCommand, KeyReport, QueryParams};
 use tidings_tokio::Error;
 
 use super::connection::{Close, Connection, Done};
+use super::judge;
 use super::records::{RecordStream, STREAMS_MAX};
+use crate::access::{self, Caller, Credentials, Identity, Mode, Need, Proof, Resource};
 use crate::config::decode_key;
 use crate::control::Control;
 use crate::handlers::EventFilter;
 use crate::log::Level;
+use crate::mutex::lock;
 use crate::operations::members::Filter;
 use crate::operations::stats;
 use crate::operations::{self, Operator};
@@ -27,7 +30,7 @@ impl Connection<'_> {
         match request {
             Request::Handshake(body) => self.handshake(seq, body.version),
             Request::Auth(body) => self.auth(seq, &body.auth_key),
-            Request::Members => self.members(seq),
+            Request::Members => return self.members_filtered(seq, &MembersFiltered::default()),
             Request::MembersFiltered(body) => return self.members_filtered(seq, &body),
             Request::Stream(body) => self.stream(seq, &body.event_type),
             Request::Monitor(body) => self.monitor(seq, &body.log_level),
@@ -72,7 +75,9 @@ impl Connection<'_> {
             Request::RemoveKey(body) => self.later(seq, keys(control, key(&body, KeyCommand::Remove))),
             Request::ListKeys => self.later(seq, keys(control, Ok(KeyCommand::List))),
             Request::GetCoordinate(body) => self.later(seq, coordinate(control, body.node)),
-            Request::Call(body) => self.later(seq, call(self.shared.operator.clone(), body)),
+            Request::Call(body) => {
+                self.later(seq, call(self.shared.operator.clone(), self.caller.clone(), body))
+            }
             Request::Reload => {
                 let process = self.shared.process.clone();
                 self.later(seq, async move { done(process.reload().await.map(|()| Vec::new())) });
@@ -104,13 +109,26 @@ impl Connection<'_> {
     }
 
     fn auth(&mut self, seq: u64, key: &str) {
-        if constant_time_eq(key, &self.shared.auth_key) {
-            self.authenticated = true;
-            self.raise_limits();
-            self.respond(seq, "");
+        let (gate, identity) = (self.shared.control.gate(), Identity::Proof(Proof::of(key)));
+        if constant_time_eq(key, &lock(&self.shared.auth_key)) {
+            if !key.is_empty() {
+                self.credentials.identity = Identity::Host;
+            }
+        } else if gate.is_valid(identity) {
+            self.credentials.identity = identity;
         } else {
-            self.respond(seq, error_text::INVALID_AUTHENTICATION_TOKEN);
+            let caller = gate.identify(Credentials { identity, ..self.credentials });
+            if gate.mode() == Mode::Enforced {
+                judge::record(&caller, "auth", "", false);
+            }
+            return match caller.check(Need::InHandler, "") {
+                Err(denied @ access::Denied::Guessing) => self.respond(seq, &denied.to_string()),
+                _ => self.respond(seq, error_text::INVALID_AUTHENTICATION_TOKEN),
+            };
         }
+        self.authenticated = true;
+        self.raise_limits();
+        self.respond(seq, "");
     }
 
     fn members(&mut self, seq: u64) {
@@ -121,10 +139,10 @@ impl Connection<'_> {
     fn members_filtered(&mut self, seq: u64, request: &MembersFiltered) -> Result<(), Close> {
         let filter = Filter::new(request)
             .map_err(|error| self.close_on(format_args!("Failed to evaluate request: {error}")))?;
-        if filter.is_empty() {
+        if filter.is_empty() && self.caller.may_all(access::Level::Read, Resource::Node, "") {
             self.members(seq);
         } else {
-            let body = filter.encoded(&self.shared.control.node().view());
+            let body = filter.encoded(&self.shared.control.node().view(), &self.caller);
             self.respond_with(seq, &body);
         }
         Ok(())
@@ -259,7 +277,16 @@ async fn coordinate(control: Control, node: String) -> Done {
     }))
 }
 
-async fn call(operator: Option<Operator>, request: protocol::Call) -> Done {
+/// Logs an operation when it ends, also if its client has disconnected.
+struct CallRecord<'a>(Caller, &'a str);
+
+impl Drop for CallRecord<'_> {
+    fn drop(&mut self) {
+        judge::record(&self.0, "call", self.1, operations::find(self.1).is_ok_and(|it| !it.reads));
+    }
+}
+
+async fn call(operator: Option<Operator>, caller: Caller, request: protocol::Call) -> Done {
     // Clients wait for a body with an error, too.
     let refused = |error: &dyn ToString| Done {
         error: error.to_string(),
@@ -267,7 +294,8 @@ async fn call(operator: Option<Operator>, request: protocol::Call) -> Done {
         ..Done::default()
     };
     let Some(operator) = operator else { return refused(&"this agent has no operations") };
-    match operations::run(operator, &request.name, request.body).await {
+    let _record = CallRecord(caller.clone(), &request.name);
+    match operations::run(Operator { caller, ..operator }, &request.name, request.body).await {
         Ok(operations::Done { body, last }) => {
             let body = encoded(&protocol::CallResponse { body: body.into() });
             Done { body, left: last, ..Done::default() }

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::Shared;
 use super::records::{self, PendingQueries, RecordStream, RecordStreams};
+use crate::access::{Caller, Credentials, Identity};
 use crate::clients::Client;
 use crate::log::Level;
 use crate::socket::Socket;
@@ -71,6 +72,9 @@ pub(super) struct Connection<'a> {
     pub(super) queries: PendingQueries,
     pub(super) handshake_done: bool,
     pub(super) authenticated: bool,
+    pub(super) credentials: Credentials,
+    /// The client's rights at its last command or record.
+    pub(super) caller: Caller,
     inbox: ObjectBuffer,
     object_bytes_max: usize,
     out: Vec<u8>,
@@ -95,7 +99,14 @@ pub(super) struct Connection<'a> {
 
 /// Serves a client until it disconnects or is evicted.
 pub(super) async fn serve(socket: &Socket, client: &Client, shared: &Arc<Shared>) {
-    let mut connection = Connection::new(client.from.clone(), shared);
+    let credentials = match socket {
+        // The permissions of the file decide.
+        Socket::Unix(_) if !shared.has_key() => Credentials { identity: Identity::Host, from: None },
+        _ => {
+            Credentials { identity: Identity::Anonymous, from: socket.peer_addr().ok().map(|addr| addr.ip()) }
+        }
+    };
+    let mut connection = Connection::new(client.from.clone(), credentials, shared);
     let mut closing = shared.closing.subscribe();
     let _ = tokio::select! {
         end = connection.run(socket, client) => end,
@@ -111,14 +122,16 @@ impl Drop for Connection<'_> {
 }
 
 impl<'a> Connection<'a> {
-    fn new(from: String, shared: &'a Arc<Shared>) -> Self {
+    fn new(from: String, credentials: Credentials, shared: &'a Arc<Shared>) -> Self {
         Connection {
             shared,
             from,
             streams: RecordStreams::default(),
             queries: PendingQueries::default(),
             handshake_done: false,
-            authenticated: shared.auth_key.is_empty(),
+            authenticated: !shared.has_key(),
+            credentials,
+            caller: Caller::default(),
             inbox: ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX),
             object_bytes_max: UNAUTHENTICATED_BYTES_MAX,
             out: Vec::new(),
@@ -205,7 +218,9 @@ impl<'a> Connection<'a> {
                 self.finish(seq, done);
             }
             (seq, record) = std::future::poll_fn(|context| self.streams.poll(context)), if room => {
-                records::encode(seq, record, &mut self.queries, &mut self.out);
+                if let Some(record) = self.visible(record)? {
+                    records::encode(seq, record, &mut self.queries, &mut self.out);
+                }
             }
             text = passed(deadline) => {
                 self.shared.client_log.write(Level::Warn, format_args!("{text} {}", self.from));
@@ -256,7 +271,7 @@ impl<'a> Connection<'a> {
         self.begun = None;
         let Some(command) = self.awaiting.take() else { return self.on_header(object) };
         match command.decode_request(object) {
-            Ok(request) => self.execute(self.header.seq, request),
+            Ok(request) => self.execute_judged(self.header.seq, request),
             Err(error) => Err(self.close_on(format_args!("decode of {} failed: {error}", command.as_str()))),
         }
     }
@@ -290,7 +305,7 @@ impl<'a> Connection<'a> {
             }
             Some(command) => {
                 let request = command.decode_request(&[]).map_err(|_| Close)?;
-                self.execute(seq, request)
+                self.execute_judged(seq, request)
             }
         }
     }

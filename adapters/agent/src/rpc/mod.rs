@@ -3,27 +3,27 @@
 mod apps;
 mod command;
 mod connection;
-mod rate_limited_log;
+mod judge;
 mod records;
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use self::rate_limited_log::RateLimitedLog;
 use crate::blued::Blued;
 use crate::clients::Clients;
 use crate::control::Control;
 pub use crate::event_hub::Hub;
 use crate::handlers::EventScript;
 use crate::listen::{NOWHERE, RpcListener};
-use crate::log::Level;
+use crate::log::{Level, RateLimitedLog};
+use crate::mutex::lock;
 use crate::operations::members::MembersCache;
 use crate::operations::{Operator, Process};
 use crate::socket::Listener;
@@ -54,7 +54,7 @@ pub struct Setup {
 pub(crate) struct Shared {
     control: Control,
     hub: Hub,
-    auth_key: String,
+    auth_key: Mutex<String>,
     handlers: Arc<[EventScript]>,
     blued: Option<Blued>,
     /// For `call`. `None`: the server runs on a bare node, without an agent.
@@ -69,6 +69,13 @@ pub(crate) struct Shared {
     /// Set when connections have to end.
     closing: watch::Sender<bool>,
     process: Process,
+}
+
+impl Shared {
+    /// Whether clients must authenticate.
+    fn has_key(&self) -> bool {
+        !lock(&self.auth_key).is_empty()
+    }
 }
 
 /// A running server; dropping it closes its port or socket file and all connections.
@@ -101,11 +108,11 @@ impl Server {
             Some(operator) => operator.process.clone(),
             None => Process::new(mpsc::channel(1).0),
         };
-        let client_log = RateLimitedLog::new(control.log().clone());
+        let client_log = RateLimitedLog::new(control.log().clone(), "agent.ipc", "complaints about clients");
         let shared = Arc::new(Shared {
             control,
             hub,
-            auth_key,
+            auth_key: Mutex::new(auth_key),
             handlers,
             blued,
             operator,
@@ -126,6 +133,11 @@ impl Server {
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
+    }
+
+    /// Replaces the key for clients that connect from now on.
+    pub(crate) fn set_key(&self, key: &str) {
+        key.clone_into(&mut lock(&self.shared.auth_key));
     }
 
     /// Waits until a client's leave request has been answered.

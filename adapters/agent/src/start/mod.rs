@@ -100,6 +100,10 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     let console = &outputs.out;
     let settings = flags.read()?;
     let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
+    if flags.has_secret() && config.registry.access.tokens.is_some() {
+        console
+            .headline("Warning: other users of this host can read -http-token: set 'http_token' in a file");
+    }
     let log = Log::new(config.live.log_level.clone().unwrap_or(Level::Info), Some(console.clone()));
     if let Some(facility) = config.syslog {
         tokio::spawn(Syslog::new(facility).follow(log.clone()));

@@ -126,6 +126,9 @@ pub(crate) enum StoreError {
     /// The agent that hosts the store refused the request.
     #[error("No cluster leader: {0}")]
     NotTaken(String),
+    /// The request cannot be forwarded without passing by the rules, or exposing a token. Nothing has changed.
+    #[error("{0}")]
+    Unprotected(String),
     /// The disk write failed. Nothing has changed.
     #[error("the store cannot be written, and nothing has changed: {0}")]
     Disk(String),

@@ -1,4 +1,4 @@
-//! Authentication and access control (`adapters/agent/docs/http.md#access`).
+//! What a client shows, and who is admitted where no rules are enforced (`adapters/agent/docs/http.md#access`).
 
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::{HeaderMap, Method, StatusCode};
@@ -6,6 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use super::answer::Answer;
 use super::params::Params;
 use super::request::Head;
+use crate::access::{Credentials, Gate, HTTP_TOKEN, Identity, Mode, Proof};
 use crate::text::constant_time_eq;
 
 /// The credentials that a server requires.
@@ -26,8 +27,51 @@ pub(super) const fn reads(method: &Method) -> bool {
 }
 
 impl Access<'_> {
+    /// The error response, if the request is not admitted. Rules that are enforced decide alone, and later. Beside rules
+    /// on trial these settings still hold, but any valid token counts as `http_token`.
+    pub(crate) fn admit(self, gate: &Gate, head: &Head<'_>) -> Option<Answer> {
+        match gate.mode() {
+            Mode::Off => self.refusal(head),
+            Mode::Trial if !self.has_token(gate, head) => {
+                let is_required = gate.tokens().is_some_and(|tokens| tokens.by_name.contains_key(HTTP_TOKEN));
+                // No client can show the empty token.
+                Access { token: is_required.then_some(""), ..self }.refusal(head)
+            }
+            Mode::Trial | Mode::Enforced => None,
+        }
+    }
+
+    /// Whether a request that is admitted has a valid token, which a page of another site cannot have.
+    pub(crate) fn has_token(self, gate: &Gate, head: &Head<'_>) -> bool {
+        if gate.mode() == Mode::Off {
+            self.token.is_some()
+        } else {
+            gate.is_valid(credentials(head).identity)
+        }
+    }
+
+    /// Refuses a change without a token that comes from a page of another site. Its name may lead to this host (DNS
+    /// rebinding), and then it looks like the agent's own page.
+    pub(crate) fn refuse_page(self, gate: &Gate, head: &Head<'_>) -> Option<Answer> {
+        let origin =
+            String::from_utf8_lossy(head.headers.get(ORIGIN).filter(|_| !reads(head.method))?.as_bytes());
+        let authority =
+            origin.split_once("://").and_then(|(_, rest)| rest.parse::<http::uri::Authority>().ok());
+        let is_allowed = authority.is_some_and(|authority| gate.is_own_host(authority.host()))
+            || head.from.certified
+            || self.open && gate.mode() != Mode::Enforced
+            || self.has_token(gate, head);
+        let message = || {
+            format!(
+                "Permission denied: without a token, a page of {origin:?} may change nothing; if it is yours, add its \
+                 host name to 'http_hosts'"
+            )
+        };
+        (!is_allowed).then(|| Answer::error(StatusCode::FORBIDDEN, message()))
+    }
+
     /// The error response, if the request is not allowed.
-    pub(crate) fn refusal(self, head: &Head<'_>) -> Option<Answer> {
+    fn refusal(self, head: &Head<'_>) -> Option<Answer> {
         let denied = |message: &str| Some(Answer::error(StatusCode::FORBIDDEN, message));
         if head.from.certified {
             return None;
@@ -48,6 +92,16 @@ impl Access<'_> {
 pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
     let line = |name| headers.get(name).and_then(|line| line.to_str().ok());
     line(ORIGIN).is_some_and(|origin| origin.split_once("://").map(|(_, host)| host) != line(HOST))
+}
+
+/// What a client has shown. A secret counts before a certificate.
+pub(super) fn credentials(head: &Head<'_>) -> Credentials {
+    let identity = match presented_token(head.headers, head.params) {
+        Some(secret) => Identity::Proof(Proof::of(secret)),
+        None if head.from.certified => Identity::Certificate,
+        None => Identity::Anonymous,
+    };
+    Credentials { identity, from: Some(head.from.addr) }
 }
 
 /// The token of a request: as a parameter, in a header of its own, or as a bearer token.

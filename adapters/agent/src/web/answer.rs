@@ -9,6 +9,7 @@ use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
 use super::written::EncodedJson;
+use crate::access::Denied;
 use crate::catalog::{RegistrationError, SCRIPTS_OFF};
 use crate::log::Line;
 
@@ -108,6 +109,14 @@ impl From<Result<Answer, Answer>> for Answer {
         match result {
             Ok(answer) | Err(answer) => answer,
         }
+    }
+}
+
+impl From<Denied> for Answer {
+    fn from(denied: Denied) -> Self {
+        let status =
+            if denied == Denied::Guessing { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::FORBIDDEN };
+        Answer::error(status, denied)
     }
 }
 

@@ -9,7 +9,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use tokio::sync::oneshot;
 
-use super::access::reads;
+use super::access::{credentials, reads};
 use super::admission::{Admitted, UnderWay};
 use super::answer::{self, Answer, Body};
 use super::half_close::ClientStream;
@@ -19,6 +19,7 @@ use super::progress::Progress;
 use super::request::{Api, Head, Peer, Request};
 use super::streaming_body::{Outgoing, Payload};
 use super::written::{compress, indented};
+use crate::access::Caller;
 
 /// Encoding options.
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +52,7 @@ pub(super) async fn respond<A: Api>(
     let known = Head { from, method: &head.method, path: &path, headers: &head.headers, params: &params };
     let has_body = !body.is_end_stream();
     let is_blocking = is_blocking(&known);
+    let credentials = credentials(&known);
     let mut under_way = None;
     let body = match admit(api, admitted, &known, &mut under_way) {
         Ok(()) => match head.uri.query().and_then(params::find_invalid) {
@@ -71,6 +73,8 @@ pub(super) async fn respond<A: Api>(
                 as_text,
                 as_metrics,
                 forwarded_by: None,
+                credentials,
+                caller: Caller::default(),
             };
             tokio::select! {
                 biased;

@@ -6,6 +6,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 
 use super::answer::Answer;
 use super::params::Params;
+use crate::access::{Caller, Credentials};
 use crate::log::Log;
 
 /// The client of a connection.
@@ -41,6 +42,10 @@ pub(crate) struct Request {
     pub(crate) as_metrics: bool,
     /// The node whose agent forwarded the request.
     pub(crate) forwarded_by: Option<String>,
+    /// What the client has shown. It goes along when the request is forwarded.
+    pub(crate) credentials: Credentials,
+    /// The client's rights. It has none until the API has identified it.
+    pub(crate) caller: Caller,
 }
 
 /// An HTTP API that a listener serves.

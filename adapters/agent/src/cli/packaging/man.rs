@@ -11,7 +11,7 @@ const GRAMMAR: &str = "Flags have one dash or two, and their value after an equa
     a switch takes one only after an equals sign (\\fB\\-x=false\\fR). They end at the first other word or at \
     \\fB\\-\\-\\fR.";
 
-const ENVIRONMENT: [(&str, &str); 8] = [
+const ENVIRONMENT: [(&str, &str); 9] = [
     ("TIDINGS_RPC_ADDR, SERF_RPC_ADDR", "Address of the agent's RPC, where -rpc-addr does not give it."),
     ("TIDINGS_RPC_AUTH, SERF_RPC_AUTH", "Key of the agent's RPC, where -rpc-auth does not give it."),
     (
@@ -21,6 +21,10 @@ const ENVIRONMENT: [(&str, &str); 8] = [
     (
         "TIDINGS_HTTP_TOKEN, CONSUL_HTTP_TOKEN",
         "Token for the agent's HTTP interface, where -token does not give it.",
+    ),
+    (
+        "TIDINGS_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN_FILE",
+        "File with a token for HTTP and RPC, where no flag and no other variable gives one.",
     ),
     (
         "TIDINGS_HTTP_CA_FILE, CONSUL_CACERT",

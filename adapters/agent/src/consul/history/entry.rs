@@ -6,6 +6,9 @@ use serde::Serialize;
 use tidings_core::registry::check::Check;
 use tidings_core::{Member, State, Status};
 
+use crate::access::{Caller, Level, Resource};
+use crate::operations::judge::sees_event;
+
 /// Bytes that an entry retains of a check's output, or of the name or payload of an event.
 const TEXT_MAX: usize = 256;
 
@@ -81,6 +84,29 @@ impl Message {
 }
 
 impl Entry {
+    /// Removes the names of hidden nodes, and returns whether a client may see the rest.
+    pub(super) fn redact(&mut self, caller: &Caller) -> bool {
+        // A name that may have been cut cannot be judged by itself.
+        let sees = |resource, name: &str| {
+            let is_cut = name.len() + 4 > TEXT_MAX && !caller.may_all(Level::Read, resource, "");
+            !(is_cut && caller.hide()) && caller.sees(resource, name)
+        };
+        match self {
+            Entry::Join(it) | Entry::Member(it) => {
+                it.by.retain(|name| sees(Resource::Node, name));
+                caller.sees(Resource::Node, &it.node)
+            }
+            Entry::Check(it) => caller.sees_on(&it.node, &it.service_name),
+            Entry::Event(it) => sees(Resource::Event, &it.name) && sees_event(caller, &it.name),
+            Entry::Query(it) => {
+                if !sees(Resource::Node, &it.node) {
+                    it.node.clear();
+                }
+                sees(Resource::Event, &it.name)
+            }
+        }
+    }
+
     /// The bytes of its texts.
     pub(super) fn bytes(&self) -> usize {
         match self {

@@ -20,6 +20,7 @@ use self::entry::Entry;
 pub(super) use self::entry::{check_state, member_state, prefix};
 use self::queue::{BoundedQueue, Stamp};
 pub(super) use self::recorder::record;
+use crate::access::Caller;
 use crate::mutex::lock;
 
 const RETENTION: Duration = Duration::from_secs(3600);
@@ -47,6 +48,8 @@ pub(super) struct Change {
     pub(super) node: Text,
     pub(super) kind: Kind,
     pub(super) id: Text,
+    /// The name of the service, which decides who may see it; empty for a node and its own checks.
+    pub(super) service: Text,
 }
 
 #[derive(Debug, Serialize)]
@@ -67,6 +70,14 @@ pub(super) struct Update {
     pub(super) entries: Vec<DatedEntry>,
     /// For each kind, the time after which no entry has been dropped.
     pub(super) since: BTreeMap<&'static str, u64>,
+}
+
+impl Update {
+    /// Leaves out what a client may not see.
+    pub(super) fn retain_visible(&mut self, caller: &Caller) {
+        self.entries.retain_mut(|dated| dated.entry.redact(caller));
+        self.changes.iter_mut().for_each(|all| all.retain(|it| caller.sees_on(&it.node, &it.service)));
+    }
 }
 
 /// Clones share it.
@@ -123,7 +134,11 @@ impl History {
 
     fn add_change(&self, now: u64, change: Change) {
         let mut queues = lock(&self.0.queues);
-        queues.changes.push(self.next_stamp(now), change.node.len() + change.id.len(), change);
+        queues.changes.push(
+            self.next_stamp(now),
+            change.node.len() + change.id.len() + change.service.len(),
+            change,
+        );
     }
 
     /// What a client that has read up to `known` lacks.
@@ -183,7 +198,10 @@ mod tests {
         let history = History::new(HOUR);
         let start = history.index();
         for _ in 0..=CHANGES_MAX {
-            history.add_change(HOUR, Change { node: "a".into(), kind: Kind::Node, id: "".into() });
+            history.add_change(
+                HOUR,
+                Change { node: "a".into(), kind: Kind::Node, id: "".into(), service: "".into() },
+            );
         }
         let last = history.index();
         for (known, expected) in

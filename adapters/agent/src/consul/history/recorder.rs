@@ -59,6 +59,10 @@ pub(in crate::consul) fn record(history: History, node: Handle) -> impl Future<O
     }
 }
 
+fn service_of(record: &Record) -> Option<Text> {
+    record.service().map(|it| it.name.clone()).or_else(|| record.check().map(|it| it.service_name.clone()))
+}
+
 impl Recorder {
     fn on_event(&self, event: &Event) {
         let entry = match event {
@@ -115,7 +119,10 @@ impl Recorder {
             self.add_refuted(name, suspicion);
         }
         if from != to || old.map(Member::identity) != new.map(Member::identity) {
-            self.history.add_change(now(), Change { node: name.clone(), kind: Kind::Node, id: "".into() });
+            self.history.add_change(
+                now(),
+                Change { node: name.clone(), kind: Kind::Node, id: "".into(), service: "".into() },
+            );
         }
     }
 
@@ -140,7 +147,16 @@ impl Recorder {
 
     fn on_record(&self, old: Option<&Record>, new: Option<&Record>) {
         let Some(key) = new.or(old).map(Record::key).filter(|key| !key.is_property()) else { return };
-        self.history.add_change(now(), Change { node: key.node.clone(), kind: key.kind, id: key.id.clone() });
+        // An ID may pass from one service to another, and clients may see only one of the two.
+        let mut services: Vec<Text> = [old, new].into_iter().flatten().filter_map(service_of).collect();
+        services.dedup();
+        services.resize(services.len().max(1), "".into());
+        for service in services {
+            self.history.add_change(
+                now(),
+                Change { node: key.node.clone(), kind: key.kind, id: key.id.clone(), service },
+            );
+        }
         let (old, new) = (old.and_then(Record::check), new.and_then(Record::check));
         let (from, to) = (old.map(check_state), new.map(check_state));
         // A passing check that is registered or removed changes no health.

@@ -24,7 +24,7 @@ pub(crate) struct CheckEntry<'a> {
     output: &'a str,
     #[serde(rename = "ServiceID")]
     service_id: &'a str,
-    service_name: &'a str,
+    pub(crate) service_name: &'a str,
     service_tags: Texts<'a>,
     r#type: &'a str,
     definition: Defined<'a>,

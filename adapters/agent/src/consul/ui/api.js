@@ -6,8 +6,11 @@ import { redraw } from "./dom.js";
 const ROOT = new URL("..", import.meta.url);
 /** The longest wait of a blocking query. A response at this interval shows that the agent still runs. */
 const WAIT_SECONDS = 10;
-/** The refusals that a token resolves. Others have status 403 too, and name their reason. */
+/** The refusals without which nothing can be shown. Others have status 403 too, and name their reason. */
 const TOKEN_REFUSALS = ["Permission denied", "ACL not found"];
+
+/** Why lists are empty for this token, by the agent's rules. */
+export const warnings = new Set();
 
 /** A response with an error status. */
 export class ApiError extends Error {
@@ -23,8 +26,14 @@ const pending = [];
 export const token = {
   get: () => sessionStorage.getItem("token"),
   isRequired: () => pending.length > 0,
+  /** The user has chosen to enter one. */
+  isOffered: false,
   set(value) {
     sessionStorage.setItem("token", value);
+    // All that is shown was read with other rights.
+    if (token.isOffered) {
+      location.reload();
+    }
     pending.splice(0).forEach((resume) => resume());
   },
   forget() {
@@ -62,6 +71,10 @@ export async function request(path, options = {}) {
   for (;;) {
     const sent = token.get();
     const response = await send(path, options);
+    const warning = !options.method && response.headers.get("X-Tidings-Warning");
+    if (warning) {
+      warnings.add(warning);
+    }
     if (response.ok || options.accept?.includes(response.status)) {
       return response;
     }

@@ -1,6 +1,6 @@
 // Keeps the cluster up to date with one blocking query.
 
-import { blockingQuery, pause, untilHidden } from "./api.js";
+import { blockingQuery, pause, untilHidden, warnings } from "./api.js";
 import { applyNodes, cluster } from "./cluster.js";
 import { redraw } from "./dom.js";
 import { applyHistory, setClock, stopClock } from "./history.js";
@@ -9,14 +9,24 @@ import { applyHistory, setClock, stopClock } from "./history.js";
 const HIDDEN_INTERVAL = 5000;
 const RETRY_INTERVAL = 2000;
 
-/** `error`: why the page is not up to date. `updated`: when it last was, on the agent's clock. */
-export const connection = { error: null, updated: null };
+/** `error`: why the page is not up to date. `updated`: when it last was, on the agent's clock. `rights`: names those of the
+ * token, if the agent has rules. */
+export const connection = { error: null, updated: null, rights: null };
 
 async function update(index, signal) {
   // After an error the first response must come at once, to end the warning.
   const holds = !document.hidden && !connection.error;
   const response = await blockingQuery("/v1/agent/overview", index, holds, { signal });
   const overview = await response.json();
+  const rights = response.headers.get("X-Tidings-Rights");
+  if (rights !== connection.rights) {
+    connection.rights = rights;
+    // With other rights, everything is read again.
+    if (index) {
+      warnings.clear();
+      return 0;
+    }
+  }
   connection.updated = Number(response.headers.get("X-Tidings-Time"));
   connection.error = null;
   setClock(connection.updated);

@@ -3,7 +3,7 @@
 // A view is a function `(name, signal)` that is called when the user opens it; `signal` aborts when the user leaves.
 // It returns the function that describes its content, at each redraw.
 
-import { token } from "./api.js";
+import { token, warnings } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h, onRedraw, patch, redraw } from "./dom.js";
 import { connection, followCluster } from "./feed.js";
@@ -83,14 +83,14 @@ function tokenForm() {
   return h(
     "form.card.token",
     { onsubmit },
-    h("h2", "This agent requires a token"),
+    h("h2", token.isRequired() ? "This agent requires a token" : "Enter a token"),
     h(
       "p.soft",
-      "It is the value of ",
+      "It is the secret of a token, or the value of ",
       h("code.word", "-http-token"),
       ". It stays in this tab, and is sent to this agent only.",
     ),
-    token.get() !== null && failure("The agent has refused that token."),
+    token.isRequired() && token.get() !== null && failure("The agent has refused that token."),
     field("Token", input),
     h("button.primary", "Continue"),
   );
@@ -106,6 +106,23 @@ function outage() {
   );
 }
 
+function offerToken() {
+  token.isOffered = true;
+  redraw();
+  scrollTo(0, 0);
+}
+
+/** Without it an empty list would look like an empty cluster. */
+function hidden() {
+  return h(
+    "p.outage.hidden-by-rules",
+    { role: "status" },
+    h("b", "Not everything is shown: "),
+    `${[...warnings].join("; ")}. `,
+    button("Enter a token", offerToken),
+  );
+}
+
 function footer() {
   const { Name, Datacenter, Version } = cluster.agent;
   return h(
@@ -114,6 +131,7 @@ function footer() {
       ["Served by ", nodeLink(Name)],
       h("span.word", `data centre ${Datacenter}`),
       h("span.word", `Tidings ${Version}`),
+      connection.rights !== null && button("Enter a token", offerToken),
       token.get() !== null && button("Forget the token", token.forget),
     ),
   );
@@ -149,7 +167,8 @@ function draw() {
     document.getElementById("page"),
     topBar(problems.wrong.length),
     connection.error && outage(),
-    token.isRequired() && tokenForm(),
+    !connection.error && warnings.size > 0 && hidden(),
+    (token.isRequired() || token.isOffered) && tokenForm(),
     h(
       "main",
       { key: current.key, class: (connection.error || token.isRequired()) && "stale" },

@@ -5,12 +5,14 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 use tidings_core::Malformed;
 use tidings_core::wire::msgpack::{Dialect, Reader, Writer};
 
+use crate::access::{Caller, Credentials, Identity, Proof};
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
 
-const REQUEST: &[&str] = &["Body", "Method", "Path", "Query", "Text"];
+/// The last three are left out if they are empty.
+const REQUEST: &[&str] = &["Body", "Method", "Path", "Query", "Text", "Proof", "From", "DNS"];
 const ANSWER: &[&str] = &["Body", "Headers", "Kind", "Status"];
 
 /// Body kinds that are not content types.
@@ -18,14 +20,31 @@ const EMPTY: &str = "";
 const JSON: &str = "json";
 const TEXT: &str = "text";
 
-/// Encodes a request with these parameters. The token is already checked, and is not forwarded.
+/// Encodes a request with these parameters. Of a secret only the proof is passed on.
 pub(super) fn write_request(request: &Request, params: &Params) -> Bytes {
+    write_request_as(request, params, request.credentials)
+}
+
+/// As [`write_request`], with other credentials than those of the request.
+pub(super) fn write_request_as(request: &Request, params: &Params, credentials: Credentials) -> Bytes {
+    let Credentials { identity, from } = credentials;
+    let has_identity = matches!(identity, Identity::Proof(_) | Identity::Dns);
+    let fields = REQUEST.len() - 3 + usize::from(has_identity) + usize::from(from.is_some());
     let query = params.name("", &["token"]);
     let mut out = Vec::with_capacity(request.body.len() + request.path.len() + query.len() + 64);
     let mut w = Writer::new(&mut out, Dialect::Gossip);
-    w.map(REQUEST.len()).str("Body").bytes(&request.body).str("Method").str(request.method.as_str());
+    w.map(fields).str("Body").bytes(&request.body).str("Method").str(request.method.as_str());
     w.str("Path").str(&request.path).str("Query").str(query.trim_start_matches('?'));
     w.str("Text").bool(request.as_text);
+    match identity {
+        Identity::Proof(proof) => _ = w.str("Proof").bytes(&proof.0),
+        Identity::Dns => _ = w.str("DNS").bool(true),
+        // The other agent could not verify a certificate.
+        Identity::Anonymous | Identity::Certificate | Identity::Host => {}
+    }
+    if let Some(from) = from {
+        w.str("From").str(&from.to_string());
+    }
     out.into()
 }
 
@@ -43,6 +62,8 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
         as_text: false,
         as_metrics: false,
         forwarded_by: Some(from.to_owned()),
+        credentials: Credentials::default(),
+        caller: Caller::default(),
     };
     Reader::new(bytes).fields(REQUEST, |field, r| {
         match field {
@@ -50,7 +71,14 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
             1 => request.method = Method::from_bytes(r.bytes()?).map_err(|_| Malformed::Range)?,
             2 => request.path = r.str()?.to_owned(),
             3 => request.params = Params::parse(r.str()?),
-            _ => request.as_text = r.bool()?,
+            4 => request.as_text = r.bool()?,
+            5 => {
+                let proof = r.bytes()?.try_into().map_err(|_| Malformed::Range)?;
+                request.credentials.identity = Identity::Proof(Proof(proof));
+            }
+            6 => request.credentials.from = r.str()?.parse().ok(),
+            _ if r.bool()? => request.credentials.identity = Identity::Dns,
+            _ => {}
         }
         Ok(())
     })?;
@@ -127,7 +155,23 @@ mod tests {
             as_text: true,
             as_metrics: false,
             forwarded_by: None,
+            credentials: Credentials {
+                identity: Identity::Proof(Proof::of("secret")),
+                from: Some([10, 0, 0, 7].into()),
+            },
+            caller: Caller::default(),
         };
+        for (identity, expected) in [
+            (request.credentials.identity, request.credentials.identity),
+            (Identity::Dns, Identity::Dns),
+            (Identity::Certificate, Identity::Anonymous),
+            (Identity::Host, Identity::Anonymous),
+        ] {
+            let bytes =
+                write_request_as(&request, &request.params, Credentials { identity, ..request.credentials });
+            let read = read_request(&bytes, "lima").unwrap().credentials;
+            assert_eq!(read, Credentials { identity: expected, ..request.credentials });
+        }
         let bytes = write_request(&request, &request.params);
         assert!(!bytes.windows(6).any(|part| part == b"secret"));
         let read = read_request(&bytes, "lima").unwrap();

@@ -18,11 +18,12 @@ use tidings_tokio::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use self::message::{is_reading, read_answer, write_request};
+use self::message::{is_reading, read_answer, write_request, write_request_as};
 pub(crate) use self::message::{read_request, write_answer};
 use self::shared::{JoinWindow, ReadHandle, SharedReads};
 use super::StoreError;
-use super::announce::{SERVICE, holders};
+use super::announce::{SERVICE, holders, mode_of};
+use crate::access::{Credentials, Gate, Identity, Mode};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::log::{ConditionLog, Log};
 use crate::web::answer::Answer;
@@ -77,6 +78,7 @@ pub(crate) struct Forwarder(Arc<Inner>);
 
 struct Inner {
     catalog: LiveCatalog,
+    gate: Gate,
     waiting_max: usize,
     waiting_permits: Arc<Semaphore>,
     read_permits: Arc<Semaphore>,
@@ -87,7 +89,7 @@ struct Inner {
 }
 
 impl Forwarder {
-    pub(crate) fn new(catalog: LiveCatalog, log: Log) -> Self {
+    pub(crate) fn new(catalog: LiveCatalog, log: Log, gate: Gate) -> Self {
         let bounds = &catalog.node().config().requests;
         let requests_max = bounds.per_member_max.min(bounds.open_max);
         let waiting_max = waiting_max(requests_max);
@@ -102,14 +104,14 @@ impl Forwarder {
             reads: SharedReads::default(),
             conditions: ConditionLog::new(log, "store"),
             catalog,
+            gate,
         }))
     }
 
     /// Forwards a request if another agent hosts the store. `announces`: this agent hosts one.
     pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
         let reply = match self.holder(announces).await {
-            Ok(_) if request.method == Method::GET => self.read(request).await,
-            Ok(_) => self.send(write_request(request, &request.params), Kind::Write, None).await,
+            Ok(holder) => self.forward(&holder, request).await,
             Err(error) => Err(error),
         };
         match reply {
@@ -142,7 +144,49 @@ impl Forwarder {
             let names = holders.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>();
             return Err(ForwardError::Failed(StoreError::MultipleStores(names.join(" and "))));
         }
-        holders.into_iter().next().filter(|_| !announces).ok_or(ForwardError::Here)
+        let holder = holders.into_iter().next().filter(|_| !announces).ok_or(ForwardError::Here)?;
+        if self.0.gate.mode() == Mode::Enforced && mode_of(catalog, &holder) != Mode::Enforced {
+            return Err(ForwardError::Failed(StoreError::Unprotected(format!(
+                "this agent enforces 'access', but \"{holder}\", which has the store, does not: give it the same rules"
+            ))));
+        }
+        Ok(holder)
+    }
+
+    /// Sends a request with its credentials only if the other agent judges, since they keep clients from sharing reads.
+    async fn forward(&self, holder: &str, request: &Request) -> Reply {
+        let judges = || mode_of(&self.0.catalog, holder) != Mode::Off;
+        if judges() {
+            self.check_privacy(holder, request)?;
+            return self.read_or_write(request).await;
+        }
+        let reply =
+            self.read_or_write(&Request { credentials: Credentials::default(), ..request.clone() }).await;
+        if request.method != Method::GET || !judges() {
+            return reply;
+        }
+        // It has got rules while the query waited, and has taken the client for anonymous.
+        self.check_privacy(holder, request)?;
+        self.read_now(write_request(request, &request.params.clone().without(&["index", "wait"]))).await
+    }
+
+    async fn read_or_write(&self, request: &Request) -> Reply {
+        match request.method {
+            Method::GET => self.read(request).await,
+            _ => self.send(write_request(request, &request.params), Kind::Write, None).await,
+        }
+    }
+
+    fn check_privacy(&self, holder: &str, request: &Request) -> Result<(), ForwardError> {
+        let view = self.0.catalog.node().view();
+        let is_private = view.get(holder).is_some_and(|member| self.0.gate.is_private(member.addr().ip()));
+        if !is_private && matches!(request.credentials.identity, Identity::Proof(_)) {
+            return Err(ForwardError::Failed(StoreError::Unprotected(format!(
+                "a token is not passed on to \"{holder}\", which has the store, while this agent's gossip is not \
+                 encrypted: set 'encrypt_key' and 'encrypt_verify_outgoing'"
+            ))));
+        }
+        Ok(())
     }
 
     async fn read(&self, request: &Request) -> Reply {
@@ -152,7 +196,9 @@ impl Forwarder {
         };
         let params = params.without(&["index", "wait"]);
         let now = write_request(request, &params);
-        let later = write_request(request, &params.with("index", index).with("wait", WAIT));
+        // Clients with one token share it, wherever they are.
+        let shared = Credentials { from: None, ..request.credentials };
+        let later = write_request_as(request, &params.with("index", index).with("wait", WAIT), shared);
         let joined = match self.0.waiting_reads.join(&later) {
             Some(joined) => joined,
             None => self.begin_waiting(later)?,

@@ -4,7 +4,7 @@ use std::fmt::Arguments;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::log::{Level, Log};
+use super::{Level, Log};
 use crate::mutex::lock;
 
 /// Lines per window; further ones are only counted.
@@ -13,19 +13,22 @@ const WINDOW: Duration = Duration::from_secs(10);
 
 /// Clones share the limit.
 #[derive(Clone)]
-pub(super) struct RateLimitedLog {
+pub(crate) struct RateLimitedLog {
     log: Log,
+    source: &'static str,
+    /// What the lines are, for the one that counts them.
+    what: &'static str,
     /// Lines in the current window; 0: no window is open.
     count: Arc<Mutex<u64>>,
 }
 
 impl RateLimitedLog {
-    pub(super) fn new(log: Log) -> Self {
-        RateLimitedLog { log, count: Arc::default() }
+    pub(crate) fn new(log: Log, source: &'static str, what: &'static str) -> Self {
+        RateLimitedLog { log, source, what, count: Arc::default() }
     }
 
     /// Writes a line, unless the window's limit is reached.
-    pub(super) fn write(&self, level: Level, text: Arguments<'_>) {
+    pub(crate) fn write(&self, level: Level, text: Arguments<'_>) {
         let number = {
             let mut count = lock(&self.count);
             *count += 1;
@@ -39,7 +42,7 @@ impl RateLimitedLog {
             });
         }
         if number <= LINES_MAX {
-            self.log.write(level, "agent.ipc", text);
+            self.log.write(level, self.source, text);
         }
     }
 
@@ -48,7 +51,7 @@ impl RateLimitedLog {
         let count = std::mem::take(&mut *lock(&self.count));
         if count > LINES_MAX {
             let (more, seconds) = (count - LINES_MAX, WINDOW.as_secs());
-            self.log.warn("agent.ipc", format_args!("{more} more complaints about clients in {seconds} s"));
+            self.log.warn(self.source, format_args!("{more} more {} in {seconds} s", self.what));
         }
     }
 }
@@ -60,7 +63,7 @@ mod tests {
     #[tokio::test]
     async fn a_flood_of_complaints_is_counted() {
         let log = Log::new(Level::Info, None);
-        let client_log = RateLimitedLog::new(log.clone());
+        let client_log = RateLimitedLog::new(log.clone(), "agent.ipc", "complaints about clients");
         let lines = || log.subscribe(Level::Warn, "test".into()).backlog;
         for client in 0..1000 {
             client_log.write(Level::Warn, format_args!("refusing {client}"));

@@ -1,0 +1,110 @@
+//! Secrets, and what a client has shown (`adapters/agent/docs/access.md#tokens`).
+//!
+//! A client shows a secret. Agents pass on its proof, and the configuration has the hash of that. So a file opens
+//! nothing, and a proof that is read between two agents is of no use at HTTP and RPC. Secrets are random, and need no
+//! slow hash.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use ring::digest::{Context, SHA256};
+
+/// Bytes of a secret.
+pub(crate) const SECRET_MAX: usize = 255;
+const VERSION: &str = "v1:";
+
+pub(crate) fn sha256(parts: &[&[u8]]) -> [u8; 32] {
+    let mut context = Context::new(&SHA256);
+    parts.iter().for_each(|part| context.update(part));
+    let mut digest = [0; 32];
+    digest.copy_from_slice(context.finish().as_ref());
+    digest
+}
+
+/// What agents pass on in place of a secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Proof(pub(crate) [u8; 32]);
+
+impl Proof {
+    /// A secret that is too long is not hashed: it gets a proof that no secret has.
+    pub(crate) fn of(secret: &str) -> Proof {
+        Proof(if secret.len() > SECRET_MAX { [0; 32] } else { sha256(&[b"tidings1:", secret.as_bytes()]) })
+    }
+
+    pub(crate) fn hash(&self) -> Hash {
+        Hash(sha256(&[&self.0]))
+    }
+}
+
+/// What the configuration has in place of a secret.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Hash([u8; 32]);
+
+impl Hash {
+    pub(crate) fn parse(text: &str) -> Option<Hash> {
+        let digits = text.strip_prefix(VERSION)?.chars().map(|digit| digit.to_digit(16));
+        let digits = digits.collect::<Option<Vec<u32>>>().filter(|digits| digits.len() == 64)?;
+        Some(Hash(std::array::from_fn(|at| (digits[2 * at] << 4 | digits[2 * at + 1]) as u8)))
+    }
+
+    pub(crate) fn render(&self) -> String {
+        self.0.iter().fold(VERSION.to_owned(), |text, byte| format!("{text}{byte:02x}"))
+    }
+}
+
+impl fmt::Debug for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Proof(..)")
+    }
+}
+
+impl fmt::Debug for Hash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hash(..)")
+    }
+}
+
+/// Who a client claims to be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Identity {
+    #[default]
+    Anonymous,
+    /// It has shown a secret.
+    Proof(Proof),
+    /// It has shown a trusted certificate and no secret. Another agent cannot verify that, and takes it for anonymous.
+    Certificate,
+    /// It asks by DNS.
+    Dns,
+    /// It has the key in `rpc_auth`, or may open RPC's socket file. Never passed on.
+    Host,
+}
+
+/// What a request carries for its judgement, also from agent to agent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Credentials {
+    pub(crate) identity: Identity,
+    /// The client's address, for the log.
+    pub(crate) from: Option<IpAddr>,
+}
+
+impl Credentials {
+    pub(crate) const DNS: Credentials = Credentials { identity: Identity::Dns, from: None };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_is_what_other_programs_compute() {
+        // printf tidings1:secret | openssl sha256 -binary | openssl sha256
+        let text = "v1:b206461b036e2743f8851da06dbd21b2765a7490bc7a022cc369ed093adc46c5";
+        assert_eq!(Proof::of("secret").hash().render(), text);
+        assert_eq!(Hash::parse(text), Some(Proof::of("secret").hash()));
+        for wrong in
+            ["", "secret", &text[3..], &text[..66], &format!("{text}0"), &text.replace("v1:", "v1:+")[..67]]
+        {
+            assert_eq!(Hash::parse(wrong), None, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The policies and tokens of a configuration (`adapters/agent/docs/access.md#tokens`).
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+
+use super::rights::{Rights, merge};
+use super::rules::{Fault, Level, Resource, Rule};
+use super::secret::{Hash, Identity};
+
+pub(crate) const ANONYMOUS: &str = "anonymous";
+const CERTIFICATE: &str = "certificate";
+const DNS: &str = "dns";
+/// The tokens of clients that show no secret.
+pub(crate) const WITHOUT_SECRET: [&str; 3] = [ANONYMOUS, CERTIFICATE, DNS];
+/// The token whose secret is the setting of this name.
+pub(crate) const HTTP_TOKEN: &str = "http_token";
+/// The name in the log of a client with `rpc_auth`, or at RPC's socket file.
+const HOST: &str = "rpc_auth";
+/// The built-in policy that allows everything.
+pub(crate) const GLOBAL_MANAGEMENT: &str = "global-management";
+/// How far ahead a token may expire: ten years.
+pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(3653 * 24 * 3600);
+
+/// Policies, and tokens.
+const COUNT_MAX: usize = 4096;
+const POLICY_RULES_MAX: usize = 1024;
+const TOKEN_RULES_MAX: usize = 4096;
+const TOKEN_POLICIES_MAX: usize = 64;
+const NAME_MAX: usize = 128;
+
+/// A token as it is configured.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TokenSpec {
+    pub(crate) name: String,
+    pub(crate) hashes: Vec<Hash>,
+    pub(crate) policies: Vec<String>,
+    pub(crate) services: Vec<String>,
+    pub(crate) nodes: Vec<String>,
+    pub(crate) expires: Option<DateTime<Utc>>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Token {
+    pub(crate) spec: TokenSpec,
+    pub(crate) rights: Arc<Rights>,
+    /// Tokens of one configuration have the same number if they have the same rules. 0: no rules.
+    pub(super) rights_number: usize,
+}
+
+impl Token {
+    pub(crate) fn has_expired(&self) -> bool {
+        self.spec.expires.is_some_and(|expires| expires <= Utc::now())
+    }
+}
+
+/// The content of the `access` blocks, validated.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Tokens {
+    /// `false`: refusals are only logged.
+    pub(crate) enforce: bool,
+    pub(crate) policies: BTreeMap<String, Vec<Rule>>,
+    pub(crate) by_name: BTreeMap<String, Arc<Token>>,
+    by_hash: HashMap<Hash, Arc<Token>>,
+    by_rules: BTreeMap<Vec<Rule>, (usize, Arc<Rights>)>,
+    host: Arc<Token>,
+    /// Has no rights.
+    pub(super) nobody: Arc<Token>,
+}
+
+/// Validates the name of a policy or a token.
+///
+/// # Errors
+/// What is wrong, without the name: it may be a secret in the wrong place.
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    if name.is_empty() || name.len() > NAME_MAX || !name.bytes().all(fits) {
+        return Err(format!("a name has 1 to {NAME_MAX} letters, digits, '-' and '_'"));
+    }
+    if name.len() == 36 && name.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
+        return Err("the name has the form of a secret, and names appear in the log".to_owned());
+    }
+    Ok(())
+}
+
+impl Default for Tokens {
+    /// Refuses everything.
+    fn default() -> Tokens {
+        let everything = Resource::ALL.map(|resource| Rule::prefix(resource, "", Level::Write));
+        let token = |name: &str, rights, rights_number| {
+            let spec = TokenSpec { name: name.to_owned(), ..TokenSpec::default() };
+            Arc::new(Token { spec, rights: Arc::new(rights), rights_number })
+        };
+        Tokens {
+            enforce: true,
+            host: token(HOST, Rights::new(everything.clone()), 1),
+            nobody: token(ANONYMOUS, Rights::default(), 0),
+            policies: [(GLOBAL_MANAGEMENT.to_owned(), everything.into())].into(),
+            by_name: BTreeMap::new(),
+            by_hash: HashMap::new(),
+            by_rules: BTreeMap::new(),
+        }
+    }
+}
+
+impl Tokens {
+    /// # Errors
+    /// The name is taken, or a limit is exceeded.
+    pub(crate) fn add_policy(&mut self, name: &str, rules: Vec<Rule>) -> Result<(), Fault> {
+        let reason = if name == GLOBAL_MANAGEMENT {
+            "this policy is built in; choose another name".to_owned()
+        } else if self.policies.contains_key(name) {
+            "another policy has this name".to_owned()
+        } else if self.policies.len() > COUNT_MAX {
+            format!("there may be {COUNT_MAX} policies at most")
+        } else if rules.len() > POLICY_RULES_MAX {
+            format!("it has {} rules; {POLICY_RULES_MAX} are allowed", rules.len())
+        } else {
+            self.policies.insert(name.to_owned(), rules);
+            return Ok(());
+        };
+        Err(Fault::new(&[], reason))
+    }
+
+    /// Its policies must have been added.
+    ///
+    /// # Errors
+    /// Its name or a hash is taken, a policy is missing, or a limit is exceeded.
+    pub(crate) fn add_token(&mut self, spec: TokenSpec) -> Result<(), Fault> {
+        self.check_token(&spec)?;
+        let rules = merge(self.rules_of(&spec)?);
+        let next = self.by_rules.len() + 2;
+        let entry = self.by_rules.entry(rules);
+        let (rights_number, rights) =
+            entry.or_insert_with_key(|rules| (next, Arc::new(Rights::new(rules.clone())))).clone();
+        let token = Arc::new(Token { spec, rights, rights_number });
+        self.by_hash.extend(token.spec.hashes.iter().map(|hash| (*hash, Arc::clone(&token))));
+        self.by_name.insert(token.spec.name.clone(), token);
+        Ok(())
+    }
+
+    fn check_token(&self, spec: &TokenSpec) -> Result<(), Fault> {
+        let needs_secret = !WITHOUT_SECRET.contains(&&*spec.name);
+        let (word, reason) = if spec.name == HOST {
+            ("", "this name stands for the setting 'rpc_auth'; choose another".to_owned())
+        } else if self.by_name.contains_key(&spec.name) {
+            ("", "another token has this name".to_owned())
+        } else if self.by_name.len() >= COUNT_MAX {
+            ("", format!("there may be {COUNT_MAX} tokens at most"))
+        } else if let Some(other) = spec.hashes.iter().find_map(|hash| self.by_hash.get(hash)) {
+            ("hash", format!("token {:?} has the same secret; give each its own", other.spec.name))
+        } else if needs_secret && spec.hashes.is_empty() {
+            ("", "'hash' is missing; `tidings token create` makes one".to_owned())
+        } else if !needs_secret && !spec.hashes.is_empty() {
+            ("hash", "this token is for clients without a secret, and takes no 'hash'".to_owned())
+        } else if spec.expires.is_some_and(|expires| expires > Utc::now() + LIFETIME_MAX) {
+            ("expires", "'expires' is more than 10 years ahead; without it a token never expires".to_owned())
+        } else if spec.policies.len() > TOKEN_POLICIES_MAX {
+            ("policies", format!("it has {} policies; {TOKEN_POLICIES_MAX} are allowed", spec.policies.len()))
+        } else {
+            return Ok(());
+        };
+        Err(Fault::new(&[word], reason))
+    }
+
+    fn rules_of(&self, spec: &TokenSpec) -> Result<Vec<Rule>, Fault> {
+        let mut rules = Vec::new();
+        for name in &spec.policies {
+            let missing = || Fault::new(&["policies", name], format!("there is no policy {name:?}"));
+            rules.extend_from_slice(self.policies.get(name).ok_or_else(missing)?);
+        }
+        for name in &spec.services {
+            let names = [name.clone(), format!("{name}-sidecar-proxy")];
+            rules.extend(names.map(|name| Rule::exact(Resource::Service, &name, Level::Write)));
+        }
+        rules.extend(spec.nodes.iter().map(|name| Rule::exact(Resource::Node, name, Level::Write)));
+        if !spec.services.is_empty() {
+            rules.push(Rule::prefix(Resource::Node, "", Level::Read));
+        }
+        if !spec.services.is_empty() || !spec.nodes.is_empty() {
+            rules.push(Rule::prefix(Resource::Service, "", Level::Read));
+        }
+        if rules.len() > TOKEN_RULES_MAX {
+            return Err(Fault::new(
+                &[],
+                format!("it has {} rules; {TOKEN_RULES_MAX} are allowed", rules.len()),
+            ));
+        }
+        Ok(rules)
+    }
+
+    /// The token of a client, expired or not; `None`: its secret is unknown.
+    pub(super) fn find(&self, identity: Identity) -> Option<&Arc<Token>> {
+        let named = |name| self.by_name.get(name).or_else(|| self.by_name.get(ANONYMOUS));
+        Some(match identity {
+            Identity::Proof(proof) => self.by_hash.get(&proof.hash())?,
+            Identity::Host => &self.host,
+            Identity::Anonymous => named(ANONYMOUS).unwrap_or(&self.nobody),
+            Identity::Certificate => named(CERTIFICATE).unwrap_or(&self.nobody),
+            Identity::Dns => named(DNS).unwrap_or(&self.nobody),
+        })
+    }
+}

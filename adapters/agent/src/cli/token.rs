@@ -1,0 +1,221 @@
+//! `token`: makes tokens for the configuration, and shows those in force (`adapters/agent/docs/access.md#commands`).
+
+use std::fs::OpenOptions;
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use chrono::{SecondsFormat, Utc};
+use clap::Parser;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::flags::Switch as _;
+use super::terminal::{Context as _, Failure, Terminal, no_words};
+use super::web::{HttpFlags, REQUEST_TIMEOUT, items, text};
+use crate::access::rules::quote;
+use crate::access::{HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name};
+use crate::errors::FileError;
+use crate::quote::Quoted;
+use crate::{duration, uuid};
+
+/// Characters of a secret that was not made here. Its hash is fast, so it must not be guessable.
+const SECRET_MIN: usize = 20;
+const LIFETIME_MIN: Duration = Duration::from_secs(60);
+/// The exit status of `may` for a right that is lacking.
+const NO: u8 = 2;
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Makes a secret, and prints the token's entry for the configuration, which has only its hash. The\n  \
+             secret is shown once, on stderr. No agent is contacted: the token is valid once they have reloaded.",
+    override_usage = "tidings token create [options] NAME"
+)]
+pub(crate) struct CreateFlags {
+    /// Policy of the token; repeatable. global-management allows everything
+    #[arg(long, value_name = "NAME")]
+    policy: Vec<String>,
+    /// Service that it may register; it may look up all. Repeatable
+    #[arg(long, value_name = "NAME")]
+    service: Vec<String>,
+    /// Node that it may change; repeatable
+    #[arg(long, value_name = "NAME")]
+    node: Vec<String>,
+    /// Time until it expires, from 1m to ten years, such as 12h or 90d; by default it never does
+    #[arg(long, value_name = "TIME")]
+    ttl: Option<String>,
+    /// Write the secret to this new file, which only its owner may read, instead of showing it
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    /// Read an existing secret from stdin, of 20 characters or more
+    #[arg(long, switch = false)]
+    stdin: bool,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn create(flags: CreateFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let [name] = &flags.words[..] else { return Err(Failure::Usage(Some("Give the name of the token."))) };
+    flags.policy.iter().chain([name]).try_for_each(|name| check_name(name)).context("Invalid name")?;
+    if WITHOUT_SECRET.contains(&&**name) || [HTTP_TOKEN, "rpc_auth"].contains(&&**name) {
+        return Err(Failure::because("Invalid name", format!("{} has a meaning of its own", Quoted(name))));
+    }
+    if flags.service.iter().chain(&flags.node).any(String::is_empty) {
+        return Err(Failure::because("Invalid name", "-service and -node must not be empty"));
+    }
+    let lifetime = flags.ttl.as_deref().map(lifetime).transpose().context("Invalid -ttl")?;
+    let secret = if flags.stdin {
+        read_secret().context("Invalid secret")?
+    } else {
+        uuid::random().context("Error")?
+    };
+    let mut fields = vec![("hash", quote(&Proof::of(&secret).hash().render()))];
+    for (key, names) in [("policies", &flags.policy), ("services", &flags.service), ("nodes", &flags.node)] {
+        let names: Vec<String> = names.iter().map(|name| quote(name)).collect();
+        fields.extend((!names.is_empty()).then(|| (key, format!("[{}]", names.join(", ")))));
+    }
+    let expires = lifetime.map(|lifetime| (Utc::now() + lifetime).to_rfc3339_opts(SecondsFormat::Secs, true));
+    fields.extend(expires.map(|expires| ("expires", quote(&expires))));
+    match &flags.secret_file {
+        Some(path) => write_secret(path, &secret).context("Error writing the secret")?,
+        None if flags.stdin => {}
+        // Not on stdout, which is appended to files that are shared.
+        None => writeln!(terminal.stderr, "Secret: {secret}")?,
+    }
+    let fields: String = fields.iter().map(|(key, value)| format!("    {key:<8} = {value}\n")).collect();
+    terminal.line(format_args!("access {{\n  token \"{name}\" {{\n{fields}  }}\n}}"))?;
+    Ok(0)
+}
+
+/// A duration, which may also be a number of days.
+fn lifetime(text: &str) -> Result<Duration, String> {
+    let days = text.strip_suffix('d').and_then(|days| days.parse::<u32>().ok());
+    let days = days.map(|days| Duration::from_secs(u64::from(days) * 24 * 3600));
+    let time =
+        days.or_else(|| duration::parse(text).ok()).filter(|it| (LIFETIME_MIN..=LIFETIME_MAX).contains(it));
+    time.ok_or_else(|| format!("{} is no time from 1m to ten years, such as 12h or 90d", Quoted(text)))
+}
+
+fn read_secret() -> Result<String, String> {
+    let mut input = String::new();
+    io::stdin().take(4096).read_to_string(&mut input).map_err(|error| error.to_string())?;
+    let secret = crate::text::trimmed(&input);
+    if secret.chars().count() < SECRET_MIN || secret.len() > SECRET_MAX || secret.contains(char::is_control) {
+        return Err(format!("it must be one line of {SECRET_MIN} characters to {SECRET_MAX} bytes"));
+    }
+    Ok(secret.to_owned())
+}
+
+/// An existing file is not replaced: it may have the only copy of another secret.
+fn write_secret(path: &Path, secret: &str) -> Result<(), FileError> {
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let file = options.write(true).create_new(true).open(path);
+    let written = file.and_then(|mut file| writeln!(file, "{secret}").and_then(|()| file.sync_all()));
+    written.map_err(|error| FileError::new("create", path, error))
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Shows the name of the token in use, when it expires, and its rules.",
+    override_usage = "tidings token self [options]"
+)]
+pub(crate) struct SelfFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn itself(flags: SelfFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    no_words(&flags.words)?;
+    let format = flags.web.format()?;
+    if flags.web.token(terminal)?.is_none() {
+        return Err(Failure::Nothing(
+            "No token is given, so this client is anonymous: set -token-file".to_owned(),
+        ));
+    }
+    let token = flags.web.client(terminal)?.get("/v1/acl/token/self").await?;
+    format.print(terminal, &token, || {
+        let rules: String = text(&token["Rules"]).lines().map(|rule| format!("\n  {rule}")).collect();
+        format!("Name:    {}\nExpires: {}\nRules:{rules}", text(&token["Description"]), expiry(&token))
+    })
+}
+
+fn expiry(token: &Value) -> String {
+    token["ExpirationTime"].as_str().unwrap_or("never").to_owned()
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Shows whether the token in use has a right, such as key:write, and which rule decides. The exit\n  \
+             status is 0 for yes, and 2 for no.",
+    override_usage = "tidings token may [options] KIND:LEVEL [NAME]"
+)]
+pub(crate) struct MayFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    let format = flags.web.format()?;
+    let right = flags.words.first().and_then(|right| right.split_once(':'));
+    let right = right.filter(|(_, level)| matches!(*level, "read" | "write"));
+    let Some((resource, level)) = right.and_then(|(kind, level)| Some((Resource::parse(kind)?, level)))
+    else {
+        return Err(Failure::Usage(Some(
+            "Give a right: key, node, service, session, event, agent, query, acl, operator or keyring, then :read or :write.",
+        )));
+    };
+    let name = match (&flags.words[1..], resource.has_names()) {
+        ([name], true) => name,
+        ([], false) => "",
+        (_, true) => return Err(Failure::Usage(Some("Give one name after this right."))),
+        (_, false) => return Err(Failure::Usage(Some("This right takes no name."))),
+    };
+    let question = json!([{ "Resource": resource.as_str(), "Segment": name, "Access": level }]).to_string();
+    let client = flags.web.client(terminal)?;
+    let reply = client.request(Method::POST, "/v1/internal/acl/authorize", question, REQUEST_TIMEOUT).await?;
+    if reply.status == http::StatusCode::NOT_FOUND {
+        return Err(Failure::because("Error querying agent", "it has no 'access' block, and so no rules"));
+    }
+    let answers: Value = reply.success()?.json()?;
+    let (answer, is_allowed) = (&answers[0], answers[0]["Allow"] == true);
+    let rule = answer["Rule"].as_str().unwrap_or("no rule applies");
+    format.print(terminal, answer, || format!("{}: {rule}", if is_allowed { "yes" } else { "no" }))?;
+    Ok(if is_allowed { 0 } else { NO })
+}
+
+#[derive(Debug, Parser)]
+#[command(
+    about = "Lists the tokens in force at the agent: name, policies and expiry. It needs the right acl:read.",
+    override_usage = "tidings token list [options]"
+)]
+pub(crate) struct ListFlags {
+    #[command(flatten)]
+    web: HttpFlags,
+    #[arg(hide = true)]
+    words: Vec<String>,
+}
+
+pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
+    no_words(&flags.words)?;
+    let format = flags.web.format()?;
+    let tokens = flags.web.client(terminal)?.get("/v1/acl/tokens").await?;
+    let row = |token: &Value| {
+        let lists = [
+            ("", "Policies", "Name"),
+            ("service:", "ServiceIdentities", "ServiceName"),
+            ("node:", "NodeIdentities", "NodeName"),
+        ];
+        let rights = lists.into_iter().flat_map(|(kind, list, name)| {
+            items(&token[list]).map(move |item| format!("{kind}{}", text(&item[name])))
+        });
+        let rights = Some(rights.collect::<Vec<_>>().join(",")).filter(|rights| !rights.is_empty());
+        vec![text(&token["Description"]), rights.unwrap_or_else(|| "-".to_owned()), expiry(token)]
+    };
+    format.list(terminal, &tokens, &items(&tokens).map(row).collect::<Vec<_>>())
+}

@@ -1,0 +1,335 @@
+//! The `access` blocks of configuration files (`adapters/agent/docs/access.md#configuration`).
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use chrono::DateTime;
+use serde_json::Value;
+use tidings_client::socket_path;
+
+use super::error::ConfigError;
+use super::hcl;
+use super::values::Settings;
+use crate::access::rules::{self, Fault, entries};
+use crate::access::{
+    GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name,
+};
+use crate::listen::is_off;
+
+/// Bytes of the rules of one policy.
+const POLICY_BYTES_MAX: usize = 64 << 10;
+const NO_HASH: &str = "'hash' must be \"v1:\" and 64 hexadecimal digits, or a list of such. If this is the secret \
+                       itself, it must not stand in a file: `tidings token create -stdin` prints its hash";
+
+/// The settings of access control, as given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccessSettings {
+    pub(super) blocks: Vec<Block>,
+    /// `http_hosts`
+    pub(super) hosts: Vec<String>,
+}
+
+/// The value of `access` in one file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Block {
+    value: Value,
+    file: PathBuf,
+    /// The text of that file, in which an error's line is looked up.
+    text: String,
+}
+
+impl AccessSettings {
+    pub(super) fn set_source(&mut self, file: &Path, text: &str) {
+        for block in &mut self.blocks {
+            (block.file, block.text) = (file.to_owned(), text.to_owned());
+        }
+    }
+}
+
+/// Policies and tokens, validated. The default has no access control.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccessConfig {
+    pub(crate) tokens: Option<Arc<Tokens>>,
+    pub(crate) hosts: Vec<String>,
+    /// The names of the tokens that have expired, each with its file and line.
+    expired: Vec<(String, String)>,
+}
+
+/// A policy or a token in a file.
+struct Stanza<'a> {
+    block: &'a Block,
+    kind: &'a str,
+    name: &'a str,
+    body: &'a Value,
+}
+
+impl AccessConfig {
+    /// # Errors
+    /// The first fault, with its file and line.
+    pub(super) fn new(settings: &Settings) -> Result<AccessConfig, ConfigError> {
+        let mut config = AccessConfig { hosts: hosts(&settings.access.hosts)?, ..AccessConfig::default() };
+        if settings.access.blocks.is_empty() {
+            return Ok(config);
+        }
+        if settings.http_open {
+            let reason =
+                "'http_open' allows everything to everybody, and 'access' says the opposite: leave out one";
+            return Err(ConfigError::Setting { key: "http_open", reason: reason.to_owned() });
+        }
+        let (mut tokens, mut stanzas) = (Tokens::default(), Vec::new());
+        for block in &settings.access.blocks {
+            block.read(&mut tokens.enforce, &mut stanzas)?;
+        }
+        add_http_token(&mut tokens, &settings.http_token)?;
+        for stanza in stanzas.iter().filter(|stanza| stanza.kind == "policy") {
+            let added = read_policy(stanza.body).and_then(|rules| tokens.add_policy(stanza.name, rules));
+            added.map_err(|fault| stanza.error(&fault))?;
+        }
+        for stanza in stanzas.iter().filter(|stanza| stanza.kind == "token") {
+            let added = read_token(stanza.name, stanza.body).and_then(|spec| tokens.add_token(spec));
+            added.map_err(|fault| stanza.error(&fault))?;
+            if tokens.by_name[stanza.name].has_expired() {
+                config.expired.push((stanza.name.to_owned(), stanza.place(&["expires".to_owned()])));
+            }
+        }
+        Ok(AccessConfig { tokens: Some(Arc::new(tokens)), ..config })
+    }
+
+    pub(crate) fn is_enforced(&self) -> bool {
+        self.tokens.as_ref().is_some_and(|tokens| tokens.enforce)
+    }
+
+    pub(crate) fn warn(&self, settings: &Settings, notice: &mut dyn FnMut(&str)) {
+        for (name, place) in &self.expired {
+            notice(&format!("Warning: token {name:?} has expired ({place})"));
+        }
+        let has_port = !is_off(&settings.rpc_addr) && socket_path(&settings.rpc_addr).is_none();
+        if self.tokens.is_some() && has_port && settings.rpc_auth.is_empty() {
+            notice(
+                "Warning: where 'access' is enforced, `tidings reload`, `tidings leave` and `systemctl reload` are \
+                 refused without a token: set 'rpc_auth', or a socket file as 'rpc_addr'",
+            );
+        }
+    }
+
+    /// Rules protect nothing from members, so not every host may become one.
+    ///
+    /// # Errors
+    /// There are rules, and gossip is neither `protected` by a key nor confined to the loopback.
+    pub(crate) fn check_gossip(&self, protected: bool) -> Result<(), ConfigError> {
+        if self.tokens.is_none() || protected {
+            return Ok(());
+        }
+        let reason = "'access' needs encrypted gossip, since every host that can join passes by its rules: set \
+                      'encrypt_key' (`tidings keygen` prints one) and leave 'encrypt_verify_incoming' on, or bind \
+                      gossip to the loopback";
+        Err(ConfigError::Setting { key: "access", reason: reason.to_owned() })
+    }
+
+    /// Whether a reload may put this in place of the tokens in force. A token that has run out while in force does not
+    /// stand in the way, as it does not at a start.
+    ///
+    /// # Errors
+    /// It would turn access control off, or brings a token that has already expired.
+    pub(crate) fn check_reload(&self, in_force: Option<&Tokens>) -> Result<(), ConfigError> {
+        let Some(tokens) = &self.tokens else {
+            let reason = "'access' is missing, and a lost file must not open the agent: a reload can set \
+                          enforce = false, and only a restart turns access control off";
+            let error = ConfigError::Setting { key: "access", reason: reason.to_owned() };
+            return if in_force.is_some() { Err(error) } else { Ok(()) };
+        };
+        let expiry = |tokens: &Tokens, name: &str| tokens.by_name.get(name).map(|token| token.spec.expires);
+        let is_new = |name: &str| in_force.and_then(|before| expiry(before, name)) != expiry(tokens, name);
+        match self.expired.iter().find(|(name, _)| is_new(name)) {
+            Some((name, place)) => Err(ConfigError::Definition {
+                place: place.clone(),
+                reason: format!("token {name:?}: it has expired; remove it, or give it a later 'expires'"),
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+fn hosts(given: &[String]) -> Result<Vec<String>, ConfigError> {
+    match given.iter().find(|host| host.is_empty() || host.contains([':', '/', '*', ' '])) {
+        Some(host) => Err(ConfigError::Setting {
+            key: "http_hosts",
+            reason: format!("Invalid http_hosts: {host:?}: it must be a host name, without scheme and port"),
+        }),
+        None => Ok(given.to_vec()),
+    }
+}
+
+fn add_http_token(tokens: &mut Tokens, secret: &str) -> Result<(), ConfigError> {
+    let wrong = ConfigError::setting("http_token");
+    if secret.len() > SECRET_MAX {
+        return Err(wrong(format!("with 'access', 'http_token' may have {SECRET_MAX} bytes at most")));
+    }
+    if secret.is_empty() {
+        return Ok(());
+    }
+    let (hashes, policies) = (vec![Proof::of(secret).hash()], vec![GLOBAL_MANAGEMENT.to_owned()]);
+    let spec = TokenSpec { name: HTTP_TOKEN.to_owned(), hashes, policies, ..TokenSpec::default() };
+    tokens.add_token(spec).map_err(|fault| wrong(fault.reason))
+}
+
+impl Block {
+    pub(super) fn new(value: Value) -> Block {
+        Block { value, file: PathBuf::new(), text: String::new() }
+    }
+
+    fn read<'a>(&'a self, enforce: &mut bool, stanzas: &mut Vec<Stanza<'a>>) -> Result<(), ConfigError> {
+        let wrong = |word: &str, reason: String| ConfigError::Definition {
+            place: self.place(None, &["access".to_owned(), word.to_owned()]),
+            reason,
+        };
+        let no_block = || wrong("", "'access' must be a block: access { ... }".to_owned());
+        for (kind, value) in entries(&self.value).ok_or_else(no_block)? {
+            match (kind, value) {
+                ("enforce", Value::Bool(on)) => *enforce = *on,
+                ("enforce", _) => return Err(wrong(kind, "'enforce' must be true or false".to_owned())),
+                ("policy" | "token", _) => {
+                    let no_name = || wrong(kind, format!("a {kind} needs a name: {kind} \"NAME\" {{ ... }}"));
+                    for (name, body) in entries(value).ok_or_else(no_name)? {
+                        entries(body).ok_or_else(no_name)?;
+                        check_name(name).map_err(|reason| wrong(name, format!("{kind}: {reason}")))?;
+                        stanzas.push(Stanza { block: self, kind, name, body });
+                    }
+                }
+                _ => {
+                    let reason =
+                        format!("access: unknown key {kind:?}; allowed are enforce, policy and token");
+                    return Err(wrong(kind, reason));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The file, and the line to which `path` leads from the beginning of a stanza or of the file. Values have no
+    /// positions, so the words are looked up in the text.
+    fn place(&self, stanza: Option<(&str, &str)>, path: &[String]) -> String {
+        let words = words(&self.text);
+        let (mut last_kind, mut at) = ("", 0);
+        for (index, word) in words.iter().enumerate() {
+            if word.opens && stanza == Some((last_kind, word.text)) {
+                at = index;
+            }
+            if matches!(word.text, "policy" | "token") {
+                last_kind = word.text;
+            }
+        }
+        for next in path {
+            at += words.iter().skip(at).position(|word| word.text == next).unwrap_or(0);
+        }
+        format!("'{}', line {}", self.file.display(), words.get(at).map_or(1, |word| word.line))
+    }
+}
+
+struct Word<'a> {
+    text: &'a str,
+    line: usize,
+    /// An object or a list follows.
+    opens: bool,
+}
+
+fn words(text: &str) -> Vec<Word<'_>> {
+    let is_gap = |c: char| c.is_whitespace() || "\"\\=:,{}[]".contains(c);
+    let mut words: Vec<Word<'_>> = Vec::new();
+    let is_comment = |line: &str| line.trim_start().starts_with('#') || line.trim_start().starts_with("//");
+    for (index, line) in text.lines().enumerate().filter(|(_, line)| !is_comment(line)) {
+        for piece in line.split_inclusive(is_gap) {
+            let text = piece.trim_end_matches(is_gap);
+            words.extend((!text.is_empty()).then_some(Word { text, line: index + 1, opens: false }));
+            if let Some(last) = words.last_mut() {
+                last.opens |= piece.ends_with(['{', '[']);
+            }
+        }
+    }
+    words
+}
+
+impl Stanza<'_> {
+    fn place(&self, path: &[String]) -> String {
+        self.block.place(Some((self.kind, self.name)), path)
+    }
+
+    fn error(&self, fault: &Fault) -> ConfigError {
+        let reason = format!("{} {:?}: {}", self.kind, self.name, fault.reason);
+        ConfigError::Definition { place: self.place(&fault.words), reason }
+    }
+}
+
+fn read_policy(body: &Value) -> Result<Vec<Rule>, Fault> {
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    for (word, value) in entries(body).unwrap_or_default() {
+        bytes += value.as_str().map_or_else(|| value.to_string().len(), str::len);
+        match (word, value) {
+            _ if bytes > POLICY_BYTES_MAX => {
+                return Err(Fault::new(&[], format!("its rules have more than {POLICY_BYTES_MAX} bytes")));
+            }
+            ("rules", Value::String(text)) => all.append(&mut parse_rules(text)?),
+            ("rules", _) => return Err(Fault::new(&[word], "'rules' must be a text")),
+            _ => rules::read(word, value, &mut all)?,
+        }
+    }
+    Ok(all)
+}
+
+/// Parses rules in HCL or JSON.
+///
+/// # Errors
+/// The first fault.
+pub(super) fn parse_rules(text: &str) -> Result<Vec<Rule>, Fault> {
+    let value = hcl::parse(text).map_err(|error| Fault::new(&["rules"], format!("in 'rules': {error}")))?;
+    let mut all = Vec::new();
+    for (word, value) in entries(&value).unwrap_or_default() {
+        rules::read(word, value, &mut all)?;
+    }
+    Ok(all)
+}
+
+/// No error shows a value here, but the name of a policy: it may be a secret.
+fn read_token(name: &str, body: &Value) -> Result<TokenSpec, Fault> {
+    if name == HTTP_TOKEN {
+        return Err(Fault::new(&[], "this name stands for the setting 'http_token'; choose another"));
+    }
+    let mut spec = TokenSpec { name: name.to_owned(), ..TokenSpec::default() };
+    for (key, value) in entries(body).unwrap_or_default() {
+        let wrong = |reason: &str| Fault::new(&[key], reason);
+        let names = || texts(value).ok_or_else(|| wrong(&format!("'{key}' must be a list of names")));
+        match key {
+            "hash" => {
+                let hashes = texts(value).and_then(|all| all.iter().map(|text| Hash::parse(text)).collect());
+                spec.hashes.append(&mut hashes.ok_or_else(|| wrong(NO_HASH))?);
+            }
+            "policies" => {
+                spec.policies.append(&mut names()?);
+                let checked = spec.policies.iter().try_for_each(|name| check_name(name));
+                checked.map_err(|reason| wrong(&format!("'policies': {reason}")))?;
+            }
+            "services" => spec.services.append(&mut names()?),
+            "nodes" => spec.nodes.append(&mut names()?),
+            "expires" => {
+                let time = value.as_str().and_then(|text| DateTime::parse_from_rfc3339(text).ok());
+                let time =
+                    time.ok_or_else(|| wrong("'expires' must be a time such as \"2030-01-31T12:00:00Z\""))?;
+                spec.expires = Some(time.to_utc());
+            }
+            _ => {
+                let allowed = "allowed are hash, policies, services, nodes and expires";
+                return Err(wrong(&format!("unknown key {key:?}; {allowed}")));
+            }
+        }
+    }
+    Ok(spec)
+}
+
+/// A text or a list of texts, none of them empty.
+fn texts(value: &Value) -> Option<Vec<String>> {
+    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    items.iter().map(|item| item.as_str().filter(|text| !text.is_empty()).map(str::to_owned)).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,129 @@
+//! The rights for keys and sessions.
+//!
+//! Whether a list of keys counts as filtered depends on the rules alone. Otherwise a client could spell out a hidden key
+//! by listing longer and longer prefixes.
+
+use bytes::Bytes;
+use tidings_core::store::{Entry, Operation, Session, SessionId};
+
+use crate::access::{Caller, Denied, Level, Resource};
+use crate::consul::ConsulApi;
+use crate::store::ReadTarget;
+use crate::web::answer::Answer;
+use crate::web::request::Request;
+
+/// How much of the keys below a prefix a list shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::consul) enum Visible {
+    All,
+    Part,
+    Nothing,
+}
+
+impl Visible {
+    pub(in crate::consul) fn below(caller: &Caller, prefix: &[u8]) -> Visible {
+        caller.on_list(Resource::Key);
+        if caller.may_all(Level::Read, Resource::Key, prefix) || !caller.hide() {
+            Visible::All
+        } else if caller.may_any(Level::Read, Resource::Key, prefix) {
+            Visible::Part
+        } else {
+            Visible::Nothing
+        }
+    }
+
+    /// What to read for a list. The index of a hidden prefix would show that it has keys.
+    pub(in crate::consul) fn target(self, list: ReadTarget) -> ReadTarget {
+        if self == Visible::Nothing { ReadTarget::Key(Bytes::from_static(b".")) } else { list }
+    }
+
+    pub(in crate::consul) fn retain(self, caller: &Caller, entries: &mut Vec<Entry>) {
+        match self {
+            Visible::All => {}
+            Visible::Part => entries.retain(|entry| caller.may(Level::Read, Resource::Key, &entry.key)),
+            Visible::Nothing => entries.clear(),
+        }
+    }
+}
+
+/// Judges an operation on keys. `false`: it is a read of hidden keys, and is to be left out.
+///
+/// # Errors
+/// The client lacks the right.
+pub(in crate::consul) fn operation(caller: &Caller, operation: &Operation) -> Result<bool, Denied> {
+    match operation {
+        Operation::Get { key } => return Ok(caller.sees(Resource::Key, key)),
+        Operation::GetTree { prefix } => return Ok(Visible::below(caller, prefix) != Visible::Nothing),
+        Operation::Put { key, .. } | Operation::Delete { key, .. } => {
+            caller.require(Level::Write, Resource::Key, key)
+        }
+        Operation::DeleteTree { prefix } => caller.require_all(Level::Write, Resource::Key, prefix),
+        Operation::CheckIndex { key, .. }
+        | Operation::CheckSession { key, .. }
+        | Operation::CheckNotExists { key } => caller.require(Level::Read, Resource::Key, key),
+        Operation::Invalid(_) => Ok(()),
+        #[allow(unreachable_patterns, reason = "a new operation is for operators until it is named above")]
+        _ => caller.require(Level::Write, Resource::Acl, ""),
+    }
+    .map(|()| true)
+}
+
+/// Judges a request to raise the store's index, on which the fencing tokens of all keys depend.
+///
+/// # Errors
+/// The index would change, and the client may not write all keys; or it may write none.
+pub(in crate::consul) async fn raise(api: &ConsulApi, caller: &Caller, above: u64) -> Result<(), Answer> {
+    let is_harmless = !caller.may_all(Level::Write, Resource::Key, "")
+        && caller.may_any(Level::Write, Resource::Key, "")
+        && api.store_backend()?.raise(0).await? >= above;
+    if is_harmless { Ok(()) } else { Ok(caller.require_all(Level::Write, Resource::Key, "")?) }
+}
+
+/// The node on which a session is judged. A lease has none, and counts as one of the node at which its client asks.
+pub(in crate::consul) fn node_of<'a>(
+    api: &'a ConsulApi,
+    request: &'a Request,
+    session: &'a Session,
+) -> &'a str {
+    match &*session.node {
+        "" => request.forwarded_by.as_deref().unwrap_or(api.name()),
+        node => node,
+    }
+}
+
+/// Judges the renewal or destruction of a session.
+///
+/// # Errors
+/// The client lacks the right, or the store is unavailable.
+pub(in crate::consul) async fn change_session(
+    api: &ConsulApi,
+    request: &Request,
+    id: SessionId,
+) -> Result<SessionId, Answer> {
+    let caller = &request.caller;
+    if !caller.may_all(Level::Write, Resource::Session, "") {
+        let found = api.store_backend()?.read(ReadTarget::Session(id), None, false).await?;
+        let node = found.sessions.first().map(|session| node_of(api, request, session));
+        caller.require_by_id(Level::Write, Resource::Session, node, &id.to_string())?;
+    }
+    Ok(id)
+}
+
+/// Leaves out the entries whose key, or whose session, the client may not see.
+///
+/// # Errors
+/// The store is unavailable.
+pub(in crate::consul) async fn retain_locks(
+    api: &ConsulApi,
+    caller: &Caller,
+    entries: &mut Vec<Entry>,
+) -> Result<(), Answer> {
+    Visible::below(caller, b"").retain(caller, entries);
+    if !caller.may_all(Level::Read, Resource::Session, "") && caller.hide() {
+        let sessions = api.store_backend()?.read(ReadTarget::Sessions, None, false).await?.sessions;
+        let visible = sessions.iter().filter(|it| caller.may(Level::Read, Resource::Session, &it.node));
+        let visible: std::collections::BTreeSet<SessionId> = visible.map(|it| it.id).collect();
+        entries.retain(|entry| entry.session.is_some_and(|id| visible.contains(&id)));
+    }
+    Ok(())
+}

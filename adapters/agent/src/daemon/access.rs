@@ -1,0 +1,44 @@
+//! Puts the settings of access control in force, at the start and at a reload.
+
+use super::Agent;
+use crate::access::Gate;
+use crate::config::{AccessConfig, AgentConfig, ConfigError, EncryptionConfig};
+
+pub(super) fn install(gate: &Gate, access: &AccessConfig) {
+    gate.set_hosts(access.hosts.clone());
+    if let Some(tokens) = &access.tokens {
+        gate.install(tokens.clone());
+    }
+}
+
+impl Agent {
+    /// Whether a reload may apply these settings.
+    ///
+    /// # Errors
+    /// They would open the agent, or protect nothing.
+    pub(super) async fn check_access(
+        &self,
+        access: &AccessConfig,
+        encryption: &EncryptionConfig,
+        config: &AgentConfig,
+    ) -> Result<(), ConfigError> {
+        access.check_reload(self.control.gate().tokens().as_deref())?;
+        let has_key = self.control.node().stats().await.is_ok_and(|stats| stats.encrypted);
+        access.check_gossip(has_key && encryption.verify_incoming || config.bind.ip().is_loopback())
+    }
+
+    /// With rules, `rpc_auth` is reloaded too: they make it necessary, and are turned on without a restart.
+    pub(super) async fn reload_access(&self, access: &AccessConfig, rpc_auth: &str) {
+        let gate = self.control.gate();
+        let before = gate.mode();
+        install(gate, access);
+        if access.tokens.is_some() {
+            self.server.set_key(rpc_auth);
+        }
+        if gate.mode() != before {
+            let state = if access.is_enforced() { "enforced" } else { "on trial (enforce = false)" };
+            self.control.log().info("access", format_args!("The rules are now {state}"));
+            self.parts.announce_store(&self.control).await;
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! The right that each command needs (`adapters/agent/docs/access.md#rights`).
+
+use bytes::Bytes;
+use tidings_client::protocol::{
+    CallResponse, Command, Coordinate, CoordinateResponse, JoinResponse, KeyResponse, Message as _, Request,
+    Router, StatsResponse,
+};
+
+use super::connection::{Close, Connection};
+use super::records::Record;
+use crate::access::Need::{InHandler, Nothing, Read, ReadNamed, Sees, Write};
+use crate::access::Resource::{Acl, Agent, Keyring, Node, Operator, Service};
+use crate::access::{Caller, Denied, Identity, Need};
+use crate::operations::{judge, members};
+
+/// A command's right, and whether it changes something or reveals a secret. The list of commands is another crate's, so
+/// the compiler cannot demand a row: a test does, and a command without one is for operators alone.
+const fn row(command: Command) -> Option<(Need, bool)> {
+    Some(match command {
+        Command::Handshake | Command::Auth | Command::Stop => (Nothing, false),
+        Command::Members | Command::MembersFiltered => (Sees(&[Node]), false),
+        Command::GetCoordinate => (ReadNamed(Node), false),
+        Command::ListMicroApps | Command::ListRouters => (Sees(&[Service]), false),
+        Command::Stats | Command::Monitor => (Read(Agent), false),
+        Command::Join | Command::Leave | Command::Reload | Command::Tags | Command::UpdateRouters => {
+            (Write(Agent), true)
+        }
+        Command::ForceLeave => (Write(Operator), true),
+        Command::ListKeys => (Read(Keyring), true),
+        Command::InstallKey | Command::UseKey | Command::RemoveKey => (Write(Keyring), true),
+        Command::Event | Command::Query | Command::Respond | Command::Call => (InHandler, true),
+        Command::Stream => (InHandler, false),
+        _ => return None,
+    })
+}
+
+/// Logs a command, or an operation of `call`.
+pub(super) fn record(caller: &Caller, command: &str, name: &str, is_change: bool) {
+    let gap = if name.is_empty() { "" } else { " " };
+    caller.record(format_args!("{command}{gap}{name}"), format_args!(" (RPC)"), is_change, &"allowed");
+}
+
+impl Connection<'_> {
+    /// Executes a request with the client's current rights, or refuses it.
+    pub(super) fn execute_judged(&mut self, seq: u64, request: Request) -> Result<(), Close> {
+        let command = request.command();
+        let (need, is_change) = row(command).unwrap_or((Write(Acl), true));
+        if need == Nothing {
+            return self.execute(seq, request);
+        }
+        self.caller = self.shared.control.gate().identify(self.credentials);
+        let name = match &request {
+            Request::Event(body) => body.name.clone(),
+            Request::Query(body) => body.name.clone(),
+            Request::GetCoordinate(body) => body.node.clone(),
+            Request::ForceLeave(body) => body.node.clone(),
+            Request::Call(body) => body.name.clone(),
+            _ => String::new(),
+        };
+        let result = match self.judge(need, &request, &name) {
+            // Its operation is judged and logged when it runs.
+            Ok(()) if command == Command::Call => return self.execute(seq, request),
+            Ok(()) => self.execute(seq, request),
+            Err(denied) => {
+                self.respond(seq, &denied.to_string());
+                self.append(&empty_body(command));
+                Ok(())
+            }
+        };
+        record(&self.caller, command.as_str(), &name, is_change);
+        result
+    }
+
+    fn judge(&self, need: Need, request: &Request, name: &str) -> Result<(), Denied> {
+        let caller = &self.caller;
+        caller.check_command(need, name)?;
+        // While rules are on trial, a token stands in for `rpc_auth` only as long as it is valid.
+        let has_secret = matches!(self.credentials.identity, Identity::Proof(_));
+        if has_secret && caller.token().is_none() && self.shared.has_key() {
+            return Err(Denied::Unknown);
+        }
+        match request {
+            Request::Event(_) => judge::require_event(caller, name),
+            Request::Query(_) => judge::require_query(caller, name),
+            Request::Stream(_) => judge::require_stream(caller),
+            Request::Respond(body) => self
+                .queries
+                .get(body.id)
+                .map_or(Ok(()), |id| judge::require_response(caller, &self.shared.hub, id)),
+            _ => Ok(()),
+        }
+    }
+
+    /// What the client is shown of a record, under the rules in force now.
+    ///
+    /// # Errors
+    /// It has lost the right to the stream. The protocol cannot report that, except by closing the connection.
+    pub(super) fn visible(&mut self, record: Record) -> Result<Option<Record>, Close> {
+        if self.caller.is_outdated() {
+            self.caller = self.shared.control.gate().identify(self.credentials);
+        }
+        let allowed = match &record {
+            Record::Event(_) => judge::require_stream(&self.caller),
+            Record::Line(_) => self.caller.check(Read(Agent), ""),
+            Record::Answer(_) => Ok(()),
+        };
+        allowed.map_err(|denied| self.close_on(format_args!("closing a stream: {denied}")))?;
+        Ok(match record {
+            Record::Event(event) => judge::visible(&self.caller, event).map(Record::Event),
+            other => Some(other),
+        })
+    }
+}
+
+/// Clients read a command's body after an error, too.
+fn empty_body(command: Command) -> Vec<u8> {
+    let mut out = Vec::new();
+    match command {
+        Command::Members | Command::MembersFiltered => return members::encode(0, std::iter::empty()),
+        Command::Join => JoinResponse { num: 0 }.encode(&mut out),
+        Command::InstallKey | Command::UseKey | Command::RemoveKey | Command::ListKeys => {
+            KeyResponse::default().encode(&mut out);
+        }
+        Command::Stats => StatsResponse::default().encode(&mut out),
+        Command::GetCoordinate => {
+            CoordinateResponse { coord: Coordinate::default(), ok: false }.encode(&mut out)
+        }
+        Command::ListMicroApps | Command::ListRouters => Vec::<Router>::new().encode(&mut out),
+        Command::Call => CallResponse { body: Bytes::new() }.encode(&mut out),
+        _ => {}
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_names_its_right() {
+        for command in Command::ALL {
+            assert!(row(*command).is_some(), "{command:?}");
+        }
+    }
+}
