@@ -40,3 +40,8 @@ fn answers_to_questions_fit() {
 fn configuration_is_taken_or_refused() {
     replay("configuration", fuzz::configuration);
 }
+
+#[test]
+fn rules_are_taken_or_refused() {
+    replay("access_rules", fuzz::access_rules);
+}

@@ -1,5 +1,6 @@
 //! The agent and its commands, one file a topic: one program, since each holds the whole agent and waits for real time.
 
+mod access;
 mod availability;
 mod beside_consul;
 mod blued;

@@ -181,3 +181,34 @@ fn a_client_certificate_stands_for_the_token() {
     assert_eq!(status(&["--cert", "own.pem"]), "200");
     assert_eq!(status(&["--cert", "unknown.pem"]), "000", "no trusted CA signed it");
 }
+
+#[test]
+fn with_rules_a_client_certificate_has_the_rights_of_its_token() {
+    if !is_here("curl", "--version", "curl") {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    make(dir, "server");
+    make_client(dir, "known");
+    let config = crate::access::config(&[("certificate", r#"agent "alpha" { policy = "read" }"#)]);
+    fs::write(dir.join("access.json"), config.to_string()).unwrap();
+    let flags =
+        ["-http-cert-file=server.crt", "-http-key-file=server.key", "-http-client-ca-file=known-ca.crt"];
+    let agent =
+        Process::alpha(dir, &[&["-http-addr=127.0.0.1:0", "-config-file=access.json"], &flags[..]].concat());
+    let statuses = |more: &[&str]| {
+        ["self", "host"].map(|path| {
+            let url = format!("https://{}/v1/agent/{path}", agent.shown::<SocketAddr>("HTTP addr"));
+            let words = ["-s", "--cacert", "server.crt", "-o", "answer", "-w", "%{http_code}", &url];
+            String::from_utf8(
+                Command::new("curl").args(words).args(more).current_dir(dir).output().unwrap().stdout,
+            )
+            .unwrap()
+        })
+    };
+    let operator = format!("X-Consul-Token: {}", crate::access::secret("operator"));
+    assert_eq!(statuses(&[]), ["403", "403"]);
+    assert_eq!(statuses(&["--cert", "known.pem"]), ["200", "403"]);
+    assert_eq!(statuses(&["--cert", "known.pem", "-H", &operator]), ["200", "200"]);
+}

@@ -1,6 +1,6 @@
 //! Names looked up at running agents: recorded look-ups, hostile packets, other name servers on both sides, `dig`.
 
-mod client;
+pub(crate) mod client;
 mod dig;
 mod hostile;
 mod recorded;

@@ -1,6 +1,7 @@
 //! The web UI in a real browser, and the route that feeds it. A browser takes seconds to start, so each test has many
 //! steps.
 
+mod access;
 mod browser;
 mod cluster;
 mod feed;
