@@ -88,7 +88,7 @@ fn version_checked(text: &str) -> String {
 }
 
 /// What Serf has no commands for.
-const OWN: [&str; 21] = [
+const OWN: [&str; 22] = [
     "apps",
     "deregister",
     "doctor",
@@ -107,6 +107,7 @@ const OWN: [&str; 21] = [
     "services",
     "session",
     "sync",
+    "token",
     "top",
     "warn",
     "watch",
