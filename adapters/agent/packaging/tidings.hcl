@@ -26,8 +26,16 @@ rejoin_after_leave = true
 http_addr = "127.0.0.1:8500"
 dns_addr = "127.0.0.1:8600"
 
-# The token that HTTP clients must send. To serve other hosts, such as Prometheus, set it and change http_addr.
-#http_token = "SECRET"
+# Who may do what; `tidings token create` prints further tokens. To serve other hosts, such as Prometheus, set this and
+# change http_addr. rpc_auth is the key with which `systemctl reload` then calls the agent.
+#access {
+#  policy "lookup" {
+#    node_prefix "" { policy = "read" }
+#    service_prefix "" { policy = "read" }
+#  }
+#  token "anonymous" { policies = ["lookup"] }
+#}
+#rpc_auth = "SECRET"
 
 # The web UI, at /ui/ of the HTTP address.
 #ui = true

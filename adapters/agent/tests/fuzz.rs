@@ -45,3 +45,8 @@ fn configuration_is_taken_or_refused() {
 fn backups_are_taken_or_refused() {
     replay("backup", fuzz::backup);
 }
+
+#[test]
+fn rules_are_taken_or_refused() {
+    replay("access_rules", fuzz::access_rules);
+}

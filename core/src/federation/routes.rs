@@ -52,7 +52,8 @@ impl Routes {
         let view = wan.view();
         let own = datacenter_of(view.local_name());
         let mut members = BTreeMap::<&str, Vec<&Member>>::new();
-        for member in view.iter().filter(|it| matches!(it.status(), Status::Alive | Status::Failed)) {
+        // Those that have left count, too: a restart must not make the names of a datacentre cease to exist.
+        for member in view.iter() {
             if let Some(datacenter) = datacenter_of(member.name()).filter(|it| Some(*it) != own) {
                 members.entry(datacenter).or_default().push(member);
             }

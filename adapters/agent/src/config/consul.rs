@@ -130,14 +130,13 @@ mod tests {
 
     #[test]
     fn advice_names_keys_and_flags_that_exist() {
-        let is_checked = |name: &&str| *name != "access";
         for (_, advice) in KEYS.iter().chain(FLAGS) {
             let keys = advice.split('`').skip(1).step_by(2).filter(|code| !code.starts_with("tidings "));
-            for key in keys.filter(is_checked) {
+            for key in keys {
                 assert!(row::keys().chain(row::groups()).any(|it| it == key), "{key}");
             }
             let flags = advice.split([' ', ',', '=']).filter_map(|word| word.strip_prefix('-'));
-            for name in flags.filter(is_checked) {
+            for name in flags {
                 assert!(Flags::all().iter().any(|flag| flag.name == name), "{name}");
             }
         }

@@ -2,6 +2,7 @@
 //!
 //! Every setting is a row in `settings.rs`: start there to add one.
 
+mod access;
 mod consul;
 mod control;
 mod definitions;
@@ -29,6 +30,7 @@ mod unknown;
 mod values;
 mod wan;
 
+pub use self::access::{AccessConfig, AccessSettings};
 pub use self::control::{ControlSettings, EncryptionConfig};
 pub use self::definitions::{Defined, Definition, DefinitionKind};
 pub use self::dns::{DnsConfig, ServiceTtl, Soa, Truncation};
@@ -49,5 +51,5 @@ pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
 pub use self::tags::render_tags;
 pub use self::timings::TimingSettings;
 pub use self::values::Settings;
-pub use self::wan::WanSettings;
-pub(crate) use self::wan::{GatewayConfig, WanConfig};
+pub(crate) use self::wan::GatewayConfig;
+pub use self::wan::{WanConfig, WanSettings};

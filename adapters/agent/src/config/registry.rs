@@ -9,11 +9,13 @@ use tidings_client::socket_path;
 use tidings_core::Config;
 use tidings_core::registry::node::NodeInfo;
 
+use super::access::AccessConfig;
 use super::dns::{DnsConfig, domain_name};
 use super::error::ConfigError;
 use super::net;
 use super::row;
 use super::values::Settings;
+use super::wan::WanConfig;
 use crate::catalog::{Allowed, check_meta, pairs};
 use crate::go;
 use crate::store::EtcdConfig;
@@ -98,11 +100,15 @@ pub struct RegistryConfig {
     pub domain: String,
     /// What clients may register.
     pub allowed: Allowed,
+    /// Who may do what.
+    pub access: AccessConfig,
+    /// The border to other datacentres.
+    pub wan: WanConfig,
     /// Limits for HTTP and REST clients.
     pub limits: Limits,
     /// Does not store the output of checks.
     pub discard_output: bool,
-    /// The configuration gives this agent records: services or checks of files, or those of a gateway.
+    /// Configuration files hold services or checks.
     pub defines: bool,
     /// Metadata of this node in the catalog.
     pub node_meta: BTreeMap<String, String>,
@@ -134,6 +140,8 @@ impl RegistryConfig {
             .map_err(|what| format!("Invalid node metadata: {what}"))
             .map_err(ConfigError::setting("node_meta"))?;
         Ok(RegistryConfig {
+            access: AccessConfig::new(settings)?,
+            wan: WanConfig::new(settings)?,
             http: http(settings)?,
             rest: rest(settings)?,
             dns: DnsConfig::new(settings)?,
@@ -144,7 +152,7 @@ impl RegistryConfig {
             allowed: allowed(settings)?,
             limits: settings.http.limits()?,
             discard_output: settings.discard_check_output,
-            defines: !settings.definitions.is_empty() || !settings.wan.bind.is_empty(),
+            defines: !settings.definitions.is_empty(),
             node_meta: settings.node_meta.clone(),
         })
     }
@@ -171,7 +179,7 @@ impl RegistryConfig {
     #[must_use]
     pub fn is_on(&self) -> bool {
         let served = self.http.is_some() || self.rest.is_some() || self.dns.is_some();
-        served || self.data_dir.is_some() || self.defines
+        served || self.data_dir.is_some() || self.defines || self.wan.gateway.is_some()
     }
 
     /// Applies this to the core's configuration. Generation and node ID are set at start.
@@ -188,6 +196,7 @@ impl RegistryConfig {
         let meta: Vec<(String, String)> = self.node_meta.clone().into_iter().collect();
         core.registry.node = Some(Box::new(NodeInfo {
             meta: pairs(&meta),
+            tagged_addresses: self.wan.tagged_addresses(),
             datacenter: self.datacenter.as_str().into(),
             answers_dns: self
                 .dns
@@ -302,7 +311,8 @@ fn served(
     let addr =
         net::resolve_with_port(text, port).map_err(|error| format!("Invalid {what} address: {error}"))?;
     let token = Some(settings.http_token.clone()).filter(|token| !token.is_empty());
-    if !addr.ip().is_loopback() && token.is_none() && !tls && !settings.http_open {
+    let has_rules = || AccessConfig::new(settings).is_ok_and(|access| access.is_enforced());
+    if !addr.ip().is_loopback() && token.is_none() && !tls && !settings.http_open && !has_rules() {
         let or_tls = if what == "HTTP" { ", -http-cert-file and -http-key-file" } else { "" };
         return Err(format!(
             "{what} on {addr} can be reached from other hosts, who could register and deregister services: \

@@ -17,7 +17,6 @@ use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
 use super::values::Settings;
-use super::wan::WanConfig;
 use super::{keys, net, row, tags};
 use crate::handlers::EventScript;
 use crate::hostname::hostname;
@@ -74,7 +73,6 @@ pub struct AgentConfig {
     pub registry: RegistryConfig,
     /// The part that a reload may change.
     pub live: ReloadableConfig,
-    pub(crate) wan: WanConfig,
 }
 
 /// The part of the configuration that a reload applies.
@@ -148,13 +146,9 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
     let mdns = mdns::config(settings)?;
     let registry = RegistryConfig::new(settings)?;
     registry.warn_of_unused(settings, notice);
+    registry.access.warn(settings, notice);
     control::warn_if_uncontrollable(settings, registry.http.is_some(), notice);
     registry.fill_core(&mut core);
-    let wan = WanConfig::new(settings)?;
-    if let (Some(node), Some(address)) = (&mut core.registry.node, wan.address) {
-        let family = if address.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" };
-        node.tagged_addresses = ["wan", family].map(|name| (name.into(), address.to_string().into())).into();
-    }
 
     let path = |text: &str| if text.is_empty() { None } else { Some(PathBuf::from(text)) };
     Ok(AgentConfig {
@@ -179,7 +173,6 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
         mdns,
         registry,
         live,
-        wan,
     })
 }
 
@@ -435,6 +428,9 @@ impl AgentConfig {
     /// # Errors
     /// The first problem, with Serf's error text where there is one.
     pub fn check_core(&self) -> Result<(), ConfigError> {
+        let security = &self.core.security;
+        let is_closed = !security.keys.is_empty() && security.verify_incoming;
+        self.registry.access.check_gossip(is_closed || self.bind.ip().is_loopback())?;
         self.core.validate().map_err(|error| match error {
             CoreError::KeySize => {
                 let reason = format!("Failed to create memberlist: {error}");

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use tidings_core::Config;
 use tidings_core::federation::wan_config;
+use tidings_core::registry::service::Meta;
 
 use super::error::ConfigError;
 use super::values::Settings;
@@ -31,10 +32,10 @@ pub struct WanSettings {
 
 /// The validated WAN settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct WanConfig {
+pub struct WanConfig {
     pub(crate) gateway: Option<GatewayConfig>,
     /// The `wan` address of this node in the catalog.
-    pub(crate) address: Option<IpAddr>,
+    address: Option<IpAddr>,
     pub(crate) translates: bool,
 }
 
@@ -49,7 +50,7 @@ pub(crate) struct GatewayConfig {
 impl WanConfig {
     /// # Errors
     /// The first invalid setting.
-    pub(crate) fn new(settings: &Settings) -> Result<WanConfig, ConfigError> {
+    pub(super) fn new(settings: &Settings) -> Result<WanConfig, ConfigError> {
         let wan = &settings.wan;
         let address = |key, text: &str, port| {
             let addr =
@@ -73,6 +74,13 @@ impl WanConfig {
         };
         let address = advertise.map(|addr| addr.ip()).filter(|ip| !ip.is_unspecified());
         Ok(WanConfig { gateway, address, translates: wan.translate_addresses })
+    }
+
+    /// The tagged addresses of this agent's node.
+    pub(super) fn tagged_addresses(&self) -> Meta {
+        let Some(address) = self.address else { return Meta::default() };
+        let family = if address.is_ipv4() { "wan_ipv4" } else { "wan_ipv6" };
+        ["wan", family].map(|name| (name.into(), address.to_string().into())).into()
     }
 }
 

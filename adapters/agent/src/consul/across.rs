@@ -1,6 +1,7 @@
 //! Requests with the `dc` of another datacentre (`adapters/agent/docs/datacenters.md#what-crosses`), at the agent that
 //! the client asks. The gateway there answers them in `from_across`.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,14 +11,18 @@ use tokio::time::{sleep, timeout, timeout_at};
 
 use super::routes::{Crossing, Endpoint};
 use super::{ConsulApi, history, query_execute};
+use crate::access::{Credentials, Denied, Identity, Level, Resource};
 use crate::quote::Quoted;
-use crate::store::forward::{read_answer, write_request};
+use crate::store::forward::{read_answer, write_request_as};
 use crate::web::answer::{Answer, Body};
 use crate::web::params::Params;
 use crate::web::request::Request;
 
 /// The parameter by which a question requests `wan` addresses.
 pub(super) const TRANSLATE: &str = "wan-addresses";
+/// The parameter by which a question refuses the answer of a gateway that enforces no rules.
+pub(super) const ONLY_JUDGED: &str = "only-judged";
+const OVERVIEW: &str = "/v1/agent/overview";
 /// Parameters that do not change a copy. Distances mean nothing across datacentres, so `near` is among them.
 const AT_HOME: &[&str] = &[
     "index",
@@ -92,14 +97,15 @@ pub(super) fn stays_at_home(what: &str, datacenter: &str, member: Option<String>
 async fn member_of(api: &ConsulApi, client: &Request, datacenter: &str) -> Option<String> {
     let answer = passed(api, &client.get("/v1/status/leader".into()), datacenter).await.ok()?;
     let Body::Written(json) = answer.body else { return None };
-    Some(serde_json::from_slice::<std::net::SocketAddr>(json.plain()).ok()?.ip().to_string())
+    Some(serde_json::from_slice::<SocketAddr>(json.plain()).ok()?.ip().to_string())
 }
 
 /// Answers from the copy, which a blocking query waits for.
 pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<Answer, Answer> {
     let consistency = request.params.consistency().map_err(Answer::bad)?;
     let waiting = request.params.waiting().map_err(Answer::bad)?;
-    let question = question(api, request, request.params.clone().without(AT_HOME));
+    // Clients with one token share the copy, wherever they are.
+    let question = question(api, request, request.params.clone().without(AT_HOME), None);
     let read = |read| api.federation.read(datacenter, question.clone(), read);
     let now = if consistency == "consistent" { Read::Current } else { Read::Last };
     let mut reading = read(now).await;
@@ -116,7 +122,7 @@ pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str)
         }
     }
     let Reading { body, index, age, .. } = reading.map_err(|error| failure(api, datacenter, &error))?;
-    let mut answer = decoded(api, &body)?;
+    let mut answer = decoded(api, request, datacenter, &body)?;
     if let Some(index) = index {
         answer = answer
             .with("x-consul-index", index)
@@ -124,7 +130,7 @@ pub(super) async fn copied(api: &ConsulApi, request: &Request, datacenter: &str)
             .with("x-consul-lastcontact", age.as_millis())
             .with("x-consul-effective-consistency", consistency);
     }
-    if request.path == "/v1/agent/overview" {
+    if request.path == OVERVIEW {
         answer = answer.with("x-tidings-time", history::now());
     }
     Ok(if age.is_zero() { answer } else { answer.with("age", age.as_secs()) })
@@ -137,17 +143,44 @@ async fn passed(api: &ConsulApi, request: &Request, datacenter: &str) -> Result<
         Ok(Some(_)) => Mode::Wait,
         _ => Mode::Read,
     };
-    let question = question(api, request, request.params.clone().without(&["dc", "pretty"]));
+    let question =
+        question(api, request, request.params.clone().without(&["dc", "pretty"]), request.credentials.from);
     let reading =
         api.federation.pass(Fetch { datacenter: datacenter.into(), question, mode, is_urgent: false });
-    decoded(api, &reading.await.map_err(|error| failure(api, datacenter, &error))?.body)
+    decoded(api, request, datacenter, &reading.await.map_err(|error| failure(api, datacenter, &error))?.body)
 }
 
-fn question(api: &ConsulApi, request: &Request, params: Params) -> Bytes {
-    write_request(request, &if api.federation.translates() { params.with(TRANSLATE, "") } else { params })
+/// Encodes a request for the gateway there, which judges it. `from`: the client's address, for its log.
+fn question(api: &ConsulApi, request: &Request, mut params: Params, from: Option<IpAddr>) -> Bytes {
+    if api.federation.translates() {
+        params = params.with(TRANSLATE, "");
+    }
+    if is_restricted(api, request) {
+        params = params.with(ONLY_JUDGED, "");
+    }
+    let identity =
+        if is_token_withheld(api, request) { Identity::Anonymous } else { request.credentials.identity };
+    write_request_as(request, &params, Credentials { identity, from })
 }
 
-fn decoded(api: &ConsulApi, body: &Bytes) -> Result<Answer, Answer> {
+/// Whether this agent's rules hide something of this kind from the client. A datacentre without rules would show it all.
+fn is_restricted(api: &ConsulApi, request: &Request) -> bool {
+    let caller = api.control.gate().identify(request.credentials);
+    let kinds: &[Resource] = match &*request.path {
+        OVERVIEW => &[Resource::Node, Resource::Service, Resource::Event],
+        path if path.starts_with("/v1/status/") => &[],
+        _ => &[Resource::Node, Resource::Service],
+    };
+    caller.is_enforced() && !kinds.iter().all(|kind| caller.may_all(Level::Read, *kind, ""))
+}
+
+/// Whether the client's token would travel to a gateway without encryption.
+fn is_token_withheld(api: &ConsulApi, request: &Request) -> bool {
+    matches!(request.credentials.identity, Identity::Proof(_))
+        && !api.federation.is_private(|gateway| api.control.gate().is_private(gateway))
+}
+
+fn decoded(api: &ConsulApi, request: &Request, datacenter: &str, body: &Bytes) -> Result<Answer, Answer> {
     let unreadable =
         |error| Answer::refused(format!("the answer of the other datacenter cannot be read: {error}"));
     let mut answer = read_answer(body).map_err(unreadable)?;
@@ -155,6 +188,16 @@ fn decoded(api: &ConsulApi, body: &Bytes) -> Result<Answer, Answer> {
     answer
         .headers
         .retain(|(name, _)| ["x-consul-", "x-tidings-"].iter().any(|it| name.as_str().starts_with(it)));
+    if answer.status == StatusCode::FORBIDDEN && is_token_withheld(api, request) {
+        return Err(Answer::refused(
+            "a token is not passed on to a gateway while this agent's gossip is not encrypted: set 'encrypt_key'",
+        ));
+    }
+    if let Body::Text(text) = &mut answer.body
+        && *text == Denied::Unknown.to_string()
+    {
+        *text += &format!(" in datacenter {datacenter}");
+    }
     if matches!(answer.body, Body::Other(..)) {
         answer = answer.with("x-content-type-options", "nosniff").with("content-security-policy", "sandbox");
     }

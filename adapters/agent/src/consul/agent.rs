@@ -7,7 +7,8 @@ use tidings_core::federation::datacenter_of;
 use tidings_core::{Member, Status};
 
 use super::ConsulApi;
-use super::json;
+use super::{json, judge};
+use crate::access::{Need, Resource};
 use crate::log::Level;
 use crate::operations::stats;
 use crate::version::{COMMIT, VERSION as OWN_VERSION};
@@ -142,10 +143,13 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
             entry["Tags"]["dc"] = json!(datacenter_of(it.name()).unwrap_or_default());
             entry
         };
-        return Answer::json(gateway.node().view().iter().map(in_pool).collect());
+        let view = gateway.node().view();
+        let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
+        return Answer::json(visible.map(in_pool).collect());
     }
     let view = api.control.node().view();
-    Answer::json(view.iter().map(|it| member(api, it)).collect())
+    let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
+    Answer::json(visible.map(|it| member(api, it)).collect())
 }
 
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
@@ -197,5 +201,6 @@ pub(super) async fn monitor(api: &ConsulApi, request: &Request) -> Answer {
         return Answer::bad(format!("Bad request: Unknown log level: {name}"));
     };
     let lines = api.control.log().subscribe(level, "a monitor over HTTP".into()).live;
+    let lines = judge::while_allowed(lines, request.caller.clone(), Need::Read(Resource::Agent));
     Answer::new(StatusCode::OK, Body::Log { lines, json: params.has("logjson") })
 }

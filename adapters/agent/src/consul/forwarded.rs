@@ -103,7 +103,7 @@ async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberRe
     }
 }
 
-/// The forwarding agent has already authenticated the client.
+/// Clients' requests are judged like those of this agent's own. The queries are there for every member, like the catalog.
 async fn for_store(api: &ConsulApi, limits: &WaitLimits, request: Request, mut reply: MemberReply) {
     if api.announces() && request.path == query_sync::PATH {
         return reply.answer(write_answer(query_sync::serve(api, &request).await.into()));

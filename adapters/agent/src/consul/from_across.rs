@@ -10,10 +10,11 @@ use tidings_core::federation::{Fetch, Fetched, Mode, Outcome, digest};
 use tidings_tokio::MemberRequest;
 use tokio::time::{sleep, timeout};
 
-use super::across::{TRANSLATE, stays_at_home};
+use super::across::{ONLY_JUDGED, TRANSLATE, stays_at_home};
 use super::forwarded::WaitLimits;
 use super::routes::{self, Crossing};
 use super::{ConsulApi, dispatch, history};
+use crate::access;
 use crate::store::forward::{read_request, write_answer};
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
@@ -60,6 +61,11 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
     // A gateway answers for its own datacentre only, so that no question can circle.
     request.params = request.params.without(&["dc"]);
     let found = routes::find(&request.path);
+    let is_stored =
+        found.is_some_and(|(endpoint, _)| endpoint.stored && endpoint.crossing_of(&request).is_some());
+    if let Some(refusal) = refusal_without_rules(api, is_stored, request.params.has(ONLY_JUDGED)) {
+        return Outcome::Transient(write_answer(refusal));
+    }
     // The other datacentre has checked this, but may be of another version, or hostile.
     match (found.and_then(|(endpoint, _)| endpoint.crossing_of(&request)), fetch.mode) {
         (Some(Crossing::Copied(interval)), Mode::Current | Mode::Change(_)) => {
@@ -83,6 +89,20 @@ async fn outcome(api: &ConsulApi, from: &str, fetch: Fetch) -> Outcome {
         }
         _ => Outcome::Transient(write_answer(stays_at_home("This request", own, None))),
     }
+}
+
+/// Refuses what only a gateway that enforces rules may answer.
+fn refusal_without_rules(api: &ConsulApi, is_stored: bool, is_restricted: bool) -> Option<Answer> {
+    let what = match (is_stored, is_restricted) {
+        _ if api.control.gate().mode() == access::Mode::Enforced => return None,
+        (true, _) => "keys are read and written across datacenters only with access control",
+        (_, true) => "this client may not read every node and service at home",
+        _ => return None,
+    };
+    let (name, datacenter) = (api.name(), &api.registry.datacenter);
+    let message =
+        format!("Permission denied: {what}, and gateway {name:?} of {datacenter} enforces no 'access' rules");
+    Some(Answer::error(StatusCode::FORBIDDEN, message))
 }
 
 /// The current answer, in a form that changes only with its content.

@@ -52,6 +52,7 @@ impl Counted {
         let [wan_gauges, wan_counters] = api.federation.metrics();
         gauges.extend(wan_gauges);
         let counters = counters::counters(&core).chain(api.dns_counts.named()).chain(wan_counters);
+        let counters = counters.chain(api.control.gate().counters());
         let counters = counters.chain(handlers.into_iter().flat_map(|handlers| handlers.totals()));
         let counters = counters.map(|(name, n)| (name, n, n));
         let counters = counters.chain(counters::sums(&core)).collect();

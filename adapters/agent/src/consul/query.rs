@@ -5,10 +5,12 @@
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use super::judge::query as judge;
 use super::query_execute::execute;
 use super::query_store::{QuerySet, put};
 use super::query_sync::{self, Place};
 use super::{ConsulApi, catalog_read, template, unsupported};
+use crate::access::{Level, Resource};
 use crate::catalog::decode::Fields;
 use crate::catalog::registration::RegistrationError;
 use crate::store::forward::ForwardResult;
@@ -22,7 +24,10 @@ pub(super) async fn queries(api: &ConsulApi, request: &Request) -> Result<Answer
     match request.method {
         Method::POST => create(api, request).await,
         Method::GET => {
-            let all = || api.queries.all().into_values().collect();
+            request.caller.on_list(Resource::Query);
+            let all = || {
+                api.queries.all().into_values().filter_map(|it| judge::shown(&request.caller, it)).collect()
+            };
             blocking(api, &request.params, all).await
         }
         _ => Err(not_allowed(request, "OPTIONS,GET,POST")),
@@ -38,15 +43,27 @@ pub(super) async fn query(api: &ConsulApi, request: &Request) -> Result<Answer, 
         return execute(api, request, name).await;
     }
     if let Some(name) = of("/explain") {
-        let query = resolved(api, name)?;
+        judge::require(&request.caller, Level::Read, api.queries.find(name).as_ref(), name)?;
+        let query = judge::shown(&request.caller, resolved(api, name)?);
         return Ok(with_index(
             &json!({ "Query": query, "Index": 0, "LastContact": 0, "KnownLeader": true, "ConsistencyLevel": "leader" }),
             1,
         ));
     }
+    let level = if request.method == Method::GET { Level::Read } else { Level::Write };
+    if request.method != Method::OPTIONS {
+        judge::require(&request.caller, level, api.queries.all().get(argument), argument)?;
+    }
     match request.method {
         Method::GET => {
-            let one = || api.queries.all().remove(argument).into_iter().collect::<Value>();
+            let one = || {
+                api.queries
+                    .all()
+                    .remove(argument)
+                    .and_then(|it| judge::shown(&request.caller, it))
+                    .into_iter()
+                    .collect::<Value>()
+            };
             if one().as_array().is_none_or(Vec::is_empty) {
                 return Err(unknown());
             }
@@ -100,6 +117,7 @@ async fn blocking(api: &ConsulApi, params: &Params, reader: impl Fn() -> Value) 
 
 async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let query = read(&request.body)?;
+    judge::require_new(&request.caller, &query)?;
     let id = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
     let answer = Answer::json(json!({ "ID": id }));
     change(api, request, None, answer, |all, index| put(all, &id, &query, index)).await
@@ -107,6 +125,7 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
 
 async fn update(api: &ConsulApi, request: &Request, id: &str) -> Result<Answer, Answer> {
     let query = read(&request.body)?;
+    judge::require_new(&request.caller, &query)?;
     let replace = |all: &mut QuerySet, index| {
         if all.contains_key(id) { put(all, id, &query, index) } else { Err(missing(id)) }
     };

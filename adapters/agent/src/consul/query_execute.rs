@@ -6,9 +6,11 @@ use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
+use super::catalog::instances;
 use super::near::Near;
 use super::query::{resolved, with_index};
 use super::{ConsulApi, across, json};
+use crate::access::{Need, Resource};
 use crate::web::EncodedJson;
 use crate::web::answer::{self, Answer, Body};
 use crate::web::params::Params;
@@ -43,7 +45,8 @@ fn shuffle<T>(api: &ConsulApi, instances: &mut [T]) {
 }
 
 pub(super) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> Result<Answer, Answer> {
-    let params = &request.params;
+    let Request { params, caller, .. } = request;
+    caller.check(Need::Sees(&[Resource::Service, Resource::Node]), "")?;
     let (limit, is_shuffled) = (limit(params)?, !params.has(UNSHUFFLED));
     let query = resolved(api, name)?;
     let criteria = &query["Service"];
@@ -54,7 +57,7 @@ pub(super) async fn execute(api: &ConsulApi, request: &Request, name: &str) -> R
     let passes = |entry: &Value| is_healthy(entry, criteria, only_passing) && is_selected(entry, criteria);
     let mut nodes: Vec<Value> = {
         let catalog = api.catalog.catalog();
-        let mut found: Vec<_> = catalog.service(service).collect();
+        let mut found: Vec<_> = instances(&catalog, caller, service).collect();
         if is_shuffled {
             shuffle(api, &mut found);
         }

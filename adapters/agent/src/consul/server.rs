@@ -197,7 +197,8 @@ impl Server {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
-        let forwarder = Forwarder::new(directory.clone(), &members.bounds, control.log().clone());
+        let forwarder =
+            Forwarder::new(directory.clone(), &members.bounds, control.log().clone(), control.gate().clone());
         let alone = || Federation::new(directory.node(), None, &registry.datacenter, false);
         let federation = operator.as_ref().map_or_else(alone, |it| it.federation.clone());
         let api = Arc::new(ConsulApi {

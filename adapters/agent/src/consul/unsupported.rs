@@ -18,8 +18,3 @@ pub(super) fn store() -> Answer {
 pub(super) async fn mesh(_: &ConsulApi, _: &Request) -> Answer {
     Answer::json(json!([]))
 }
-
-/// Access control lists.
-pub(super) async fn acl(_: &ConsulApi, _: &Request) -> Answer {
-    Answer::error(StatusCode::UNAUTHORIZED, "ACL support disabled")
-}

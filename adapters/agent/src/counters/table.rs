@@ -90,6 +90,12 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("memberlist.refused", Counter, "messages", "Input refused on the gossip port: with a wrong key, malformed, or past a limit"),
         ("serf.coordinate.rejected", Counter, "coordinates", "Network coordinates of other members refused as invalid"),
     ]),
+    ("Access control", &[
+        ("access.allowed", Counter, "requests", "With `access`: requests that the rules allowed"),
+        ("access.refused", Counter, "requests", "With `access`: requests refused because a right was lacking"),
+        ("access.unknown", Counter, "requests", "With `access`: requests refused because their secret was unknown or expired"),
+        ("access.would_refuse", Counter, "requests", "With `access`: requests that the rules would have refused or filtered, during a trial"),
+    ]),
     ("Other data centres", &[
         ("wan.gateways", Gauge, "agents", "With `wan_bind` in the cluster: its gateways that are alive"),
         ("wan.datacenters", Gauge, "data centres", "With `wan_bind` in the cluster: other data centres that are known"),

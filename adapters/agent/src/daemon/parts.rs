@@ -17,6 +17,7 @@ use crate::catalog::{self, LiveCatalog};
 use crate::checks::ProbeQueue;
 use crate::config::{AgentConfig, Defined, DnsConfig, HttpConfig, ReloadableConfig, StoreConfig};
 use crate::consul::MemberRequests;
+use crate::control::Control;
 use crate::federation::{self, Gateway};
 use crate::log::Log;
 use crate::operations::Operator;
@@ -67,7 +68,7 @@ impl BoundParts {
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
         let store = OpenStore::build(config, data.as_ref(), log)?;
         let gateway =
-            config.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
+            registry.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
         let (gateway, across) = gateway.transpose().map_err(StartError::Gateway)?.unzip();
         let home = (store.id.is_some() || gateway.is_some()).then(|| mpsc::channel(FORWARDED_MAX));
         let (sender, home) = home.unzip();
@@ -94,9 +95,8 @@ impl BoundParts {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
         };
-        if let Err(error) = announce::publish(control.node(), self.store.id.as_deref()).await {
-            log.error("store", format_args!("Failed to announce the store to other agents: {error}"));
-        }
+        announce(control, self.store.id.as_deref()).await;
+        parts.store_id = self.store.id;
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
         }
@@ -118,7 +118,9 @@ impl BoundParts {
             parts.rest = Some(server.map_err(StartError::listen(Interface::Rest))?);
         }
         if let Some(dns) = self.dns {
-            parts.dns = Some(dns.serve(registry, &catalog).map_err(StartError::listen(Interface::Dns))?);
+            parts.dns = Some(
+                dns.serve(registry, &catalog, control.gate()).map_err(StartError::listen(Interface::Dns))?,
+            );
         }
         // DNS asks it about prepared queries and other datacentres.
         if self.http.is_some() || self.members.home.is_some() || parts.dns.is_some() {
@@ -131,6 +133,12 @@ impl BoundParts {
             parts.tasks.spawn(catalog.follow());
         }
         Ok(parts)
+    }
+}
+
+async fn announce(control: &Control, store_id: Option<&str>) {
+    if let Err(error) = announce::publish(control.node(), store_id, control.gate().mode()).await {
+        control.log().error("store", format_args!("Failed to announce the store to other agents: {error}"));
     }
 }
 
@@ -171,6 +179,8 @@ pub(super) struct Parts {
     pub(super) rest: Option<blued::Rest>,
     pub(super) dns: Option<dns::Server>,
     store: Option<Arc<StoreBackend>>,
+    /// The ID of the cluster's store, if this agent hosts it.
+    store_id: Option<String>,
     services: Option<ConfigServices>,
 }
 
@@ -197,6 +207,13 @@ impl Parts {
             commit();
         }
         Ok(())
+    }
+
+    /// Announces the store again, with whether this agent judges the requests for it.
+    pub(super) async fn announce_store(&self, control: &Control) {
+        if self.store_id.is_some() {
+            announce(control, self.store_id.as_deref()).await;
+        }
     }
 
     /// Replaces the services and checks from configuration files: all of them or none.

@@ -18,6 +18,7 @@ use super::host::{Host, Usable};
 use super::name::Name;
 use super::question::QueryTarget;
 use super::record::{Rcode, Reply};
+use crate::access::Credentials;
 use crate::federation::Federation;
 use crate::web::params::Params;
 use crate::web::{Answer, Body, Request};
@@ -148,7 +149,8 @@ impl LocalApi {
         path: String,
     ) -> Result<Option<T>, Rcode> {
         let params = Params::default().with("dc", datacenter.unwrap_or_default());
-        let request = Request { params, ..Request::of_agent(Method::GET, path) };
+        let request =
+            Request { params, credentials: Credentials::DNS, ..Request::of_agent(Method::GET, path) };
         match tokio::time::timeout(TIMEOUT, (self.respond)(request)).await.map_err(|_| Rcode::ServFail)? {
             Answer { status: StatusCode::OK, body: Body::Written(json), .. } => {
                 serde_json::from_slice(json.plain()).map(Some).map_err(|_| Rcode::ServFail)

@@ -13,6 +13,7 @@
 //! | `answer` | looks up the records for a question |
 //! | `listed` | names of other datacentres and prepared queries, from the agent's HTTP API |
 //! | `host` | nodes and instances of either source |
+//! | `judge` | which names the rules of access control show |
 //! | `reach` | addresses of nodes and instances, and their names |
 //! | `truncate`, `encode` | fits a reply into the size limit, and encodes it |
 //! | `recursor` | upstream servers for names outside the domain |
@@ -29,6 +30,7 @@ mod decode;
 mod encode;
 pub(crate) mod fuzz;
 mod host;
+mod judge;
 mod listed;
 pub(crate) mod multicast;
 mod name;

@@ -111,7 +111,7 @@ impl Lookup<'_> {
             }
             _ => None,
         };
-        if let Some(node) = node {
+        if let Some(node) = node.filter(|node| self.sees_node(node)) {
             self.follow_node(Host::Catalog(node), depth, reached);
         }
     }

@@ -11,6 +11,7 @@
 mod driver;
 mod gateway;
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -63,6 +64,8 @@ struct Inner {
 pub(crate) struct HomeGateway {
     pub(crate) name: Text,
     pub(crate) is_alive: bool,
+    /// Its address in this cluster.
+    pub(crate) ip: IpAddr,
 }
 
 impl Federation {
@@ -132,6 +135,7 @@ impl Federation {
         let gateways = Routes::announced(&view, &catalog).into_iter().map(|(member, _)| HomeGateway {
             name: member.name().into(),
             is_alive: member.status() == Status::Alive,
+            ip: member.addr().ip(),
         });
         *lock(&self.0.home) = gateways.collect();
     }
@@ -192,6 +196,11 @@ impl Federation {
     /// The gateways of this cluster, by name.
     pub(crate) fn home_gateways(&self) -> Vec<HomeGateway> {
         lock(&self.0.home).clone()
+    }
+
+    /// Whether the way to every gateway that this agent may ask is private. The WAN pool always is.
+    pub(crate) fn is_private(&self, is_private: impl Fn(IpAddr) -> bool) -> bool {
+        self.gateway().is_some() || lock(&self.0.home).iter().all(|gateway| is_private(gateway.ip))
     }
 
     pub(crate) fn routes(&self) -> Routes {

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use super::Operator;
 use super::examine::Finding;
 use super::serf::Nothing;
+use crate::access::Resource;
 use crate::federation::Federation;
 use crate::store::forward::{read_answer, write_request};
 use crate::web::answer::Body;
@@ -48,19 +49,20 @@ pub(crate) struct Datacenter {
 pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, String> {
     let federation = &operator.federation;
     federation.settled().await;
+    let sees = |name: &String| operator.caller.sees(Resource::Node, name);
     let home = federation.home_gateways().into_iter().filter(|gateway| gateway.is_alive);
     let own = Datacenter {
         name: federation.datacenter().to_owned(),
         state: "local".to_owned(),
         round_trip: 0,
-        gateways: home.map(|gateway| gateway.name.to_string()).collect(),
+        gateways: home.map(|gateway| gateway.name.to_string()).filter(sees).collect(),
     };
     let routes = federation.routes();
     let others = routes.by_distance().into_iter().map(|(name, route)| Datacenter {
         name: name.to_string(),
         state: route.state().to_owned(),
         round_trip: route.round_trip.as_millis().try_into().unwrap_or(u64::MAX),
-        gateways: route.gateways.iter().map(ToString::to_string).collect(),
+        gateways: route.gateways.iter().map(ToString::to_string).filter(sees).collect(),
     });
     Ok(Answer { datacenters: [own].into_iter().chain(others).collect() })
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Operator;
+use crate::access::Resource;
 use crate::version;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -28,5 +29,7 @@ pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Version
     }
     let (view, registry) = (node.view(), node.registry());
     let entry = |name: &str| (name.to_owned(), version::of(&registry, name).map(str::to_owned));
-    Ok(Versions { versions: view.iter().map(|member| entry(member.name())).collect() })
+    let names = view.iter().map(|member| member.name());
+    let visible = names.filter(|name| operator.caller.sees(Resource::Node, name));
+    Ok(Versions { versions: visible.map(entry).collect() })
 }

@@ -7,6 +7,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::answer::Answer;
 use super::params::Params;
+use crate::access::{Caller, Credentials};
 use crate::log::Log;
 
 /// The client of a connection.
@@ -42,6 +43,10 @@ pub(crate) struct Request {
     pub(crate) as_metrics: bool,
     /// The node whose agent forwarded the request.
     pub(crate) forwarded_by: Option<String>,
+    /// What the client has shown. It goes along when the request is forwarded.
+    pub(crate) credentials: Credentials,
+    /// The client's rights. It has none until the API has identified it.
+    pub(crate) caller: Caller,
 }
 
 impl Request {
@@ -56,12 +61,14 @@ impl Request {
             as_text: false,
             as_metrics: false,
             forwarded_by: None,
+            credentials: Credentials::default(),
+            caller: Caller::default(),
         }
     }
 
     /// A read of another path, on behalf of the same client.
     pub(crate) fn get(&self, path: String) -> Request {
-        Request::of_agent(Method::GET, path)
+        Request { credentials: self.credentials, ..Request::of_agent(Method::GET, path) }
     }
 }
 

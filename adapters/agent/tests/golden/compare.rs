@@ -85,9 +85,10 @@ fn version_checked(text: &str) -> String {
 }
 
 /// What Serf has no commands for.
-const OWN: [&str; 23] = [
+const OWN: &[&str] = &[
     "apps",
     "backup",
+    "datacenters",
     "deregister",
     "doctor",
     "elect",
@@ -106,6 +107,7 @@ const OWN: [&str; 23] = [
     "services",
     "session",
     "sync",
+    "token",
     "top",
     "warn",
     "watch",
