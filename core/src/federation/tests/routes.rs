@@ -118,7 +118,8 @@ fn about(datacenter: &str, summary: &str) -> Meta {
 #[test]
 fn agents_ask_the_live_gateways_that_reach_a_datacentre() {
     use Status::{Alive, Failed};
-    let table: [(&[(Status, &str)], &[&str]); 7] = [
+    type Announcements<'a> = &'a [(Status, &'a str)];
+    let table: [(Announcements<'_>, &[&str]); 7] = [
         (&[(Alive, "up 9ms"), (Alive, "down 9ms"), (Failed, "up 9ms")], &["dc up g0"]),
         (&[(Failed, "up 9ms")], &["dc down"]),
         (&[(Alive, "disputed 9ms"), (Alive, "down 9ms")], &["dc disputed"]),
