@@ -29,6 +29,7 @@ complete -c tidings -n '__tidings_second help' -a '(complete -C "tidings ")'
 complete -c tidings -n __tidings_first -a agent -d 'Runs a Tidings agent'
 complete -c tidings -n __tidings_first -a apps -d 'Lists the apps registered at the agent'
 complete -c tidings -n __tidings_first -a backup -d 'Saves the store to a file'
+complete -c tidings -n __tidings_first -a datacenters -d 'Lists the datacenters, and the way to each'
 complete -c tidings -n __tidings_first -a deregister -d 'Removes service instances from the agent'
 complete -c tidings -n __tidings_first -a doctor -d 'Diagnoses cluster problems, and names the members at fault'
 complete -c tidings -n __tidings_first -a elect -d 'Runs a command on one host at a time, by leader election'
@@ -78,6 +79,11 @@ complete -c tidings -n '__tidings_second session' -a destroy -d 'Destroys sessio
 complete -c tidings -n '__tidings_second session' -a info -d 'Shows a session'
 complete -c tidings -n '__tidings_second session' -a list -d 'Lists the sessions of the store'
 complete -c tidings -n '__tidings_second session' -a renew -d 'Renews sessions'
+complete -c tidings -n __tidings_first -a token
+complete -c tidings -n '__tidings_second token' -a create -d 'Makes a token for the configuration'
+complete -c tidings -n '__tidings_second token' -a list -d 'Lists the tokens in force'
+complete -c tidings -n '__tidings_second token' -a may -d 'Shows whether a token has a right, and why'
+complete -c tidings -n '__tidings_second token' -a self -d 'Shows the token in use, and its rules'
 
 # agent
 complete -c tidings -n '__tidings_is agent' -o advertise -x -d 'Address advertised to other members, if not the bind address'
@@ -130,12 +136,17 @@ complete -c tidings -n '__tidings_is agent' -o syslog -d 'Also log to syslog'
 complete -c tidings -n '__tidings_is agent' -o tag -x -d 'Tags of this member; repeatable'
 complete -c tidings -n '__tidings_is agent' -o tags-file -r -F -d 'JSON file that persists the tags; excludes -tag'
 complete -c tidings -n '__tidings_is agent' -o ui -d 'Serve the web UI at /ui/ on the HTTP address'
+complete -c tidings -n '__tidings_is agent' -o wan-advertise -x -d 'Address at which other datacenters reach this host'
+complete -c tidings -n '__tidings_is agent' -o wan-bind -x -d 'Be a gateway: listen here for those of other datacenters; port 8302 if omitted'
+complete -c tidings -n '__tidings_is agent' -o wan-encrypt -x -d 'Keys that all gateways share, in base64; the first encrypts; repeatable'
+complete -c tidings -n '__tidings_is agent' -o wan-join -x -d 'Gateways of other datacenters to join, with retries; repeatable'
 complete -c tidings -n '__tidings_is agent' -o help -d 'Show what the command does'
 
 # apps
 complete -c tidings -n '__tidings_is apps' -o format -x -a 'text json' -d 'Output format: json or text [default: json]'
 complete -c tidings -n '__tidings_is apps' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is apps' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is apps' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is apps' -o help -d 'Show what the command does'
 
 # backup
@@ -143,8 +154,16 @@ complete -c tidings -n '__tidings_is backup' -o format -x -a 'text json' -d 'Out
 complete -c tidings -n '__tidings_is backup' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is backup' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is backup' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is backup' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is backup' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is backup' -F
+
+# datacenters
+complete -c tidings -n '__tidings_is datacenters' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is datacenters' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
+complete -c tidings -n '__tidings_is datacenters' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is datacenters' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is datacenters' -o help -d 'Show what the command does'
 
 # deregister
 complete -c tidings -n '__tidings_is deregister' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
@@ -153,12 +172,14 @@ complete -c tidings -n '__tidings_is deregister' -o http-ca-file -r -F -d 'PEM f
 complete -c tidings -n '__tidings_is deregister' -o meta -x -d 'Remove an instance only if it has this metadata; repeatable'
 complete -c tidings -n '__tidings_is deregister' -o port -x -d 'Remove an instance only if it has this port'
 complete -c tidings -n '__tidings_is deregister' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is deregister' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is deregister' -o help -d 'Show what the command does'
 
 # doctor
 complete -c tidings -n '__tidings_is doctor' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is doctor' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is doctor' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is doctor' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is doctor' -o help -d 'Show what the command does'
 
 # elect
@@ -170,6 +191,7 @@ complete -c tidings -n '__tidings_is elect' -o once -d 'Exit with status 4 if le
 complete -c tidings -n '__tidings_is elect' -o proposal -x -d 'Value that the leader publishes, such as its address; the host name by default'
 complete -c tidings -n '__tidings_is elect' -o store -x -d 'URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent\'s HTTP interface]'
 complete -c tidings -n '__tidings_is elect' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is elect' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is elect' -o ttl -x -d 'Time without a heartbeat after which another candidate leads; the command is stopped before [default: 15s]'
 complete -c tidings -n '__tidings_is elect' -o verbose -d 'Print progress on stderr [default: false]'
 complete -c tidings -n '__tidings_is elect' -o help -d 'Show what the command does'
@@ -179,6 +201,7 @@ complete -c tidings -n '__tidings_is event' -o coalesce -d 'Let receivers coales
 complete -c tidings -n '__tidings_is event' -o format -x -a 'text json' -d 'Output format for -wait: text or json [default: text]'
 complete -c tidings -n '__tidings_is event' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is event' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is event' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is event' -o wait -x -d 'Wait up to this time (10s if omitted) until every live member has received the event, and print how many have; the exit status is 1 if some have not'
 complete -c tidings -n '__tidings_is event' -o help -d 'Show what the command does'
 
@@ -188,6 +211,7 @@ complete -c tidings -n '__tidings_is fail' -o http-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is fail' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is fail' -o note -x -d 'Output to record for the check'
 complete -c tidings -n '__tidings_is fail' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is fail' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is fail' -o help -d 'Show what the command does'
 
 # force-leave
@@ -195,6 +219,7 @@ complete -c tidings -n '__tidings_is force-leave' -o format -x -a 'text json' -d
 complete -c tidings -n '__tidings_is force-leave' -o prune -d 'Forget the member at once, instead of after the tombstone time-out [default: false]'
 complete -c tidings -n '__tidings_is force-leave' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is force-leave' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is force-leave' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is force-leave' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is force-leave' -a '(__tidings_names)'
 
@@ -202,6 +227,7 @@ complete -c tidings -n '__tidings_is force-leave' -a '(__tidings_names)'
 complete -c tidings -n '__tidings_is handlers' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is handlers' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is handlers' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is handlers' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is handlers' -o help -d 'Show what the command does'
 
 # handlers add
@@ -211,19 +237,23 @@ complete -c tidings -n '__tidings_is handlers add' -o retry -x -d 'Retries after
 complete -c tidings -n '__tidings_is handlers add' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is handlers add' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is handlers add' -o timeout -x -d 'Time-out of a run; by default none for scripts, 30s for others'
+complete -c tidings -n '__tidings_is handlers add' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is handlers add' -o help -d 'Show what the command does'
 
 # handlers remove
 complete -c tidings -n '__tidings_is handlers remove' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is handlers remove' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is handlers remove' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is handlers remove' -o help -d 'Show what the command does'
 
 # health
+complete -c tidings -n '__tidings_is health' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is health' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is health' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is health' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is health' -o state -x -a 'any passing warning critical' -d 'Only checks in this state: any, passing, warning or critical [default: any]'
 complete -c tidings -n '__tidings_is health' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is health' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is health' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is health' -a '(__tidings_names)'
 
@@ -231,12 +261,15 @@ complete -c tidings -n '__tidings_is health' -a '(__tidings_names)'
 complete -c tidings -n '__tidings_is info' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is info' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is info' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is info' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is info' -o help -d 'Show what the command does'
 
 # join
 complete -c tidings -n '__tidings_is join' -o replay -d 'Deliver the user events of the time before the join as well [default: false]'
 complete -c tidings -n '__tidings_is join' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is join' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is join' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is join' -o wan -d 'Join the pool of all datacenters\' gateways; the agent must be one (-wan-bind) [default: false]'
 complete -c tidings -n '__tidings_is join' -o help -d 'Show what the command does'
 
 # keygen
@@ -251,17 +284,20 @@ complete -c tidings -n '__tidings_is keys' -o remove -x -d 'Remove a key from ev
 complete -c tidings -n '__tidings_is keys' -o rotate -d 'Install a new primary key on all members, and remove all others [default: false]'
 complete -c tidings -n '__tidings_is keys' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is keys' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is keys' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is keys' -o use -x -d 'Make an installed key the primary key on every member'
 complete -c tidings -n '__tidings_is keys' -o help -d 'Show what the command does'
 
 # kv delete
 complete -c tidings -n '__tidings_is kv delete' -o cas -d 'Delete only if the key has not changed since -modify-index [default: false]'
+complete -c tidings -n '__tidings_is kv delete' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is kv delete' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is kv delete' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is kv delete' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv delete' -o modify-index -x -d 'Index of the last change that -cas expects'
 complete -c tidings -n '__tidings_is kv delete' -o recurse -d 'Delete all keys with the prefix; `/` deletes every key [default: false]'
 complete -c tidings -n '__tidings_is kv delete' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv delete' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv delete' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv delete' -a '(__tidings_names)'
 
@@ -270,11 +306,13 @@ complete -c tidings -n '__tidings_is kv export' -o format -x -a 'text json' -d '
 complete -c tidings -n '__tidings_is kv export' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is kv export' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv export' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv export' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv export' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv export' -a '(__tidings_names)'
 
 # kv get
 complete -c tidings -n '__tidings_is kv get' -o base64 -d 'Values in base64 [default: false]'
+complete -c tidings -n '__tidings_is kv get' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is kv get' -o detailed -d 'Also show indexes, flags and the session that holds the key [default: false]'
 complete -c tidings -n '__tidings_is kv get' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is kv get' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
@@ -284,6 +322,7 @@ complete -c tidings -n '__tidings_is kv get' -o raw -d 'Only the value, without 
 complete -c tidings -n '__tidings_is kv get' -o recurse -d 'All keys that begin with the prefix, with their values [default: false]'
 complete -c tidings -n '__tidings_is kv get' -o separator -x -d 'Separator for -keys; empty: no truncation [default: /]'
 complete -c tidings -n '__tidings_is kv get' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv get' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv get' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv get' -a '(__tidings_names)'
 
@@ -293,16 +332,19 @@ complete -c tidings -n '__tidings_is kv import' -o http-addr -x -d 'Address of t
 complete -c tidings -n '__tidings_is kv import' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv import' -o prefix -x -d 'Prefix to add to each key'
 complete -c tidings -n '__tidings_is kv import' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv import' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv import' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv import' -F
 
 # kv list
+complete -c tidings -n '__tidings_is kv list' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is kv list' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is kv list' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is kv list' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is kv list' -o recurse -d 'Include keys in subfolders [default: false]'
 complete -c tidings -n '__tidings_is kv list' -o separator -x -d 'Folder separator [default: /]'
 complete -c tidings -n '__tidings_is kv list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv list' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv list' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv list' -a '(__tidings_names)'
 
@@ -310,6 +352,7 @@ complete -c tidings -n '__tidings_is kv list' -a '(__tidings_names)'
 complete -c tidings -n '__tidings_is kv put' -o acquire -d 'Lock the key for the session [default: false]'
 complete -c tidings -n '__tidings_is kv put' -o base64 -d 'The value is given in base64 [default: false]'
 complete -c tidings -n '__tidings_is kv put' -o cas -d 'Write only if the key has not changed since -modify-index, or does not exist [default: false]'
+complete -c tidings -n '__tidings_is kv put' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is kv put' -o flags -x -d 'An opaque number to store with the value [default: 0]'
 complete -c tidings -n '__tidings_is kv put' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is kv put' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
@@ -318,12 +361,14 @@ complete -c tidings -n '__tidings_is kv put' -o modify-index -x -d 'Index of the
 complete -c tidings -n '__tidings_is kv put' -o release -d 'Unlock the key, which the session must hold [default: false]'
 complete -c tidings -n '__tidings_is kv put' -o session -x -d 'Session for -acquire and -release'
 complete -c tidings -n '__tidings_is kv put' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is kv put' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is kv put' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is kv put' -a '(__tidings_names)'
 
 # leave
 complete -c tidings -n '__tidings_is leave' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is leave' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is leave' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is leave' -o help -d 'Show what the command does'
 
 # lock
@@ -337,6 +382,7 @@ complete -c tidings -n '__tidings_is lock' -o pass-stdin -d 'Let the command rea
 complete -c tidings -n '__tidings_is lock' -o shell -d 'Run the command through $SHELL or /bin/sh, instead of directly [default: true]'
 complete -c tidings -n '__tidings_is lock' -o timeout -x -d 'How long to wait for the lock, such as 30s; 0s: for ever [default: 0s]'
 complete -c tidings -n '__tidings_is lock' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is lock' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is lock' -o try -x -d 'Old form of -timeout'
 complete -c tidings -n '__tidings_is lock' -o verbose -d 'Print progress on stderr [default: false]'
 complete -c tidings -n '__tidings_is lock' -o help -d 'Show what the command does'
@@ -351,6 +397,8 @@ complete -c tidings -n '__tidings_is members' -o rpc-addr -x -d 'Address of the 
 complete -c tidings -n '__tidings_is members' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is members' -o status -x -d 'Only members whose status matches: alive, leaving, left, failed or none'
 complete -c tidings -n '__tidings_is members' -o tag -x -d 'Only members whose tag matches; repeatable'
+complete -c tidings -n '__tidings_is members' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is members' -o wan -d 'List the gateways of all datacenters instead; the agent must be one (-wan-bind) [default: false]'
 complete -c tidings -n '__tidings_is members' -o watch -d 'Also print each change, until interrupted; in JSON, each line contains all members [default: false]'
 complete -c tidings -n '__tidings_is members' -o help -d 'Show what the command does'
 
@@ -358,13 +406,16 @@ complete -c tidings -n '__tidings_is members' -o help -d 'Show what the command 
 complete -c tidings -n '__tidings_is monitor' -o log-level -x -a 'trace debug info warn err' -d 'Show lines of this level and above: trace, debug, info, warn or err [default: INFO]'
 complete -c tidings -n '__tidings_is monitor' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is monitor' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is monitor' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is monitor' -o help -d 'Show what the command does'
 
 # nodes
+complete -c tidings -n '__tidings_is nodes' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is nodes' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is nodes' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is nodes' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is nodes' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is nodes' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is nodes' -o help -d 'Show what the command does'
 
 # pass
@@ -373,6 +424,7 @@ complete -c tidings -n '__tidings_is pass' -o http-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is pass' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is pass' -o note -x -d 'Output to record for the check'
 complete -c tidings -n '__tidings_is pass' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is pass' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is pass' -o help -d 'Show what the command does'
 
 # query
@@ -384,11 +436,13 @@ complete -c tidings -n '__tidings_is query' -o rpc-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is query' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is query' -o tag -x -d 'Query only nodes whose tag matches (anywhere in its value); repeatable'
 complete -c tidings -n '__tidings_is query' -o timeout -x -d 'How long to wait for responses, such as 15s; 0: until all live members have responded or have no handler [default: 0s]'
+complete -c tidings -n '__tidings_is query' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is query' -o help -d 'Show what the command does'
 
 # reachability
 complete -c tidings -n '__tidings_is reachability' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is reachability' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is reachability' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is reachability' -o verbose -d 'Show each acknowledgement and how long it took [default: false]'
 complete -c tidings -n '__tidings_is reachability' -o help -d 'Show what the command does'
 
@@ -409,6 +463,7 @@ complete -c tidings -n '__tidings_is register' -o store -x -d 'URL of the store,
 complete -c tidings -n '__tidings_is register' -o tag -x -d 'Tag of the instance; repeatable'
 complete -c tidings -n '__tidings_is register' -o tcp -x -d 'Address to connect to'
 complete -c tidings -n '__tidings_is register' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is register' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is register' -o ttl -x -d 'TTL of a check that turns critical without an update; with -keep, time without a heartbeat after which the instance is removed (15s)'
 complete -c tidings -n '__tidings_is register' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is register' -F
@@ -418,6 +473,7 @@ complete -c tidings -n '__tidings_is reload' -o config-dir -x -a '(__fish_comple
 complete -c tidings -n '__tidings_is reload' -o config-file -r -F -d 'Configuration file of the agent, to read the RPC address and key from; repeatable'
 complete -c tidings -n '__tidings_is reload' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is reload' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is reload' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is reload' -o help -d 'Show what the command does'
 
 # restore
@@ -427,6 +483,7 @@ complete -c tidings -n '__tidings_is restore' -o format -x -a 'text json' -d 'Ou
 complete -c tidings -n '__tidings_is restore' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is restore' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is restore' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is restore' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is restore' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is restore' -F
 
@@ -434,30 +491,36 @@ complete -c tidings -n '__tidings_is restore' -F
 complete -c tidings -n '__tidings_is routers' -o format -x -a 'text json' -d 'Output format: json or text [default: json]'
 complete -c tidings -n '__tidings_is routers' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is routers' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is routers' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is routers' -o help -d 'Show what the command does'
 
 # rtt
 complete -c tidings -n '__tidings_is rtt' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is rtt' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is rtt' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is rtt' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is rtt' -a '(__tidings_names)'
 
 # service
+complete -c tidings -n '__tidings_is service' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is service' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is service' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is service' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is service' -o passing -d 'Only instances that are passing [default: false]'
 complete -c tidings -n '__tidings_is service' -o tag -x -d 'Only instances with this tag; repeatable'
 complete -c tidings -n '__tidings_is service' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is service' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is service' -o wait -x -d 'Wait up to this time, such as 10s, for the agent and a non-critical instance; the exit status is 2 if none appears'
 complete -c tidings -n '__tidings_is service' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is service' -a '(__tidings_names)'
 
 # services
+complete -c tidings -n '__tidings_is services' -o datacenter -x -d 'Ask this datacenter instead of the agent\'s own'
 complete -c tidings -n '__tidings_is services' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
 complete -c tidings -n '__tidings_is services' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is services' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is services' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is services' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is services' -o help -d 'Show what the command does'
 
 # session create
@@ -470,6 +533,7 @@ complete -c tidings -n '__tidings_is session create' -o lock-delay -x -d 'Time a
 complete -c tidings -n '__tidings_is session create' -o name -x -d 'Name of the session, for display'
 complete -c tidings -n '__tidings_is session create' -o node -x -d 'Node whose failure invalidates it; the agent\'s by default'
 complete -c tidings -n '__tidings_is session create' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session create' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session create' -o ttl -x -d 'TTL, from 10s to 24h; without renewal the session is invalidated within twice that time. By default it needs no renewal'
 complete -c tidings -n '__tidings_is session create' -o help -d 'Show what the command does'
 
@@ -478,6 +542,7 @@ complete -c tidings -n '__tidings_is session destroy' -o format -x -a 'text json
 complete -c tidings -n '__tidings_is session destroy' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is session destroy' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session destroy' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session destroy' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session destroy' -o help -d 'Show what the command does'
 
 # session info
@@ -485,6 +550,7 @@ complete -c tidings -n '__tidings_is session info' -o format -x -a 'text json' -
 complete -c tidings -n '__tidings_is session info' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is session info' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session info' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session info' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session info' -o help -d 'Show what the command does'
 
 # session list
@@ -493,6 +559,7 @@ complete -c tidings -n '__tidings_is session list' -o http-addr -x -d 'Address o
 complete -c tidings -n '__tidings_is session list' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session list' -o node -x -d 'Only sessions of this node'
 complete -c tidings -n '__tidings_is session list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session list' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session list' -o help -d 'Show what the command does'
 
 # session renew
@@ -500,11 +567,13 @@ complete -c tidings -n '__tidings_is session renew' -o format -x -a 'text json' 
 complete -c tidings -n '__tidings_is session renew' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
 complete -c tidings -n '__tidings_is session renew' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is session renew' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is session renew' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is session renew' -o help -d 'Show what the command does'
 
 # sync
 complete -c tidings -n '__tidings_is sync' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is sync' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is sync' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is sync' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is sync' -a '(__tidings_names)'
 
@@ -513,12 +582,47 @@ complete -c tidings -n '__tidings_is tags' -o delete -x -d 'Remove a tag; repeat
 complete -c tidings -n '__tidings_is tags' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is tags' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
 complete -c tidings -n '__tidings_is tags' -o set -x -d 'Set a tag; repeatable'
+complete -c tidings -n '__tidings_is tags' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is tags' -o help -d 'Show what the command does'
+
+# token create
+complete -c tidings -n '__tidings_is token create' -o node -x -d 'Node that it may change; repeatable'
+complete -c tidings -n '__tidings_is token create' -o policy -x -d 'Policy of the token; repeatable. global-management allows everything'
+complete -c tidings -n '__tidings_is token create' -o secret-file -r -F -d 'Write the secret to this new file, which only its owner may read, instead of showing it'
+complete -c tidings -n '__tidings_is token create' -o service -x -d 'Service that it may register; it may look up all. Repeatable'
+complete -c tidings -n '__tidings_is token create' -o stdin -d 'Read an existing secret from stdin, of 20 characters or more [default: false]'
+complete -c tidings -n '__tidings_is token create' -o ttl -x -d 'Time until it expires, from 1m to ten years, such as 12h or 90d; by default it never does'
+complete -c tidings -n '__tidings_is token create' -o help -d 'Show what the command does'
+
+# token list
+complete -c tidings -n '__tidings_is token list' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is token list' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is token list' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is token list' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is token list' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is token list' -o help -d 'Show what the command does'
+
+# token may
+complete -c tidings -n '__tidings_is token may' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is token may' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is token may' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is token may' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is token may' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is token may' -o help -d 'Show what the command does'
+
+# token self
+complete -c tidings -n '__tidings_is token self' -o format -x -a 'text json' -d 'Output format: text or json [default: text]'
+complete -c tidings -n '__tidings_is token self' -o http-addr -x -d 'Address of the agent\'s HTTP interface, port 8500 if none; https://ADDR if it is served over TLS (or set $CONSUL_HTTP_SSL to true) [default: $TIDINGS_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500]'
+complete -c tidings -n '__tidings_is token self' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
+complete -c tidings -n '__tidings_is token self' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is token self' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
+complete -c tidings -n '__tidings_is token self' -o help -d 'Show what the command does'
 
 # top
 complete -c tidings -n '__tidings_is top' -o interval -x -d 'Refresh interval, at least 100ms [default: 1s]'
 complete -c tidings -n '__tidings_is top' -o rpc-addr -x -d 'Address of the agent\'s RPC, or its socket file: unix:///run/tidings.sock [default: $TIDINGS_RPC_ADDR, $SERF_RPC_ADDR or 127.0.0.1:7373]'
 complete -c tidings -n '__tidings_is top' -o rpc-auth -x -d 'Key of the agent\'s RPC [default: $TIDINGS_RPC_AUTH, $SERF_RPC_AUTH or none]'
+complete -c tidings -n '__tidings_is top' -o token-file -r -F -d 'File with a token, in place of that key [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is top' -o help -d 'Show what the command does'
 
 # version
@@ -530,6 +634,7 @@ complete -c tidings -n '__tidings_is warn' -o http-addr -x -d 'Address of the ag
 complete -c tidings -n '__tidings_is warn' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is warn' -o note -x -d 'Output to record for the check'
 complete -c tidings -n '__tidings_is warn' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is warn' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is warn' -o help -d 'Show what the command does'
 
 # watch
@@ -538,6 +643,7 @@ complete -c tidings -n '__tidings_is watch' -o http-addr -x -d 'Address of the a
 complete -c tidings -n '__tidings_is watch' -o http-ca-file -r -F -d 'PEM file of the CAs to trust for TLS [default: $TIDINGS_HTTP_CA_FILE, $CONSUL_CACERT or the system\'s]'
 complete -c tidings -n '__tidings_is watch' -o store -x -d 'URL of the store, such as etcd://127.0.0.1:2379; use the variable if it contains a password [default: $TIDINGS_DISCOVERY, $DISCOVERD, or else the agent\'s HTTP interface]'
 complete -c tidings -n '__tidings_is watch' -o token -x -d 'Token for the HTTP API [default: $TIDINGS_HTTP_TOKEN, $CONSUL_HTTP_TOKEN or none]'
+complete -c tidings -n '__tidings_is watch' -o token-file -r -F -d 'File with that token, which no process list shows [default: $TIDINGS_HTTP_TOKEN_FILE or $CONSUL_HTTP_TOKEN_FILE]'
 complete -c tidings -n '__tidings_is watch' -o help -d 'Show what the command does'
 complete -c tidings -n '__tidings_is watch' -a '(__tidings_names)'
 complete -c tidings -n '__tidings_is watch' -a service
