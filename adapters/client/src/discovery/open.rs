@@ -1,5 +1,8 @@
 //! From a URL, or the environment, to a store.
 
+use std::fmt::Display;
+use std::fs::File;
+use std::io::Read as _;
 use std::sync::Arc;
 
 use tidings_net::text::trimmed;
@@ -13,6 +16,8 @@ use crate::socket_path;
 
 /// Where the agent on this machine serves HTTP.
 const AGENT: &str = "127.0.0.1:8500";
+/// Bytes that are read of a token's file.
+const TOKEN_FILE_MAX: u64 = 4096;
 
 pub(super) fn url(url: &str) -> Result<Arc<dyn Store>, Error> {
     address(Address::parse(url)?)
@@ -89,5 +94,46 @@ fn agent_address(addr: &str, var: impl Fn(&str) -> Option<String>) -> Result<Add
             agent.params.insert(param.to_owned(), value);
         }
     }
+    let file = ["TIDINGS_HTTP_TOKEN_FILE", "CONSUL_HTTP_TOKEN_FILE"].into_iter().find_map(&var);
+    if let Some(path) = file.filter(|_| !agent.params.contains_key("token")) {
+        agent.params.insert("token".to_owned(), read_token(&path)?);
+    }
     Ok(agent)
+}
+
+fn read_token(path: &str) -> Result<String, Error> {
+    let invalid = |why: &dyn Display| Error::Invalid(format!("the token file {path} cannot be used: {why}"));
+    let mut text = String::new();
+    let file = File::open(path).map_err(|error| invalid(&error))?;
+    file.take(TOKEN_FILE_MAX).read_to_string(&mut text).map_err(|error| invalid(&error))?;
+    match trimmed(&text) {
+        token if token.is_empty() || token.contains(char::is_control) => {
+            Err(invalid(&"it must have one line"))
+        }
+        token => Ok(token.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_is_read_from_its_file_unless_a_variable_has_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("token");
+        let token = |given: Option<&str>| {
+            let var = |name: &str| match name {
+                "CONSUL_HTTP_TOKEN_FILE" => Some(file.display().to_string()),
+                "TIDINGS_HTTP_TOKEN" => given.map(str::to_owned),
+                _ => None,
+            };
+            agent_address(AGENT, var).map(|agent| agent.params["token"].clone()).map_err(|it| it.to_string())
+        };
+        assert!(token(None).unwrap_err().contains("the token file"));
+        std::fs::write(&file, "secret\r\n").unwrap();
+        assert_eq!((token(None), token(Some("other"))), (Ok("secret".into()), Ok("other".into())));
+        std::fs::write(&file, "two\nlines").unwrap();
+        assert!(token(None).unwrap_err().ends_with("it must have one line"));
+    }
 }
