@@ -12,13 +12,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
-use tidings_core::store::{Condition, Operation, RESERVED};
+use tidings_core::store::{Condition, Failed, Failure, Operation, RESERVED};
 use tokio::time::{Instant, sleep};
 
 use super::ConsulApi;
 use super::query_store::{QuerySet, by_id, name_of, put};
 use crate::catalog::Watch;
 use crate::store::announce::{SERVICE, holders};
+use crate::store::backup::{Backup, RestoreReport};
 use crate::store::forward::ForwardResult;
 use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
 use crate::web::answer::{self, Answer, Body};
@@ -72,7 +73,11 @@ struct Stored {
     index: u64,
 }
 
-async fn read_stored(backend: &StoreBackend) -> Result<Stored, Answer> {
+async fn read_stored(api: &ConsulApi, backend: &StoreBackend) -> Result<Stored, Answer> {
+    // A second store must take no queries: they would be lost with it.
+    if api.announces() {
+        api.forwarder.check_only_holder().await?;
+    }
     let mut entries = backend.read(ReadTarget::Prefix(VERSION.into()), None, false).await?.entries;
     let version = entries.first().is_some_and(|entry| entry.key == VERSION).then(|| entries.remove(0));
     Ok(Stored {
@@ -90,27 +95,60 @@ pub(super) async fn change(
 ) -> Result<(), Answer> {
     let _guard = api.queries.load_lock.lock().await;
     for _ in 0..ATTEMPTS {
-        let Stored { queries: before, index, .. } = read_stored(backend).await?;
+        let Stored { queries: before, index, .. } = read_stored(api, backend).await?;
         let mut after = before.clone();
         change(&mut after, first_index().max(*api.queries.changed.borrow() + 1)).map_err(Answer::refused)?;
-        let version = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
+        after.values_mut().for_each(hide_token);
         let mut operations = writes(&before, &after)?;
         if !operations.is_empty() {
-            let condition = Condition::Index(index);
-            operations.push(Operation::Put {
-                key: VERSION.into(),
-                value: version.into(),
-                flags: 0,
-                condition,
-            });
-            if backend.transact(operations).await?.is_err() {
-                continue;
+            operations.push(new_version(Condition::Index(index))?);
+            match backend.transact(operations).await?.err().and_then(|failed| failed.into_iter().next()) {
+                None => {}
+                Some(Failed { failure: Failure::SetStale(_), .. }) => continue,
+                Some(Failed { failure, .. }) => {
+                    return Err(Answer::error(StatusCode::PAYLOAD_TOO_LARGE, failure.to_string()));
+                }
             }
         }
         keep(api, after).await;
         return Ok(());
     }
     Err(Answer::refused("other agents keep changing prepared queries, and nothing was done: try again"))
+}
+
+fn new_version(condition: Condition) -> Result<Operation, Answer> {
+    let version = crate::uuid::random().map_err(|error| Answer::refused(error.to_string()))?;
+    Ok(Operation::Put { key: VERSION.into(), value: version.into(), flags: 0, condition })
+}
+
+/// A query's token is never used, and must reach neither other agents nor a backup.
+fn hide_token(query: &mut Value) {
+    if let Some(token) = query.get_mut("Token").filter(|token| **token != "") {
+        *token = "<hidden>".into();
+    }
+}
+
+/// Restores a backup. The version changes last, since etcd takes several transactions, and it is never deleted, since
+/// agents give their queries back to a store without one.
+pub(super) async fn restore(
+    api: &ConsulApi,
+    backend: &StoreBackend,
+    mut backup: Backup,
+) -> Result<RestoreReport, Answer> {
+    let _guard = api.queries.load_lock.lock().await;
+    let current = backend.read(ReadTarget::Key(VERSION.into()), None, false).await?.entries.pop();
+    let position = backup.entries.binary_search_by(|entry| entry.key[..].cmp(VERSION));
+    let has_version = current.is_some() || position.is_ok();
+    match (current, position) {
+        (Some(current), Ok(at)) => backup.entries[at] = current,
+        (Some(current), Err(at)) => backup.entries.insert(at, current),
+        (None, _) => {}
+    }
+    let report = backend.restore(backup).await;
+    if has_version {
+        let _ = backend.transact(vec![new_version(Condition::Always)?]).await?;
+    }
+    Ok(report?)
 }
 
 fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer> {
@@ -145,13 +183,26 @@ async fn keep(api: &ConsulApi, queries: QuerySet) {
 pub(super) async fn load(api: &ConsulApi) -> Result<String, Answer> {
     let _guard = api.queries.load_lock.lock().await;
     let (queries, version) = match &api.store_backend {
-        Some(backend) => read_stored(backend).await.map(|stored| (stored.queries, stored.version))?,
+        Some(backend) => read_stored(api, backend).await.map(|stored| (stored.queries, stored.version))?,
         None => {
-            let mut all = ask_store(api, Request::of_agent(Method::GET, PATH.into())).await?;
-            let queries = serde_json::from_value::<Vec<Value>>(all["Queries"].take()).unwrap_or_default();
+            let all = ask_store(api, Request::of_agent(Method::GET, PATH.into())).await?;
+            let queries = all["Queries"].as_array().cloned().unwrap_or_default();
             (by_id(queries), all["Version"].as_str().unwrap_or_default().to_owned())
         }
     };
+    let copy = api.queries.shared();
+    if version == NO_VERSION && !copy.is_empty() {
+        // The store is a new one. Names that clients look up must not be lost with its predecessor.
+        let count = copy.len();
+        api.control
+            .log()
+            .warn("store", format_args!("The store is new: giving it this agent's {count} prepared queries"));
+        let take_back = |own: &mut QuerySet, _| {
+            copy.iter().for_each(|(id, query)| _ = own.entry(id.clone()).or_insert_with(|| query.clone()));
+            Ok(())
+        };
+        api.queries.change_own(take_back).await.map_err(Answer::refused)?;
+    }
     keep(api, queries).await;
     Ok(version)
 }
@@ -170,7 +221,7 @@ async fn ask_store(api: &ConsulApi, request: Request) -> Result<Value, Answer> {
 pub(super) async fn serve(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let backend = api.store_backend()?;
     if request.method == Method::GET {
-        let Stored { queries, version, .. } = read_stored(backend).await?;
+        let Stored { queries, version, .. } = read_stored(api, backend).await?;
         return Ok(Answer::json(
             json!({ "Version": version, "Queries": queries.values().collect::<Vec<_>>() }),
         ));
@@ -194,7 +245,7 @@ async fn adopt(api: &ConsulApi, backend: &StoreBackend, offered: &QuerySet) -> R
     .await
 }
 
-/// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: the IDs of earlier calls.
+/// Offers this agent's own queries to the store, and drops those that it has taken. `offered`: those that it has left.
 async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(), Answer> {
     let own = api.queries.own();
     let mut pending =
@@ -205,13 +256,10 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
             bytes += answer::written(query).len();
             batch.insert(id.clone(), query.clone());
         }
-        match &api.store_backend {
-            Some(backend) => adopt(api, backend, &batch).await?,
-            None => {
-                let body = answer::written(&batch.values().collect::<Vec<_>>()).into();
-                ask_store(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
-                load(api).await?;
-            }
+        match offer(api, &batch).await {
+            // The store is full, which a further attempt would not change.
+            Err(refusal) if refusal.status == StatusCode::PAYLOAD_TOO_LARGE => {}
+            result => result?,
         }
         let shared = api.queries.shared();
         let drop_taken = |own: &mut QuerySet, _| {
@@ -227,9 +275,21 @@ async fn hand_over(api: &ConsulApi, offered: &mut HashSet<String>) -> Result<(),
                 format_args!("Prepared query {name:?} ({id}) stays at this agent alone: {why}. {advice}");
             api.control.log().warn("store", line);
         }
-        offered.extend(batch.into_keys());
+        let own = api.queries.own();
+        offered.extend(batch.into_keys().filter(|id| own.contains_key(id)));
     }
     Ok(())
+}
+
+async fn offer(api: &ConsulApi, batch: &QuerySet) -> Result<(), Answer> {
+    if let Some(backend) = &api.store_backend {
+        return adopt(api, backend, batch).await;
+    }
+    let mut list: Vec<Value> = batch.values().cloned().collect();
+    list.iter_mut().for_each(hide_token);
+    let body = answer::written(&list).into();
+    ask_store(api, Request { body, ..Request::of_agent(Method::PUT, PATH.into()) }).await?;
+    load(api).await.map(drop)
 }
 
 /// Keeps this agent's copy up to date, until aborted.
@@ -264,7 +324,12 @@ pub(super) async fn follow(api: Arc<ConsulApi>) {
                 handed
             }
         };
-        if result.is_err() {
+        if let Err(Answer { body, .. }) = result {
+            if let Body::Text(why) = body {
+                api.control
+                    .log()
+                    .debug("store", format_args!("Prepared queries are not in step with the store: {why}"));
+            }
             sleep(RETRY_PAUSE).await;
         }
     }

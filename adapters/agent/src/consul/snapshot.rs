@@ -7,7 +7,7 @@ use http::{Method, StatusCode};
 use serde_json::json;
 use tokio::sync::{Mutex, Semaphore};
 
-use super::{ConsulApi, catalog_read};
+use super::{ConsulApi, catalog_read, query_sync};
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{FILE_BYTES_MAX, RestoreReport, offload};
 use crate::store::forward::upload::{SNAPSHOT, UploadSlot, busy};
@@ -82,7 +82,7 @@ async fn restore(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
         );
         return Err(Answer::error(StatusCode::CONFLICT, message));
     }
-    let report = store.restore(backup).await?;
+    let report = query_sync::restore(api, store, backup).await?;
     let RestoreReport { written, deleted, locked } = report;
     api.control.log().info(
         "store",

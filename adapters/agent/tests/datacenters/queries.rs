@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::{Datacenter, dig, http, ids, register, spec, until};
-use crate::support::web::{get, put, send};
+use crate::support::web::{get, put, send, send_bytes};
 use crate::support::{agent, cluster};
 
 async fn create(addr: SocketAddr, query: &Value) -> String {
@@ -89,6 +89,36 @@ async fn the_store_takes_over_what_agents_had_before_it() {
     }
     let kept = || std::fs::read_to_string(dirs[1].path().join("queries.json")).unwrap();
     until(a, "/v1/query", |_| !kept().contains("\"a0") && !kept().contains("\"a3")).await;
+}
+
+#[tokio::test]
+async fn queries_outlast_a_lost_store_and_follow_a_restore() {
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [first, second] = [0, 1].map(|nth| format!("-data-dir={}", dirs[nth].path().display()));
+    let mut agents = cluster(&[spec("a", "dc1", &[]), spec("s", "dc1", &["-store", &first])]).await.agents;
+    let (a, seed) = (http(&agents[0]), agents[0].control().node().local_addr());
+    let without_queries = until(a, "/v1/snapshot", |it| it.status == 200).await.body;
+    let id = create(a, &json!({"Name": "q", "Token": "a-secret", "Service": {"Service": "web"}})).await;
+    wait_for_names(http(&agents[1]), &["q"]).await;
+    assert_eq!(get(http(&agents[1]), &format!("/v1/query/{id}")).await.json()[0]["Token"], "<hidden>");
+    let with_one = get(a, "/v1/snapshot").await.body;
+
+    // A second store takes nothing.
+    let twin = agent(&spec("t", "dc1", &["-store", &second])).await;
+    twin.control().join(vec![seed.to_string()], false).await.unwrap();
+    until(http(&twin), "/v1/kv/k", |it| it.text().contains("several agents")).await;
+    let refused = send(http(&twin), "POST", "/v1/query", &[], &named("r").to_string()).await;
+    assert!(refused.text().contains("several agents have a store"), "{refused:?}");
+
+    let lost = agents.pop().unwrap();
+    lost.control().leave().await.unwrap();
+    lost.shutdown(true).await;
+    wait_for_names(http(&twin), &["q"]).await;
+    for (backup, names) in [(without_queries, &[][..]), (with_one, &["q"])] {
+        assert_eq!(send_bytes(a, "PUT", "/v1/snapshot", &[], &backup).await.status, 200);
+        wait_for_names(a, names).await;
+        wait_for_names(http(&twin), names).await;
+    }
 }
 
 #[tokio::test]

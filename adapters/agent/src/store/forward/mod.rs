@@ -127,6 +127,17 @@ impl Forwarder {
         }
     }
 
+    /// For the agent that hosts a store.
+    ///
+    /// # Errors
+    /// Another agent hosts one, too.
+    pub(crate) async fn check_only_holder(&self) -> Result<(), StoreError> {
+        match self.holder(true).await {
+            Err(ForwardError::Failed(error)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// The agent that has the store, if it is another one.
     async fn holder(&self, announces: bool) -> Result<Text, ForwardError> {
         let catalog = &self.0.catalog;
