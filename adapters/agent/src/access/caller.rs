@@ -290,6 +290,11 @@ impl Caller {
         self.may(Level::Read, resource, name) || !self.hide()
     }
 
+    /// Whether a list may show a member of the WAN pool, which is named `node.datacentre`.
+    pub(crate) fn sees_gateway(&self, name: &str) -> bool {
+        self.sees(Resource::Node, name.rsplit_once('.').map_or(name, |(node, _)| node))
+    }
+
     /// Whether a list may show an instance or a check on a node. `service` is empty for a check of the node itself.
     pub(crate) fn sees_on(&self, node: &str, service: &str) -> bool {
         self.sees(Resource::Node, node) && (service.is_empty() || self.sees(Resource::Service, service))

@@ -144,7 +144,7 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
             entry
         };
         let view = gateway.node().view();
-        let visible = view.iter().filter(|it| request.caller.sees(Resource::Node, it.name()));
+        let visible = view.iter().filter(|it| request.caller.sees_gateway(it.name()));
         return Answer::json(visible.map(in_pool).collect());
     }
     let view = api.control.node().view();
@@ -155,10 +155,11 @@ pub(super) async fn members(api: &ConsulApi, request: &Request) -> Answer {
 pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
     let Request { params, argument: address, .. } = request;
     let failed = |what: String| Answer::refused(format!("1 error occurred:\n\t* {what}\n\n"));
-    let control = match api.federation.control(&api.control, params.non_empty("wan").is_some()) {
-        Ok(control) => control,
-        Err(error) => return failed(error),
-    };
+    let control =
+        match api.federation.control(&api.control, params.non_empty("wan").is_some(), &request.caller) {
+            Ok(control) => control,
+            Err(error) => return failed(error),
+        };
     if address.is_empty() {
         return failed("Failed to resolve : lookup : no such host".to_owned());
     }

@@ -137,7 +137,7 @@ pub(super) async fn node(api: &ConsulApi, request: &Request) -> Result<Answer, A
     }
 }
 
-pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
+pub(super) async fn datacenters(api: &ConsulApi, request: &Request) -> Answer {
     let mut all = BTreeMap::<String, Vec<Value>>::new();
     match api.federation.gateway() {
         Some(gateway) => {
@@ -147,7 +147,8 @@ pub(super) async fn datacenters(api: &ConsulApi, _: &Request) -> Answer {
             });
             for (name, it) in pool.await.unwrap_or_default() {
                 let entry = json!({ "Node": name, "Segment": "", "Coord": json::coordinate(&it) });
-                all.entry(datacenter_of(&name).unwrap_or_default().to_owned()).or_default().push(entry);
+                let entries = all.entry(datacenter_of(&name).unwrap_or_default().to_owned()).or_default();
+                entries.extend(request.caller.sees_gateway(&name).then_some(entry));
             }
         }
         None => {

@@ -26,6 +26,7 @@ use tokio::sync::watch;
 
 use self::driver::Driver;
 pub(crate) use self::gateway::Gateway;
+use crate::access::{Caller, Resource};
 use crate::catalog::{LiveCatalog, Watch};
 use crate::control::Control;
 use crate::log::Log;
@@ -173,14 +174,22 @@ impl Federation {
     ///
     /// # Errors
     /// This agent is no gateway; the message names those that are.
-    pub(crate) fn control<'a>(&'a self, home: &'a Control, wan: bool) -> Result<&'a Control, String> {
+    pub(crate) fn control<'a>(
+        &'a self,
+        home: &'a Control,
+        wan: bool,
+        caller: &Caller,
+    ) -> Result<&'a Control, String> {
         if !wan {
             return Ok(home);
         }
         self.gateway().map(Gateway::control).ok_or_else(|| {
-            let names: Vec<String> = self.home_gateways().iter().map(|it| format!("{:?}", it.name)).collect();
+            let visible =
+                self.home_gateways().into_iter().filter(|it| caller.sees(Resource::Node, &*it.name));
+            let names: Vec<String> = visible.map(|it| format!("{:?}", it.name)).collect();
             if names.is_empty() {
-                "this agent is no gateway, and its cluster has none: start one with -wan-bind".to_owned()
+                "this agent is no gateway, and none of its cluster is known: start one with -wan-bind"
+                    .to_owned()
             } else {
                 format!("this agent is no gateway: ask one of {}", names.join(", "))
             }

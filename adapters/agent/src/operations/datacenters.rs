@@ -50,6 +50,9 @@ pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, Strin
     let federation = &operator.federation;
     federation.settled().await;
     let sees = |name: &String| operator.caller.sees(Resource::Node, name);
+    let sees_route = |name: &String| {
+        if federation.gateway().is_some() { operator.caller.sees_gateway(name) } else { sees(name) }
+    };
     let home = federation.home_gateways().into_iter().filter(|gateway| gateway.is_alive);
     let own = Datacenter {
         name: federation.datacenter().to_owned(),
@@ -62,7 +65,7 @@ pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, Strin
         name: name.to_string(),
         state: route.state().to_owned(),
         round_trip: route.round_trip.as_millis().try_into().unwrap_or(u64::MAX),
-        gateways: route.gateways.iter().map(ToString::to_string).filter(sees).collect(),
+        gateways: route.gateways.iter().map(ToString::to_string).filter(sees_route).collect(),
     });
     Ok(Answer { datacenters: [own].into_iter().chain(others).collect() })
 }

@@ -63,7 +63,7 @@ pub(super) struct Joined {
 }
 
 pub(super) async fn join(operator: Operator, request: Join) -> Result<Joined, String> {
-    let control = operator.federation.control(&operator.control, request.wan)?;
+    let control = operator.federation.control(&operator.control, request.wan, &operator.caller)?;
     let joined = control.join(request.existing, request.replay).await;
     let joined = joined.map_err(|error| error.to_string())?;
     let failures = joined.failures.into_iter().map(|failure| (failure.address, failure.reason)).collect();
@@ -154,8 +154,10 @@ pub(super) async fn members(operator: Operator, request: Members) -> Result<Memb
     let Members { name: Expression(name), status: Expression(status), tags, wan } = request;
     let tags = tags.into_iter().map(|(key, Expression(value))| (key, value)).collect();
     let filter = Filter::new(&MembersFiltered { name, status, tags })?;
-    let view = operator.federation.control(&operator.control, wan)?.node().view();
-    let visible = view.iter().filter(|member| operator.caller.sees(Resource::Node, member.name()));
+    let view = operator.federation.control(&operator.control, wan, &operator.caller)?.node().view();
+    let caller = &operator.caller;
+    let sees = |name| if wan { caller.sees_gateway(name) } else { caller.sees(Resource::Node, name) };
+    let visible = view.iter().filter(|member| sees(member.name()));
     let members = visible.filter(|member| filter.passes(member)).map(|it| to_protocol(it).into());
     Ok(MemberList { members: members.collect() })
 }

@@ -7,6 +7,7 @@ use crate::dns::client::Question;
 use crate::support::own_addr;
 
 const CI: &str = r#"key_prefix "app/" { policy = "write" }"#;
+const NOT_G2: &str = r#"node_prefix "" { policy = "read" } node "g2" { policy = "deny" }"#;
 const WEB_ONLY: &str = r#"node_prefix "" { policy = "read" } service "web" { policy = "read" }"#;
 
 /// A client's agent in dc1, and its gateway.
@@ -29,7 +30,7 @@ async fn rcode(agent: &Node, name: &str) -> &'static str {
 #[test]
 fn tokens_are_judged_there_and_keys_cross_with_them() {
     let (wan, gossip) = (own_addr().to_string(), own_addr());
-    let rules = config(&[("ci", CI), ("reader", LOOKUP), ("dns", WEB_ONLY)]);
+    let rules = config(&[("ci", CI), ("reader", LOOKUP), ("dns", WEB_ONLY), ("not-g2", NOT_G2)]);
     let gateway = Node::start(
         "g2",
         &rules,
@@ -70,6 +71,11 @@ fn tokens_are_judged_there_and_keys_cross_with_them() {
     let (status, printed, _) = agent
         .command(&["kv", "get", "-datacenter=dc2", "app/a"], &[("TIDINGS_HTTP_TOKEN", &super::secret("ci"))]);
     assert_eq!((status, printed.trim()), (0, "two"));
+
+    for path in ["/v1/agent/members?wan=1", "/v1/coordinate/datacenters", "/v1/control/datacenters"] {
+        assert!(gateway.get("reader", path).text().contains("g2"), "{path}");
+        assert!(!gateway.get("not-g2", path).text().contains("g2"), "{path}");
+    }
 
     // A copy ends with its token, though nothing changes in the catalog.
     assert_eq!(gateway.reload(&config(&[("ci", CI)])).status, 200);

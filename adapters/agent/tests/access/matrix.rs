@@ -117,7 +117,7 @@ const ROUTES: &str = r#"
 const OPERATIONS: &str = r#"
 add-handler | {} | agent:write | 500
 announce | {"name":"deploy","wait":"1ms"} | event:write | 200
-datacenters | {} | - | 200
+datacenters | {} | valid | 200
 event | {"name":"deploy"} | event:write | 200
 examine | {} | agent:read | 200
 force-leave | {"node":"absent"} | operator:write | 200
@@ -299,7 +299,7 @@ async fn every_operation_needs_its_right() {
             right,
             expected,
         );
-        for token in if right == "-" { Vec::new() } else { tokens(right).0 } {
+        for token in if right == "valid" { Vec::new() } else { tokens(right).0 } {
             let error = node.connect(&token).await.unwrap().call(name, body).await.unwrap_err().to_string();
             assert!(error.starts_with("Permission denied: ") || error.contains("streams"), "{name}: {error}");
         }
