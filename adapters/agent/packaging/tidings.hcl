@@ -46,7 +46,7 @@ dns_addr = "127.0.0.1:8600"
 # On three hosts of each data centre, to find the services of the others. All gateways share one key of their own.
 #datacenter = "dc1"
 #wan_bind = "0.0.0.0:8302"
-#wan_encrypt = ["KEY"]
+#wan_encrypt = ["WAN KEY"]
 #wan_join = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
 
 # For `tidings members` and `tidings query` to select by.

@@ -21,6 +21,7 @@ fn the_sample_configuration_is_valid_with_all_its_examples() {
     let lines = sample.map(|line| line.strip_prefix('#').filter(is_example).unwrap_or(line));
     let text = lines.collect::<Vec<_>>().join("\n").replace("/var/lib/tidings/", "");
     assert!(text.contains("\nencrypt_key = ") && text.contains("\n    interval = "), "{text}");
+    let text = text.replace("WAN KEY", "MDEyMzQ1Njc4OWFiY2RlZg==");
     fs::write(dir.path().join("a.hcl"), text.replace("\"KEY\"", "\"ZWlnaHQgYW5kIGVpZ2h0IQ==\"")).unwrap();
     let words = ["agent", "-check-config", "-config-file=a.hcl", "-data-dir=data"].map(str::to_owned);
     let checked = Process::start(dir.path(), &words).end();

@@ -108,7 +108,7 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "RPC" {
         "rpc_addr" => Text(rpc_addr), "RPC address: host:port, unix:///PATH or off",
             flag("rpc-addr", "addr"), default("127.0.0.1:7373");
-        "rpc_auth" => Text(rpc_auth), "Key that RPC clients must send";
+        "rpc_auth" => Text(rpc_auth), "Key that RPC clients must send; with `access` a reload applies it";
         "rpc_socket_mode" => Text(control.rpc_socket_mode), "Octal permissions of the RPC and HTTP socket files",
             default("0600");
     }

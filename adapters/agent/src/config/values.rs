@@ -177,6 +177,10 @@ impl Settings {
     /// Clears the setting that caused an error, so that further errors can be found. Returns whether it was set.
     pub(crate) fn clear_cause_of(&mut self, error: &ConfigError) -> bool {
         match error {
+            // They depend on each other: without one, the others would seem wrong.
+            ConfigError::Setting { key, .. } if key.starts_with("wan_") => {
+                std::mem::take(&mut self.wan) != WanSettings::default()
+            }
             ConfigError::Setting { key, .. } => {
                 // Either of two conflicting settings may be wrong.
                 let had_larger = timings::upper_bound_key(key).is_some_and(|larger| self.clear(larger));

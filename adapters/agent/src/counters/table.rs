@@ -108,7 +108,7 @@ const SECTIONS: &[(&str, &[Row])] = &[
         ("wan.requests", Counter, "requests", "With `wan_bind` in the cluster: requests sent to gateways, for first answers and renewals"),
         ("wan.requests.hedged", Counter, "requests", "With `wan_bind` in the cluster: requests sent because another gateway was slow"),
         ("wan.requests.failed", Counter, "requests", "With `wan_bind` in the cluster: requests to gateways that brought no answer"),
-        ("wan.responses.misdirected", Counter, "responses", "With `wan_bind` in the cluster: responses refused because they came from another data centre than the one asked"),
+        ("wan.responses.misdirected", Counter, "responses", "With `wan_bind` in the cluster: responses refused because they came from another data centre than the requested one"),
     ]),
     (PUSHED_ONLY, &[
         ("runtime.num_goroutines", Gauge, "tasks", "Asynchronous tasks of the agent"),
