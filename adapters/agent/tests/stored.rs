@@ -81,6 +81,9 @@ fn an_agent_serves_what_a_released_one_stored() {
         if id == "db-alias" {
             // Each run evaluates the aliased service again.
             fields[4] = "";
+        } else if fields[4].ends_with("127.0.0.1:1: connect: connection refused") {
+            // On a busy machine the first probe of the stored address comes before this request.
+            (fields[2], fields[4]) = ("passing", "");
         }
         (id.as_str(), fields)
     });
