@@ -431,6 +431,11 @@ impl AgentConfig {
         let security = &self.core.security;
         let is_closed = !security.keys.is_empty() && security.verify_incoming;
         self.registry.access.check_gossip(is_closed || self.bind.ip().is_loopback())?;
+        self.check_node()
+    }
+
+    /// The part of [`check_core`](Self::check_core) that can be done before the keyring is read.
+    pub(crate) fn check_node(&self) -> Result<(), ConfigError> {
         self.core.validate().map_err(|error| match error {
             CoreError::KeySize => {
                 let reason = format!("Failed to create memberlist: {error}");

@@ -94,7 +94,7 @@ fn examine(flags: &Flags) -> Findings {
 fn resolved(mut settings: Settings, found: &mut Findings) -> Option<AgentConfig> {
     for _ in 0..ROUNDS_MAX {
         let resolved = resolve(&settings, &mut |warning| found.warn(warning));
-        let error = match resolved.and_then(|config| config.check_core().map(|()| config)) {
+        let error = match resolved.and_then(|config| config.check_node().map(|()| config)) {
             Ok(config) => return Some(config),
             Err(error) => error,
         };

@@ -245,7 +245,11 @@ fn rules_need_a_gossip_key_beyond_the_loopback() {
     let key = json!({"access": {}, "encrypt_key": "QkJCQkJCQkJCQkJCQkJCQg=="});
     let mut unverified = key.clone();
     unverified["encrypt_verify_incoming"] = false.into();
-    for (config, is_refused) in [(json!({"access": {}}), true), (unverified, true), (key, false)] {
+    std::fs::write(dir.path().join("keyring"), json!([key["encrypt_key"]]).to_string()).unwrap();
+    let keyring = json!({"access": {}, "keyring_file": "keyring"});
+    for (config, is_refused) in
+        [(json!({"access": {}}), true), (unverified, true), (key, false), (keyring, false)]
+    {
         std::fs::write(dir.path().join("a.json"), config.to_string()).unwrap();
         // It only checks, and opens no port.
         let flags = ["-check-config", "-config-file=a.json", "-bind=0.0.0.0:0", "-http-addr=0.0.0.0:0"];
