@@ -18,6 +18,8 @@ use crate::web::request::Request;
 const FILTERED: &str = "x-consul-results-filtered-by-acls";
 /// Paths below it may have a secret in them, as in Consul's first API for tokens.
 const ACL: &str = "/v1/acl/";
+/// Logged like reads: they come every few seconds, and would bury the changes.
+const HEARTBEATS: [&str; 3] = ["/v1/session/renew/", "/v1/agent/check/pass/", "/v1/agent/check/update/"];
 
 /// Answers a request with the rights of its credentials, and logs it.
 pub(super) async fn answer(api: &ConsulApi, endpoint: &Endpoint, mut request: Request) -> Answer {
@@ -62,7 +64,8 @@ fn record(request: &Request, answer: &Answer) {
     request.caller.record(
         format_args!("{method} {}", &path[..hidden.unwrap_or(path.len())]),
         format_args!("{at}{node}"),
-        !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS),
+        !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
+            && !HEARTBEATS.iter().any(|prefix| path.starts_with(prefix)),
         &answer.status.as_u16(),
     );
 }
