@@ -9,14 +9,13 @@ use tidings_client::protocol::{
 use super::connection::{Close, Connection};
 use super::records::Record;
 use crate::access::Need::{InHandler, Nothing, Read, ReadNamed, Sees, Write};
-use crate::access::Resource::{Acl, Agent, Keyring, Node, Operator, Service};
+use crate::access::Resource::{Agent, Keyring, Node, Operator, Service};
 use crate::access::{Caller, Denied, Identity, Need};
 use crate::operations::{judge, members};
 
-/// A command's right, and whether it changes something or reveals a secret. The list of commands is another crate's, so
-/// the compiler cannot demand a row: a test does, and a command without one is for operators alone.
-const fn row(command: Command) -> Option<(Need, bool)> {
-    Some(match command {
+/// A command's right, and whether it changes something or reveals a secret.
+const fn row(command: Command) -> (Need, bool) {
+    match command {
         Command::Handshake | Command::Auth | Command::Stop => (Nothing, false),
         Command::Members | Command::MembersFiltered => (Sees(&[Node]), false),
         Command::GetCoordinate => (ReadNamed(Node), false),
@@ -30,9 +29,18 @@ const fn row(command: Command) -> Option<(Need, bool)> {
         Command::InstallKey | Command::UseKey | Command::RemoveKey => (Write(Keyring), true),
         Command::Event | Command::Query | Command::Respond | Command::Call => (InHandler, true),
         Command::Stream => (InHandler, false),
-        _ => return None,
-    })
+        _ => panic!("an RPC command has no right: add it to `row`"),
+    }
 }
+
+// `Command` is non-exhaustive, so the match cannot demand a row for a new command. Evaluating all rows at compile time does.
+const _: () = {
+    let mut index = 0;
+    while index < Command::ALL.len() {
+        row(Command::ALL[index]);
+        index += 1;
+    }
+};
 
 /// Logs a command, or an operation of `call`.
 pub(super) fn record(caller: &Caller, command: &str, name: &str, is_change: bool) {
@@ -44,7 +52,7 @@ impl Connection<'_> {
     /// Executes a request with the client's current rights, or refuses it.
     pub(super) fn execute_judged(&mut self, seq: u64, request: Request) -> Result<(), Close> {
         let command = request.command();
-        let (need, is_change) = row(command).unwrap_or((Write(Acl), true));
+        let (need, is_change) = row(command);
         if need == Nothing {
             return self.execute(seq, request);
         }
@@ -130,16 +138,4 @@ fn empty_body(command: Command) -> Vec<u8> {
         _ => {}
     }
     out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_command_names_its_right() {
-        for command in Command::ALL {
-            assert!(row(*command).is_some(), "{command:?}");
-        }
-    }
 }
