@@ -24,7 +24,7 @@ pub(crate) use self::caller::{Caller, Denied, Need};
 pub(crate) use self::gate::{Gate, Mode};
 pub(crate) use self::rights::Rights;
 pub(crate) use self::rules::{Level, Resource, Rule};
-pub(crate) use self::secret::{Credentials, Hash, Identity, Proof, SECRET_MAX, sha256};
+pub(crate) use self::secret::{Credentials, Hash, Identity, Proof, ProofCache, SECRET_MAX, sha256};
 pub(crate) use self::tokens::{
     ANONYMOUS, GLOBAL_MANAGEMENT, HTTP_TOKEN, LIFETIME_MAX, Token, TokenSpec, Tokens, WITHOUT_SECRET,
     check_name,

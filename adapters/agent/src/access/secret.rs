@@ -6,8 +6,12 @@
 
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Mutex;
 
 use ring::digest::{Context, SHA256};
+
+use crate::mutex::lock;
+use crate::text::constant_time_eq;
 
 /// Bytes of a secret.
 pub(crate) const SECRET_MAX: usize = 255;
@@ -23,16 +27,47 @@ pub(crate) fn sha256(parts: &[&[u8]]) -> [u8; 32] {
 
 /// What agents pass on in place of a secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Proof(pub(crate) [u8; 32]);
+pub(crate) struct Proof {
+    bytes: [u8; 32],
+    hash: Hash,
+}
 
 impl Proof {
+    pub(crate) fn new(bytes: [u8; 32]) -> Proof {
+        Proof { bytes, hash: Hash(sha256(&[&bytes])) }
+    }
+
     /// A secret that is too long is not hashed: it gets a proof that no secret has.
     pub(crate) fn of(secret: &str) -> Proof {
-        Proof(if secret.len() > SECRET_MAX { [0; 32] } else { sha256(&[b"tidings1:", secret.as_bytes()]) })
+        Proof::new(if secret.len() > SECRET_MAX {
+            [0; 32]
+        } else {
+            sha256(&[b"tidings1:", secret.as_bytes()])
+        })
+    }
+
+    pub(crate) fn as_bytes(&self) -> &[u8; 32] {
+        &self.bytes
     }
 
     pub(crate) fn hash(&self) -> Hash {
-        Hash(sha256(&[&self.0]))
+        self.hash
+    }
+}
+
+/// The last secret of a connection, and its proof: the two hashes cost more than the rest of a judgement. The token is
+/// still looked up for each request, so a reload applies at once.
+#[derive(Default)]
+pub(crate) struct ProofCache(Mutex<Option<(Box<str>, Proof)>>);
+
+impl ProofCache {
+    pub(crate) fn proof_of(&self, secret: &str) -> Proof {
+        match &mut *lock(&self.0) {
+            // A proxy sends the requests of several clients on one connection.
+            Some((last, proof)) if constant_time_eq(last, secret) => *proof,
+            _ if secret.len() > SECRET_MAX => Proof::of(secret),
+            last => last.insert((secret.into(), Proof::of(secret))).1,
+        }
     }
 }
 
@@ -94,6 +129,14 @@ impl Credentials {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_secret_on_a_connection_has_its_own_proof() {
+        let (cache, long) = (ProofCache::default(), "a".repeat(SECRET_MAX + 1));
+        for secret in ["one", "one", "two", "one", "on", "", &long, "", "one"] {
+            assert_eq!(cache.proof_of(secret), Proof::of(secret), "{secret}");
+        }
+    }
 
     #[test]
     fn a_hash_is_what_other_programs_compute() {

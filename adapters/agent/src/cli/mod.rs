@@ -410,5 +410,7 @@ fn advice(failure: &str) -> Option<&'static str> {
     }
     let needs_key = ["Authentication required", "Invalid authentication token"];
     let needs_key = needs_key.iter().any(|end| failure.ends_with(end));
-    needs_key.then_some("the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth, or a token with -token-file")
+    needs_key.then_some(
+        "the agent has a key for its RPC ('rpc_auth'): give it with -rpc-auth, or a token with -token-file",
+    )
 }

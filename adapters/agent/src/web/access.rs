@@ -6,7 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use super::answer::Answer;
 use super::params::Params;
 use super::request::Head;
-use crate::access::{Credentials, Gate, HTTP_TOKEN, Identity, Mode, Proof};
+use crate::access::{Credentials, Gate, HTTP_TOKEN, Identity, Mode};
 use crate::text::constant_time_eq;
 
 /// The credentials that a server requires.
@@ -97,7 +97,7 @@ pub(crate) fn is_cross_origin(headers: &HeaderMap) -> bool {
 /// What a client has shown. A secret counts before a certificate.
 pub(crate) fn credentials(head: &Head<'_>) -> Credentials {
     let identity = match presented_token(head.headers, head.params) {
-        Some(secret) => Identity::Proof(Proof::of(secret)),
+        Some(secret) => Identity::Proof(head.from.proofs.proof_of(secret)),
         None if head.from.certified => Identity::Certificate,
         None => Identity::Anonymous,
     };
@@ -142,7 +142,7 @@ mod tests {
     fn remote_writes_need_a_token_or_a_certificate() {
         let refused = |from: &str, certified, method: Method, query: &str, token, open| {
             let (headers, params) = (HeaderMap::new(), Params::parse(query));
-            let from = Peer { addr: from.parse().unwrap(), certified };
+            let from = &Peer { addr: from.parse().unwrap(), certified, proofs: Default::default() };
             let head = Head { from, method: &method, path: "/", headers: &headers, params: &params };
             Access { token, open }.refusal(&head).is_some()
         };

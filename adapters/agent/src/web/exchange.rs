@@ -36,7 +36,7 @@ pub(super) async fn respond<A: Api>(
     api: &A,
     admitted: &Admitted,
     stream: &ClientStream,
-    from: Peer,
+    from: &Peer,
     limits: Limits,
     style: Style,
     request: http::Request<Incoming>,

@@ -7,20 +7,20 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::answer::Answer;
 use super::params::Params;
-use crate::access::{Caller, Credentials};
+use crate::access::{Caller, Credentials, ProofCache};
 use crate::log::Log;
 
 /// The client of a connection.
-#[derive(Clone, Copy, Debug)]
 pub(crate) struct Peer {
     pub(crate) addr: IpAddr,
     /// The client has presented a trusted certificate.
     pub(crate) certified: bool,
+    pub(crate) proofs: ProofCache,
 }
 
 /// What is known of a request before its body is read.
 pub(crate) struct Head<'a> {
-    pub(crate) from: Peer,
+    pub(crate) from: &'a Peer,
     pub(crate) method: &'a Method,
     pub(crate) path: &'a str,
     pub(crate) headers: &'a HeaderMap,

@@ -22,6 +22,7 @@ use super::half_close::ClientStream;
 use super::heads::{EscapingReader, ParserState};
 use super::limits::Limits;
 use super::request::{Api, Peer};
+use crate::access::ProofCache;
 use crate::mutex::lock;
 use crate::socket::{Listener, Socket};
 use crate::tls::Certificates;
@@ -106,7 +107,7 @@ async fn connection<A: Api>(
 ) {
     let Some((stream, certified)) = secured(stream, tls, limits).await else { return };
     let stream = &ClientStream::new(stream);
-    let from = Peer { addr: admitted.ip(), certified };
+    let from = &Peer { addr: admitted.ip(), certified, proofs: ProofCache::default() };
     // Dropped with the connection, which signals that the agent's last response has been sent.
     let (exit_guard, has_request, parser) =
         (Mutex::new(None), AtomicBool::new(false), ParserState::new(limits.read_time));

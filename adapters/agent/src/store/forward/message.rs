@@ -37,7 +37,7 @@ pub(crate) fn write_request_as(request: &Request, params: &Params, credentials: 
     w.str("Path").str(&request.path).str("Query").str(query.trim_start_matches('?'));
     w.str("Text").bool(request.as_text);
     match identity {
-        Identity::Proof(proof) => _ = w.str("Proof").bytes(&proof.0),
+        Identity::Proof(proof) => _ = w.str("Proof").bytes(proof.as_bytes()),
         Identity::Dns => _ = w.str("DNS").bool(true),
         // The other agent could not verify a certificate.
         Identity::Anonymous | Identity::Certificate | Identity::Host => {}
@@ -74,7 +74,7 @@ pub(crate) fn read_request(bytes: &[u8], from: &str) -> Result<Request, Malforme
             4 => request.as_text = r.bool()?,
             5 => {
                 let proof = r.bytes()?.try_into().map_err(|_| Malformed::Range)?;
-                request.credentials.identity = Identity::Proof(Proof(proof));
+                request.credentials.identity = Identity::Proof(Proof::new(proof));
             }
             6 => request.credentials.from = r.str()?.parse().ok(),
             _ if r.bool()? => request.credentials.identity = Identity::Dns,
