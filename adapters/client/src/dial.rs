@@ -5,7 +5,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use tidings_net::text::is_numeric;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -80,6 +79,16 @@ async fn dial_tcp(addr: &str, time_limit: Duration) -> Result<TcpStream, DialErr
         }
     }
     Err(failure)
+}
+
+/// Whether the resolver would read a host as an IPv4 address, with octal or hexadecimal parts. `tidings-net` has the
+/// same, but depends on TLS and gRPC, which the RPC client is built without.
+fn is_numeric(host: &str) -> bool {
+    let last = host.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
+    match last.strip_prefix("0x").or_else(|| last.strip_prefix("0X")) {
+        Some(hex) => hex.bytes().all(|byte| byte.is_ascii_hexdigit()),
+        None => !last.is_empty() && last.bytes().all(|byte| byte.is_ascii_digit()),
+    }
 }
 
 async fn connect(addr: SocketAddr, name: String, time_limit: Duration) -> Result<TcpStream, DialError> {
