@@ -11,9 +11,11 @@
 //! | file | purpose |
 //! |---|---|
 //! | `frames` | the messages on the stream |
-//! | `state` | the requests under way, their stages and bounds |
+//! | `open` | one request and its stages |
+//! | `state` | the requests under way, and their bounds |
 
 mod frames;
+mod open;
 mod state;
 
 use alloc::string::String;

@@ -8,6 +8,7 @@ use core::time::Duration;
 use bytes::{Bytes, BytesMut};
 
 use super::frames::{Frame, FrameBody, PART};
+use super::open::{OpenRequest, Stage};
 use super::{
     REQUEST_MAX, REQUEST_TIME_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX,
 };
@@ -17,16 +18,13 @@ use crate::context::{Context, reply};
 use crate::error::Refusal;
 use crate::holdings::ResourceUsage;
 use crate::input::StreamId;
-use crate::output::{Output, StreamAction};
+use crate::output::Output;
 use crate::registry::service::Text;
 use crate::rng::{Rng, Substream};
 use crate::swim::Swim;
 use crate::swim::joining::streams::Purpose;
-use crate::swim::packets::new_nonce;
 use crate::swim::table::member::Status;
-use crate::time::Time;
 use crate::timers::Key;
-use crate::wire::frame;
 use crate::wire::message::malformed;
 
 /// Maximum unread parts of an answer in flight.
@@ -47,39 +45,6 @@ pub(crate) struct Requests {
     started: u64,
     /// Separate from the node's, so that the protocol does the same with and without requests.
     rng: Rng,
-}
-
-#[derive(Clone, Debug)]
-struct OpenRequest {
-    /// The other member.
-    peer: Text,
-    stage: Stage,
-    /// The nonce that received messages must carry.
-    receive_nonce: u64,
-    /// The nonce that sent messages carry.
-    send_nonce: u64,
-    sent: u32,
-    received: u32,
-    timeout: Duration,
-    until: Time,
-    /// Its bytes, if it is another member's.
-    size: usize,
-}
-
-#[derive(Clone, Debug)]
-enum Stage {
-    /// An outgoing request that the server has not admitted yet.
-    Opening { body: Bytes },
-    /// An outgoing request that was sent, with the number of unread parts of its answer.
-    Sent { unread: usize },
-    /// Another member's request arrives.
-    Arriving { body: BytesMut },
-    /// The application has it.
-    Delivered,
-    /// The application has answered it, and so many parts may be sent now.
-    Answering { rest: Bytes, credit: usize },
-    /// A request to this node itself, which the application has. It has no stream.
-    Local,
 }
 
 impl Requests {
@@ -130,7 +95,7 @@ impl Requests {
             }
             RequestCommand::Refuse { id: RequestId(id), reason } => {
                 if let Some(open) = delivered(&mut self.open, id) {
-                    send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Refused(&reason));
+                    open.send(cx, swim, &mut self.rng, FrameBody::Refused(&reason));
                     self.end(cx, swim, id);
                 } else if self.end_local(cx, id) {
                     let member = swim.me.to_string();
@@ -211,18 +176,8 @@ impl Requests {
         }
         let (id, drawn) = (StreamId::for_request(self.started), self.rng.u64());
         self.started += 1;
-        let timeout = timeout.min(REQUEST_TIME_MAX);
-        let open = OpenRequest {
-            peer,
-            stage,
-            receive_nonce: drawn,
-            send_nonce: drawn,
-            sent: 0,
-            received: 0,
-            timeout,
-            until: cx.now + timeout,
-            size: 0,
-        };
+        let mut open = OpenRequest::new(id, peer, stage, drawn);
+        open.limit(cx.now, timeout);
         self.open.insert(id, open);
         Ok(id)
     }
@@ -243,7 +198,7 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return };
         let Stage::Opening { body } = &open.stage else { return };
         let (size, to) = (body.len() as u32, open.peer.clone());
-        send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Open { size, to: &to, from: &swim.me });
+        open.send(cx, swim, &mut self.rng, FrameBody::Open { size, to: &to, from: &swim.me });
     }
 
     /// Admits or refuses a request on a stream that another member opened.
@@ -265,19 +220,12 @@ impl Requests {
         } else {
             self.full(&cx.config, true, from).map(Refusal::Other)
         };
-        let mut open = OpenRequest {
-            peer: from.into(),
-            stage: Stage::Arriving { body: BytesMut::new() },
-            receive_nonce: self.rng.u64(),
-            send_nonce: frame.tag,
-            sent: 0,
-            received: 1,
-            timeout: REQUEST_TIME_MAX,
-            until: cx.now + REQUEST_TIME_MAX,
-            size,
-        };
+        let mut open =
+            OpenRequest::new(id, from.into(), Stage::Arriving { body: BytesMut::new() }, self.rng.u64());
+        (open.send_nonce, open.received, open.size) = (frame.tag, 1, size);
+        open.limit(cx.now, REQUEST_TIME_MAX);
         if let Some(refusal) = refusal {
-            send_frame(cx, swim, &mut self.rng, id, &mut open, FrameBody::Refused(&refusal.to_string()));
+            open.send(cx, swim, &mut self.rng, FrameBody::Refused(&refusal.to_string()));
             if let Some(stream) = swim.streams.get_mut(id) {
                 cx.refuse(stream.peer, refusal);
             }
@@ -287,7 +235,7 @@ impl Requests {
         cx.timers.set(Key::Stream(id), cx.now + SILENCE_MAX);
         cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         let tag = open.receive_nonce;
-        send_frame(cx, swim, &mut self.rng, id, &mut open, FrameBody::Continue { tag });
+        open.send(cx, swim, &mut self.rng, FrameBody::Continue { tag });
         self.bytes += size;
         self.open.insert(id, open);
     }
@@ -307,11 +255,11 @@ impl Requests {
         cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
         match (frame.content, &mut open.stage) {
             (FrameBody::Alive, _) if id.is_accepted() => {}
-            (FrameBody::Alive, _) => send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Alive),
+            (FrameBody::Alive, _) => open.send(cx, swim, &mut self.rng, FrameBody::Alive),
             (FrameBody::Continue { tag }, Stage::Opening { body }) => {
                 let body = core::mem::take(body);
                 (open.send_nonce, open.stage) = (tag, Stage::Sent { unread: 0 });
-                send_request(cx, swim, &mut self.rng, id, open, body);
+                open.send_request(cx, swim, &mut self.rng, body);
             }
             (FrameBody::Refused(why), Stage::Opening { .. } | Stage::Sent { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
@@ -353,7 +301,7 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return };
         if let Stage::Sent { unread: unread @ 1.. } = &mut open.stage {
             *unread -= 1;
-            send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Read);
+            open.send(cx, swim, &mut self.rng, FrameBody::Read);
         }
     }
 
@@ -364,7 +312,7 @@ impl Requests {
             *credit -= 1;
             let part = rest.split_to(rest.len().min(PART));
             let last = rest.is_empty();
-            send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Part { bytes: &part, last });
+            open.send(cx, swim, &mut self.rng, FrameBody::Part { bytes: &part, last });
             if last {
                 return self.end(cx, swim, id);
             }
@@ -376,7 +324,7 @@ impl Requests {
         if self.is_local(id) {
             self.on_failed(cx, id, "it timed out");
         } else if let Some(open) = self.open.get_mut(&id) {
-            send_frame(cx, swim, &mut self.rng, id, open, FrameBody::Alive);
+            open.send(cx, swim, &mut self.rng, FrameBody::Alive);
             cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         }
     }
@@ -423,43 +371,6 @@ fn delivered(open: &mut BTreeMap<StreamId, OpenRequest>, id: StreamId) -> Option
 fn check_size(body: &Bytes) -> Result<(), RequestError> {
     let size = body.len();
     if size > REQUEST_MAX { Err(RequestError::TooLarge { size, max: REQUEST_MAX }) } else { Ok(()) }
-}
-
-/// Sends an outgoing request without flow control: its size is bounded.
-fn send_request(
-    cx: &mut Context,
-    swim: &Swim,
-    rng: &mut Rng,
-    id: StreamId,
-    open: &mut OpenRequest,
-    mut body: Bytes,
-) {
-    loop {
-        let part = body.split_to(body.len().min(PART));
-        let last = body.is_empty();
-        send_frame(cx, swim, rng, id, open, FrameBody::Part { bytes: &part, last });
-        if last {
-            return;
-        }
-    }
-}
-
-fn send_frame(
-    cx: &mut Context,
-    swim: &Swim,
-    rng: &mut Rng,
-    id: StreamId,
-    open: &mut OpenRequest,
-    content: FrameBody<'_>,
-) {
-    let message = Frame { tag: open.send_nonce, count: open.sent, content }.encode();
-    // The client's first message carries the cluster's label.
-    let first = open.sent == 0 && !id.is_accepted();
-    open.sent = open.sent.wrapping_add(1);
-    let mut out = BytesMut::new();
-    let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
-    frame::close_request(&message, first, &config, keyring, || new_nonce(rng), &mut out);
-    cx.stream(id, StreamAction::Send(out.freeze()));
 }
 
 fn emit(cx: &mut Context, id: StreamId, event: RequestEvent) {

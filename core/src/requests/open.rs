@@ -1,0 +1,98 @@
+//! One request under way: its stage, its deadline, and the frames that it sends.
+
+use core::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+
+use super::REQUEST_TIME_MAX;
+use super::frames::{Frame, FrameBody, PART};
+use crate::context::Context;
+use crate::input::StreamId;
+use crate::output::StreamAction;
+use crate::registry::service::Text;
+use crate::rng::Rng;
+use crate::swim::Swim;
+use crate::swim::packets::new_nonce;
+use crate::time::Time;
+use crate::wire::frame;
+
+#[derive(Clone, Debug)]
+pub(super) struct OpenRequest {
+    pub(super) stream: StreamId,
+    /// The other member.
+    pub(super) peer: Text,
+    pub(super) stage: Stage,
+    /// The nonce that received messages must carry.
+    pub(super) receive_nonce: u64,
+    /// The nonce that sent messages carry.
+    pub(super) send_nonce: u64,
+    sent: u32,
+    pub(super) received: u32,
+    pub(super) timeout: Duration,
+    pub(super) until: Time,
+    /// Its bytes, if it is another member's.
+    pub(super) size: usize,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Stage {
+    /// An outgoing request that the server has not admitted yet.
+    Opening { body: Bytes },
+    /// An outgoing request that was sent, with the number of unread parts of its answer.
+    Sent { unread: usize },
+    /// Another member's request arrives.
+    Arriving { body: BytesMut },
+    /// The application has it.
+    Delivered,
+    /// The application has answered it, and so many parts may be sent now.
+    Answering { rest: Bytes, credit: usize },
+    /// A request to this node itself, which the application has. It has no stream.
+    Local,
+}
+
+impl OpenRequest {
+    /// `nonce` is this node's. It is also sent, until that of the peer is known.
+    pub(super) const fn new(stream: StreamId, peer: Text, stage: Stage, nonce: u64) -> Self {
+        OpenRequest {
+            stream,
+            peer,
+            stage,
+            receive_nonce: nonce,
+            send_nonce: nonce,
+            sent: 0,
+            received: 0,
+            timeout: REQUEST_TIME_MAX,
+            until: Time::MAX,
+            size: 0,
+        }
+    }
+
+    /// Sets the time that it may take from now.
+    pub(super) fn limit(&mut self, now: Time, timeout: Duration) {
+        self.timeout = timeout.min(REQUEST_TIME_MAX);
+        self.until = now + self.timeout;
+    }
+
+    /// Sends an outgoing request without flow control: its size is bounded.
+    pub(super) fn send_request(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng, mut body: Bytes) {
+        loop {
+            let part = body.split_to(body.len().min(PART));
+            let last = body.is_empty();
+            self.send(cx, swim, rng, FrameBody::Part { bytes: &part, last });
+            if last {
+                return;
+            }
+        }
+    }
+
+    pub(super) fn send(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng, content: FrameBody<'_>) {
+        let message = Frame { tag: self.send_nonce, count: self.sent, content }.encode();
+        // The client's first message carries the cluster's label.
+        let first = self.sent == 0 && !self.stream.is_accepted();
+        self.sent = self.sent.wrapping_add(1);
+        let mut out = BytesMut::new();
+        let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
+        frame::close_request(&message, first, &config, keyring, || new_nonce(rng), &mut out);
+        cx.stream(self.stream, StreamAction::Send(out.freeze()));
+    }
+}
