@@ -31,6 +31,8 @@ pub fn wan_config(node: &str, datacenter: &str, advertise: SocketAddr) -> Config
     // Each copy of an answer holds a request open.
     config.requests.per_member_max = 8192;
     config.requests.open_max = 16384;
+    // A renewal that had to connect would be two round trips late for the next change.
+    config.requests.reuses_streams = true;
     // The pool is small, and a whole datacentre waits for the reconnect after a cut.
     config.members.reconnect_interval = Duration::from_secs(3);
     // The loser of a vote would stop, and the other datacentres have no say in that.

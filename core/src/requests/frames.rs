@@ -12,6 +12,8 @@
 //! | 36 read | nothing: a part of the answer was read, and another one may be sent | client |
 //! | 37 alive | nothing: a keep-alive, which the client echoes | both |
 //! | 38 refused | why it was not executed (text) | server |
+//!
+//! Where streams are reused, another `open` may follow an answer. The nonces stay, so it gets no `continue`.
 
 use alloc::vec::Vec;
 

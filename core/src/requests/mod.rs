@@ -38,7 +38,11 @@ pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Names a request that is under way, at one of its two members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RequestId(pub(crate) StreamId);
+pub struct RequestId {
+    stream: StreamId,
+    /// Earlier requests on that stream. A late command about one of them must not reach this one.
+    turn: u32,
+}
 
 /// What an application does about requests, sent as [`Command::Request`](crate::Command::Request). All but
 /// [`Ask`](Self::Ask) and [`Send`](Self::Send) are answered by [`Reply::Done`](crate::Reply::Done), also where the request is over.

@@ -1,12 +1,14 @@
 //! One request under way: its stage, its deadline, and the frames that it sends.
 
+use alloc::string::ToString;
 use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use super::REQUEST_TIME_MAX;
 use super::frames::{Frame, FrameBody, PART};
+use super::{REQUEST_TIME_MAX, RequestId};
 use crate::context::Context;
+use crate::error::Refusal;
 use crate::input::StreamId;
 use crate::output::StreamAction;
 use crate::registry::service::Text;
@@ -18,7 +20,7 @@ use crate::wire::frame;
 
 #[derive(Clone, Debug)]
 pub(super) struct OpenRequest {
-    pub(super) stream: StreamId,
+    pub(super) id: RequestId,
     /// The other member.
     pub(super) peer: Text,
     pub(super) stage: Stage,
@@ -48,13 +50,15 @@ pub(super) enum Stage {
     Answering { rest: Bytes, credit: usize },
     /// A request to this node itself, which the application has. It has no stream.
     Local,
+    /// The answer is complete, and the stream is kept for the next request.
+    Idle,
 }
 
 impl OpenRequest {
     /// `nonce` is this node's. It is also sent, until that of the peer is known.
     pub(super) const fn new(stream: StreamId, peer: Text, stage: Stage, nonce: u64) -> Self {
         OpenRequest {
-            stream,
+            id: RequestId { stream, turn: 0 },
             peer,
             stage,
             receive_nonce: nonce,
@@ -85,14 +89,22 @@ impl OpenRequest {
         }
     }
 
+    /// Tells the client why its request is not admitted, and counts that.
+    pub(super) fn refuse(&mut self, cx: &mut Context, swim: &mut Swim, rng: &mut Rng, refusal: Refusal) {
+        self.send(cx, swim, rng, FrameBody::Refused(&refusal.to_string()));
+        if let Some(stream) = swim.streams.get_mut(self.id.stream) {
+            cx.refuse(stream.peer, refusal);
+        }
+    }
+
     pub(super) fn send(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng, content: FrameBody<'_>) {
         let message = Frame { tag: self.send_nonce, count: self.sent, content }.encode();
         // The client's first message carries the cluster's label.
-        let first = self.sent == 0 && !self.stream.is_accepted();
+        let first = self.sent == 0 && !self.id.stream.is_accepted();
         self.sent = self.sent.wrapping_add(1);
         let mut out = BytesMut::new();
         let (config, keyring) = (cx.config.clone(), swim.packets.keyring());
         frame::close_request(&message, first, &config, keyring, || new_nonce(rng), &mut out);
-        cx.stream(self.stream, StreamAction::Send(out.freeze()));
+        cx.stream(self.id.stream, StreamAction::Send(out.freeze()));
     }
 }

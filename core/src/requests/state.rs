@@ -1,6 +1,6 @@
 //! The requests under way at a node, on both sides.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use core::time::Duration;
@@ -33,12 +33,16 @@ const WINDOW: usize = 4;
 const BYTES_MAX: usize = 64 << 20;
 /// How often the server sends a keep-alive.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a client keeps a stream for reuse. Short, since a request on it cannot tell whether the server still runs.
+const LINGER: Duration = Duration::from_millis(250);
 
 const UNEXPECTED: Refusal = Refusal::Other("a message about a request that does not belong here");
 
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
     open: BTreeMap<StreamId, OpenRequest>,
+    /// Those of them that this node has dialled and may reuse, by member.
+    idle: BTreeSet<(Text, StreamId)>,
     /// Total bytes of incoming requests.
     bytes: usize,
     /// Outgoing requests so far.
@@ -49,7 +53,13 @@ pub(crate) struct Requests {
 
 impl Requests {
     pub(crate) fn new(cx: &Context) -> Self {
-        Requests { open: BTreeMap::new(), bytes: 0, started: 0, rng: cx.rng.substream(Substream::Requests) }
+        Requests {
+            open: BTreeMap::new(),
+            idle: BTreeSet::new(),
+            bytes: 0,
+            started: 0,
+            rng: cx.rng.substream(Substream::Requests),
+        }
     }
 
     /// How many there are, and their bytes.
@@ -79,32 +89,40 @@ impl Requests {
             RequestCommand::Send { member, body, timeout } => {
                 self.start(cx, swim, member, body, timeout, timeout).map(|id| Reply::Asked { id })
             }
-            RequestCommand::Read(RequestId(id)) => {
-                self.on_read(cx, swim, id);
+            RequestCommand::Read(id)
+            | RequestCommand::Drop(id)
+            | RequestCommand::Answer { id, .. }
+            | RequestCommand::Refuse { id, .. }
+                if self.open.get(&id.stream).is_none_or(|open| open.id != id) =>
+            {
                 Ok(Reply::Done)
             }
-            RequestCommand::Answer { id: RequestId(id), body } => {
-                if let Some(open) = delivered(&mut self.open, id) {
+            RequestCommand::Read(id) => {
+                self.on_read(cx, swim, id.stream);
+                Ok(Reply::Done)
+            }
+            RequestCommand::Answer { id, body } => {
+                if let Some(open) = delivered(&mut self.open, id.stream) {
                     open.stage = Stage::Answering { rest: body, credit: WINDOW };
-                    self.send_answer(cx, swim, id);
-                } else if self.end_local(cx, id) {
+                    self.send_answer(cx, swim, id.stream);
+                } else if self.end_local(cx, id.stream) {
                     emit(cx, id, RequestEvent::Part(body));
                     emit(cx, id, RequestEvent::Answered);
                 }
                 Ok(Reply::Done)
             }
-            RequestCommand::Refuse { id: RequestId(id), reason } => {
-                if let Some(open) = delivered(&mut self.open, id) {
+            RequestCommand::Refuse { id, reason } => {
+                if let Some(open) = delivered(&mut self.open, id.stream) {
                     open.send(cx, swim, &mut self.rng, FrameBody::Refused(&reason));
-                    self.end(cx, swim, id);
-                } else if self.end_local(cx, id) {
+                    self.end(cx, swim, id.stream);
+                } else if self.end_local(cx, id.stream) {
                     let member = swim.me.to_string();
                     emit(cx, id, RequestEvent::Failed(RequestError::Refused { member, reason }));
                 }
                 Ok(Reply::Done)
             }
-            RequestCommand::Drop(RequestId(id)) => {
-                self.end(cx, swim, id);
+            RequestCommand::Drop(id) => {
+                self.end(cx, swim, id.stream);
                 Ok(Reply::Done)
             }
         };
@@ -136,9 +154,24 @@ impl Requests {
         }
         // A failed member may be back before gossip reports it.
         let (peer, addr) = (known.identity.name.clone(), known.addr());
+        if let Some(open) = self.take_idle(&peer).and_then(|stream| self.open.get_mut(&stream)) {
+            open.stage = Stage::Sent { unread: 0 };
+            open.limit(cx.now, timeout);
+            cx.timers.set(Key::Stream(open.id.stream), (cx.now + SILENCE_MAX).min(open.until));
+            let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me };
+            open.send(cx, swim, &mut self.rng, first);
+            open.send_request(cx, swim, &mut self.rng, body);
+            return Ok(open.id);
+        }
         let id = self.insert_outgoing(cx, peer, Stage::Opening { body }, timeout)?;
-        swim.dial_request(cx, id, addr, cx.now + within.min(SILENCE_MAX));
-        Ok(RequestId(id))
+        swim.dial_request(cx, id.stream, addr, cx.now + within.min(SILENCE_MAX));
+        Ok(id)
+    }
+
+    fn take_idle(&mut self, peer: &Text) -> Option<StreamId> {
+        let first = self.idle.range((peer.clone(), StreamId::for_request(0))..).next();
+        let key = first.filter(|(member, _)| member == peer)?.clone();
+        self.idle.take(&key).map(|(_, stream)| stream)
     }
 
     /// Delivers a request to this node's own application, within the limits of all others.
@@ -147,8 +180,8 @@ impl Requests {
             check_size(&body).and_then(|()| self.insert_outgoing(cx, swim.me.clone(), Stage::Local, timeout));
         match started {
             Ok(id) => {
-                cx.timers.set(Key::KeepAlive(id), self.open[&id].until);
-                reply(cx, token, Ok(Reply::Asked { id: RequestId(id) }));
+                cx.timers.set(Key::KeepAlive(id.stream), self.open[&id.stream].until);
+                reply(cx, token, Ok(Reply::Asked { id }));
                 emit(cx, id, RequestEvent::Asked { from: swim.me.clone(), body });
             }
             Err(error) => reply(cx, token, Err(CommandError::Request(error))),
@@ -170,15 +203,15 @@ impl Requests {
         peer: Text,
         stage: Stage,
         timeout: Duration,
-    ) -> Result<StreamId, RequestError> {
+    ) -> Result<RequestId, RequestError> {
         if let Some(full) = self.full(&cx.config, false, &peer) {
             return Err(RequestError::Refused { member: peer.to_string(), reason: full.into() });
         }
-        let (id, drawn) = (StreamId::for_request(self.started), self.rng.u64());
+        let mut open = OpenRequest::new(StreamId::for_request(self.started), peer, stage, self.rng.u64());
         self.started += 1;
-        let mut open = OpenRequest::new(id, peer, stage, drawn);
         open.limit(cx.now, timeout);
-        self.open.insert(id, open);
+        let id = open.id;
+        self.open.insert(id.stream, open);
         Ok(id)
     }
 
@@ -211,24 +244,14 @@ impl Requests {
             return swim.refuse_stream(cx, id, UNEXPECTED);
         };
         let size = size as usize;
-        let refusal = if *to != *swim.me {
-            Some(swim.not_this_node(to))
-        } else if size > REQUEST_MAX {
-            Some(Refusal::TooLarge { what: "request", size: size as u64, limit: REQUEST_MAX as u64 })
-        } else if self.bytes + size > BYTES_MAX {
-            Some(Refusal::Full("the memory for requests"))
-        } else {
-            self.full(&cx.config, true, from).map(Refusal::Other)
-        };
+        let refusal = admission(swim, to, size, self.bytes)
+            .or_else(|| self.full(&cx.config, true, from).map(Refusal::Other));
         let mut open =
             OpenRequest::new(id, from.into(), Stage::Arriving { body: BytesMut::new() }, self.rng.u64());
         (open.send_nonce, open.received, open.size) = (frame.tag, 1, size);
         open.limit(cx.now, REQUEST_TIME_MAX);
         if let Some(refusal) = refusal {
-            open.send(cx, swim, &mut self.rng, FrameBody::Refused(&refusal.to_string()));
-            if let Some(stream) = swim.streams.get_mut(id) {
-                cx.refuse(stream.peer, refusal);
-            }
+            open.refuse(cx, swim, &mut self.rng, refusal);
             return swim.drop_stream(cx, id);
         }
         swim.streams.set_purpose(id, Purpose::Request);
@@ -253,6 +276,7 @@ impl Requests {
         };
         open.received = open.received.wrapping_add(1);
         cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
+        let request = open.id;
         match (frame.content, &mut open.stage) {
             (FrameBody::Alive, _) if id.is_accepted() => {}
             (FrameBody::Alive, _) => open.send(cx, swim, &mut self.rng, FrameBody::Alive),
@@ -264,16 +288,16 @@ impl Requests {
             (FrameBody::Refused(why), Stage::Opening { .. } | Stage::Sent { unread: 0 }) => {
                 let error = RequestError::Refused { member: open.peer.to_string(), reason: why.into() };
                 self.end(cx, swim, id);
-                emit(cx, id, RequestEvent::Failed(error));
+                emit(cx, request, RequestEvent::Failed(error));
             }
             (FrameBody::Part { bytes, last }, Stage::Sent { unread }) if *unread < WINDOW => {
                 *unread += 1;
                 if !bytes.is_empty() {
-                    emit(cx, id, RequestEvent::Part(Bytes::copy_from_slice(bytes)));
+                    emit(cx, request, RequestEvent::Part(Bytes::copy_from_slice(bytes)));
                 }
                 if last {
-                    self.end(cx, swim, id);
-                    emit(cx, id, RequestEvent::Answered);
+                    self.on_answered(cx, swim, id);
+                    emit(cx, request, RequestEvent::Answered);
                 }
             }
             (FrameBody::Part { bytes, last }, Stage::Arriving { body }) => {
@@ -285,12 +309,24 @@ impl Requests {
                 if last {
                     let (from, body) = (open.peer.clone(), core::mem::take(body).freeze());
                     open.stage = Stage::Delivered;
-                    emit(cx, id, RequestEvent::Asked { from, body });
+                    emit(cx, request, RequestEvent::Asked { from, body });
                 }
             }
             (FrameBody::Read, Stage::Answering { credit, .. }) => {
                 *credit = (*credit + 1).min(WINDOW);
                 self.send_answer(cx, swim, id);
+            }
+            // The client was still reading when the last part was sent.
+            (FrameBody::Read, Stage::Idle) if id.is_accepted() => {}
+            (FrameBody::Open { size, to, .. }, Stage::Idle) if id.is_accepted() => {
+                if let Some(refusal) = admission(swim, to, size as usize, self.bytes) {
+                    open.refuse(cx, swim, &mut self.rng, refusal);
+                    return self.end(cx, swim, id);
+                }
+                (open.stage, open.size) = (Stage::Arriving { body: BytesMut::new() }, size as usize);
+                open.limit(cx.now, REQUEST_TIME_MAX);
+                self.bytes += open.size;
+                cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
             }
             _ => swim.refuse_stream(cx, id, UNEXPECTED),
         }
@@ -314,9 +350,27 @@ impl Requests {
             let last = rest.is_empty();
             open.send(cx, swim, &mut self.rng, FrameBody::Part { bytes: &part, last });
             if last {
-                return self.end(cx, swim, id);
+                return self.on_answered(cx, swim, id);
             }
         }
+    }
+
+    /// The last part of an answer was sent or received. A stream that is kept still counts as a request.
+    fn on_answered(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
+        let Some(open) = self.open.get_mut(&id).filter(|_| cx.config.requests.reuses_streams) else {
+            return self.end(cx, swim, id);
+        };
+        (open.id.turn, open.stage) = (open.id.turn.wrapping_add(1), Stage::Idle);
+        self.bytes -= core::mem::take(&mut open.size);
+        cx.timers.cancel(&Key::KeepAlive(id));
+        // The client closes first, so that none of its requests meets a closed stream.
+        if id.is_accepted() {
+            open.limit(cx.now, REQUEST_TIME_MAX);
+        } else {
+            open.limit(cx.now, LINGER);
+            self.idle.insert((open.peer.clone(), id));
+        }
+        cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
     }
 
     /// Sends a keep-alive. For a request to this node itself the timer is its time-out.
@@ -345,9 +399,9 @@ impl Requests {
             }
             Stage::Delivered => RequestEvent::Withdrawn,
             // The application knows nothing of it yet, or has done its part.
-            Stage::Arriving { .. } | Stage::Answering { .. } => return,
+            Stage::Arriving { .. } | Stage::Answering { .. } | Stage::Idle => return,
         };
-        emit(cx, id, event);
+        emit(cx, open.id, event);
     }
 
     fn end(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId) {
@@ -360,6 +414,7 @@ impl Requests {
         let open = self.open.remove(&id)?;
         cx.timers.cancel(&Key::KeepAlive(id));
         self.bytes -= open.size;
+        self.idle.remove(&(open.peer.clone(), id));
         Some(open)
     }
 }
@@ -368,11 +423,22 @@ fn delivered(open: &mut BTreeMap<StreamId, OpenRequest>, id: StreamId) -> Option
     open.get_mut(&id).filter(|open| matches!(open.stage, Stage::Delivered))
 }
 
+/// Why another member's request cannot be taken, if so. `held`: the bytes of those that are under way.
+fn admission(swim: &Swim, to: &str, size: usize, held: usize) -> Option<Refusal> {
+    if *to != *swim.me {
+        Some(swim.not_this_node(to))
+    } else if size > REQUEST_MAX {
+        Some(Refusal::TooLarge { what: "request", size: size as u64, limit: REQUEST_MAX as u64 })
+    } else {
+        (held + size > BYTES_MAX).then_some(Refusal::Full("the memory for requests"))
+    }
+}
+
 fn check_size(body: &Bytes) -> Result<(), RequestError> {
     let size = body.len();
     if size > REQUEST_MAX { Err(RequestError::TooLarge { size, max: REQUEST_MAX }) } else { Ok(()) }
 }
 
-fn emit(cx: &mut Context, id: StreamId, event: RequestEvent) {
-    cx.outputs.push_back(Output::Request { id: RequestId(id), news: event });
+fn emit(cx: &mut Context, id: RequestId, event: RequestEvent) {
+    cx.outputs.push_back(Output::Request { id, news: event });
 }

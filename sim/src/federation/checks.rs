@@ -242,10 +242,10 @@ impl Simulation<'_> {
         let made = self.clients.changes[there][change];
         let took = self.world.now().since(made);
         let round_trip = self.layout.round_trip(self.layout.cluster_of(agent), there);
-        // After an answer the next request takes two and a half round trips to arrive.
-        let is_reopening = answered.is_some_and(|answered| made < answered + round_trip * 5 / 2);
+        // After an answer the next request takes half a round trip to arrive.
+        let is_reopening = answered.is_some_and(|answered| made < answered + round_trip / 2);
         let (figure, most) = match self.way(agent, there, made) {
-            Way::Calm if is_reopening => (Figure::CloseChange, Some(round_trip * 7 / 2)),
+            Way::Calm if is_reopening => (Figure::CloseChange, Some(2 * round_trip)),
             Way::Calm => (Figure::Change, Some(2 * round_trip)),
             Way::Degraded => (Figure::ChangeWithGatewaysDown, None),
             Way::Lossy | Way::Broken => return Ok(()),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_core::federation::wan_config;
 use tidings_core::requests::{
     REQUEST_MAX, RequestCommand, RequestError, RequestEvent, RequestId, SILENCE_MAX,
 };
@@ -101,6 +102,17 @@ fn cluster(n: usize, slow: Option<HostId>) -> Cluster<Talker> {
         config.security.label = "here".into();
     });
     cluster.riding(move |host| Talker { is_slow: slow == Some(host), ..Talker::default() }).start()
+}
+
+/// Two members that treat requests as gateways do.
+fn reusing() -> Cluster<Talker> {
+    let cluster = Cluster::lan(2).configure(|_, config| {
+        config.registry.enabled = true;
+        config.requests = wan_config("any", "dc1", ([10, 0, 0, 1], 8302).into()).requests;
+        config.security.keys = vec![vec![7; 16].into()];
+        config.security.label = "here".into();
+    });
+    cluster.riding(|_| Talker::default()).start()
 }
 
 fn try_request(
@@ -331,4 +343,99 @@ fn a_member_without_support_gets_no_requests() {
     let error = try_request(&mut cluster, 0, "n4", "x").unwrap_err();
     assert_eq!(error, RequestError::NotReached { member: "n4".into(), reason: "it has left".into() });
     assert_eq!(refused(&cluster), 0);
+}
+
+/// Sends a request, and returns as soon as its answer is complete.
+#[track_caller]
+fn answered(cluster: &mut Cluster<Talker>, body: impl Into<Bytes>) -> RequestId {
+    let id = send_request(cluster, 0, "n1", body);
+    for _ in 0..10_000 {
+        if end(cluster, 0, id).is_none() {
+            cluster.run(ms(1));
+        }
+    }
+    assert_eq!(end(cluster, 0, id), Some(Ok(())));
+    id
+}
+
+#[test]
+fn gateways_reuse_a_stream_for_a_request_that_follows_at_once() {
+    let dialled = |cluster: &Cluster<Talker>| cluster.host(0).node().unwrap().metrics().streams_dialled;
+    let mut cluster = reusing();
+    cluster.run(secs(5));
+    let before = dialled(&cluster);
+    for len in [1, 3_000_000, 0, 200_000, 1] {
+        let id = answered(&mut cluster, format!("give {len}"));
+        assert!(
+            cluster.host(0).rider().got.get(&id).cloned().unwrap_or_default() == long(len),
+            "{len} bytes"
+        );
+    }
+    let id = answered(&mut cluster, long(REQUEST_MAX));
+    assert!(cluster.host(0).rider().got[&id] == long(REQUEST_MAX));
+    assert_eq!(dialled(&cluster), before + 1);
+    cluster.run(ms(300));
+    assert_at_rest(&cluster);
+    assert_eq!((refused(&cluster), cluster.host(1).rider().withdrawn), (0, 0));
+}
+
+#[test]
+fn commands_about_an_answered_request_do_not_reach_the_next_on_its_stream() {
+    let mut cluster = reusing();
+    let first = send_request(&mut cluster, 0, "n1", "wait 600");
+    cluster.run(secs(1));
+    let there = *cluster.host(1).rider().waiting.keys().next().unwrap();
+    let answer = || Command::Request(RequestCommand::Answer { id: there, body: "first".into() });
+    cluster.command(1, answer());
+    cluster.run(ms(50));
+    assert_eq!(end(&cluster, 0, first), Some(Ok(())));
+    // Longer than a stream lasts without keep-alives.
+    let second = send_request(&mut cluster, 0, "n1", "wait 20");
+    cluster.run(ms(50));
+    cluster.command(0, Command::Request(RequestCommand::Drop(first)));
+    cluster.command(1, answer());
+    cluster.command(1, Command::Request(RequestCommand::Drop(there)));
+    assert_eq!(ended(&mut cluster, secs(21), 0, second), Ok(()));
+    assert_eq!(cluster.host(0).rider().got[&second], b"at last");
+}
+
+#[test]
+fn a_request_on_a_reused_stream_fails_like_any_that_was_sent() {
+    let mut cluster = reusing();
+    answered(&mut cluster, "give 1");
+    let id = send_request(&mut cluster, 0, "n1", "refuse it");
+    assert!(matches!(ended(&mut cluster, secs(1), 0, id), Err(RequestError::Refused { .. })));
+
+    answered(&mut cluster, "give 1");
+    cluster.freeze(1);
+    let id = send_request(&mut cluster, 0, "n1", "give 1");
+    let result = ended(&mut cluster, SILENCE_MAX + ms(500), 0, id);
+    assert!(matches!(result, Err(RequestError::AnswerLost { .. })), "{result:?}");
+    cluster.thaw(1).run(secs(30));
+    assert_at_rest(&cluster);
+
+    // The server does not wait for ever for a client that cannot close the stream.
+    answered(&mut cluster, "give 1");
+    cluster.partition(&[1]);
+    cluster.run(SILENCE_MAX + ms(500));
+    assert_at_rest(&cluster);
+}
+
+#[test]
+fn a_reused_stream_does_not_get_past_the_limit_of_bytes() {
+    let mut cluster = reusing();
+    let largest = Bytes::from(format!("wait {:015}", 60) + &" ".repeat(REQUEST_MAX - 20));
+    for _ in 0..(64 << 20) / REQUEST_MAX {
+        send_request(&mut cluster, 0, "n1", largest.clone());
+        cluster.run(ms(50));
+    }
+    answered(&mut cluster, "give 1");
+    let id = send_request(&mut cluster, 0, "n1", largest);
+    let error = ended(&mut cluster, secs(1), 0, id).unwrap_err().to_string();
+    assert!(
+        error.contains("did not take the request") && error.contains("the memory for requests"),
+        "{error}"
+    );
+    cluster.run(secs(70));
+    assert_at_rest(&cluster);
 }

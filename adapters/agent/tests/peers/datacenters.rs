@@ -191,6 +191,8 @@ fn answers_cross_slow_links_and_outlast_cuts_and_lost_gateways() {
     report("a later one", sites.first_questions("calm"), ROUND_TRIP / 4);
     sites.register(2, "web-2");
     report("a change", sites.wait_for(WEB, "web-2"), 2 * ROUND_TRIP + slack);
+    sites.register(2, "web-soon");
+    report("a change right after it", sites.wait_for(WEB, "web-soon"), 2 * ROUND_TRIP + slack);
 
     for flap in 0..=flaps.unwrap_or(0) {
         sites.set_link(2, false);

@@ -94,6 +94,7 @@ impl Drive {
         config.requests.enabled = config.registry.enabled;
         config.requests.open_max = 4;
         config.requests.per_member_max = 2;
+        config.requests.reuses_streams = config.registry.durable;
         config.security.persist_keyring = mode & 16 != 0;
         if mode & 4 != 0 {
             config.security.keys = vec![Bytes::from_static(&KEY)];
