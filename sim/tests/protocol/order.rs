@@ -109,14 +109,14 @@ fn none_is_delivered_twice_and_none_that_others_remember_is_missed() {
         let (mut cluster, mut draw) = (faithful(N).alone().seed(seed).traced().start(), draw(seed));
         cluster.watch(Checks::only("S2 at most once"));
         cluster.join_all(0).run(secs(5));
-        let (mut sent, mut kills, mut noted) = (0, 0, BTreeSet::new());
+        let (mut sent, mut kills, mut noted) = (0, Vec::new(), BTreeSet::new());
         for _ in 0..12 {
             talk(&mut cluster, &mut draw, &mut sent);
             let victim = draw.index(N);
             match draw.below(4) {
                 0 | 1 => {
                     cluster.crash(victim);
-                    kills += 1;
+                    kills.push((victim, cluster.now()));
                     let past = DeliveredEvents::read(cluster.host(victim).disk().snapshot(), false);
                     let delivered = delivered(&cluster, victim);
                     // It was killed between recording the event and delivering it.
@@ -139,7 +139,7 @@ fn none_is_delivered_twice_and_none_that_others_remember_is_missed() {
             }
         }
         cluster.run(secs(180));
-        assert!(noted.len() <= kills, "{noted:?} were lost by {kills} kills");
+        assert!(noted.len() <= kills.len(), "{noted:?} were lost by the kills {kills:?}");
         let received: Vec<Vec<(u64, String)>> = (0..N).map(|host| delivered(&cluster, host)).collect();
         for (_, name) in received.iter().flatten() {
             let times: Vec<usize> = received
@@ -147,10 +147,19 @@ fn none_is_delivered_twice_and_none_that_others_remember_is_missed() {
                 .map(|delivered| delivered.iter().filter(|(_, it)| it == name).count())
                 .collect();
             assert!(times.iter().all(|times| *times <= 1), "{name} was delivered {times:?} times");
-            // An event that few members received may be lost with them.
             let missed = (0..N).filter(|host| times[*host] == 0 && !noted.contains(&(*host, name.clone())));
             let missed: Vec<HostId> = missed.collect();
-            assert!(missed.is_empty() || times.iter().sum::<usize>() < 3, "{name} was missed by {missed:?}");
+            // An event may be lost with those that received it: if they are few, or all are killed before a push/pull.
+            let is_killed_soon = |host: HostId| {
+                let is_it = |event: &Event| matches!(event, Event::User(event) if *event.name == **name);
+                let at =
+                    cluster.host(host).events().iter().find(|(_, event)| is_it(event)).map(|(at, _)| *at);
+                at.is_none_or(|at| {
+                    kills.iter().any(|(victim, when)| *victim == host && (at..at + secs(30)).contains(when))
+                })
+            };
+            let may_be_lost = times.iter().sum::<usize>() < 3 || (0..N).all(is_killed_soon);
+            assert!(missed.is_empty() || may_be_lost, "{name} was missed by {missed:?}");
         }
     });
 }
