@@ -25,8 +25,13 @@ fn with_old_news(members: usize) -> Prepared {
     warm(members, pings_with_old_news(2 * PACKETS, members))
 }
 
+/// One update has been handled. Its round finds the successors on the rings by a scan, which is repeated only when
+/// they change or memory is released, not for each packet.
 fn with_fresh_updates(members: usize) -> Prepared {
-    (Bench::quiet(members), new_updates(99, 2))
+    let (mut bench, mut packets) = (Bench::quiet(members), new_updates(100, 2));
+    let (from, first) = packets.remove(0);
+    bench.datagram(from, &first);
+    (bench, packets)
 }
 
 /// The first half of the packets has been handled, so that buffers have their sizes.
