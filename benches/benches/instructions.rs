@@ -18,26 +18,23 @@ const PACKETS: usize = 500;
 type Prepared = (Bench, Vec<Packet>);
 
 fn with_pings(members: usize) -> Prepared {
-    warm(members, pings(2 * PACKETS, members))
+    warm(members, pings(2 * PACKETS, members), PACKETS)
 }
 
 fn with_old_news(members: usize) -> Prepared {
-    warm(members, pings_with_old_news(2 * PACKETS, members))
+    warm(members, pings_with_old_news(2 * PACKETS, members), PACKETS)
 }
 
 /// One update has been handled. Its round finds the successors on the rings by a scan, which is repeated only when
 /// they change or memory is released, not for each packet.
 fn with_fresh_updates(members: usize) -> Prepared {
-    let (mut bench, mut packets) = (Bench::quiet(members), new_updates(100, 2));
-    let (from, first) = packets.remove(0);
-    bench.datagram(from, &first);
-    (bench, packets)
+    warm(members, new_updates(100, 2), 1)
 }
 
-/// The first half of the packets has been handled, so that buffers have their sizes.
-fn warm(members: usize, mut packets: Vec<Packet>) -> Prepared {
+/// The first `handled` packets have been handled, so that buffers have their sizes.
+fn warm(members: usize, mut packets: Vec<Packet>, handled: usize) -> Prepared {
     let mut bench = Bench::quiet(members);
-    for (from, packet) in packets.drain(..PACKETS) {
+    for (from, packet) in packets.drain(..handled) {
         bench.datagram(from, &packet);
     }
     (bench, packets)

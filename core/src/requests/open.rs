@@ -6,7 +6,7 @@ use core::time::Duration;
 use bytes::{Bytes, BytesMut};
 
 use super::frames::{Frame, FrameBody, PART};
-use super::{REQUEST_TIME_MAX, RequestId};
+use super::{REQUEST_TIME_MAX, RequestId, SILENCE_MAX};
 use crate::context::Context;
 use crate::error::Refusal;
 use crate::input::StreamId;
@@ -16,6 +16,7 @@ use crate::rng::Rng;
 use crate::swim::Swim;
 use crate::swim::packets::new_nonce;
 use crate::time::Time;
+use crate::timers::Key;
 use crate::wire::frame;
 
 #[derive(Clone, Debug)]
@@ -77,6 +78,11 @@ impl OpenRequest {
         self.until = now + self.timeout;
     }
 
+    /// Sets the time by which the peer's next frame must arrive.
+    pub(super) fn await_frame(&self, cx: &mut Context) {
+        cx.timers.set(Key::Stream(self.id.stream), (cx.now + SILENCE_MAX).min(self.until));
+    }
+
     /// Sends an outgoing request without flow control: its size is bounded.
     pub(super) fn send_request(&mut self, cx: &mut Context, swim: &Swim, rng: &mut Rng, mut body: Bytes) {
         loop {
@@ -89,7 +95,7 @@ impl OpenRequest {
         }
     }
 
-    /// Tells the client why its request is not admitted, and counts that.
+    /// Sends the client the reason why its request is not admitted, and counts the refusal.
     pub(super) fn refuse(&mut self, cx: &mut Context, swim: &mut Swim, rng: &mut Rng, refusal: Refusal) {
         self.send(cx, swim, rng, FrameBody::Refused(&refusal.to_string()));
         if let Some(stream) = swim.streams.get_mut(self.id.stream) {

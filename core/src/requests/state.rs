@@ -33,7 +33,7 @@ const WINDOW: usize = 4;
 const BYTES_MAX: usize = 64 << 20;
 /// How often the server sends a keep-alive.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a client keeps a stream for reuse. Short, since a request on it cannot tell whether the server still runs.
+/// How long a client keeps a stream for reuse. Short, since a request on it is sent even if the server has died.
 const LINGER: Duration = Duration::from_millis(250);
 
 const UNEXPECTED: Refusal = Refusal::Other("a message about a request that does not belong here");
@@ -157,7 +157,7 @@ impl Requests {
         if let Some(open) = self.take_idle(&peer).and_then(|stream| self.open.get_mut(&stream)) {
             open.stage = Stage::Sent { unread: 0 };
             open.limit(cx.now, timeout);
-            cx.timers.set(Key::Stream(open.id.stream), (cx.now + SILENCE_MAX).min(open.until));
+            open.await_frame(cx);
             let first = FrameBody::Open { size: body.len() as u32, to: &peer, from: &swim.me };
             open.send(cx, swim, &mut self.rng, first);
             open.send_request(cx, swim, &mut self.rng, body);
@@ -255,7 +255,7 @@ impl Requests {
             return swim.drop_stream(cx, id);
         }
         swim.streams.set_purpose(id, Purpose::Request);
-        cx.timers.set(Key::Stream(id), cx.now + SILENCE_MAX);
+        open.await_frame(cx);
         cx.timers.set(Key::KeepAlive(id), cx.now + KEEPALIVE_INTERVAL);
         let tag = open.receive_nonce;
         open.send(cx, swim, &mut self.rng, FrameBody::Continue { tag });
@@ -275,7 +275,7 @@ impl Requests {
             Err(error) => return swim.refuse_stream(cx, id, malformed("request", error)),
         };
         open.received = open.received.wrapping_add(1);
-        cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
+        open.await_frame(cx);
         let request = open.id;
         match (frame.content, &mut open.stage) {
             (FrameBody::Alive, _) if id.is_accepted() => {}
@@ -370,7 +370,7 @@ impl Requests {
             open.limit(cx.now, LINGER);
             self.idle.insert((open.peer.clone(), id));
         }
-        cx.timers.set(Key::Stream(id), (cx.now + SILENCE_MAX).min(open.until));
+        open.await_frame(cx);
     }
 
     /// Sends a keep-alive. For a request to this node itself the timer is its time-out.
