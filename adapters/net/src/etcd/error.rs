@@ -27,6 +27,15 @@ pub enum EtcdError {
     Record(String),
 }
 
+impl EtcdError {
+    /// Whether etcd rejected the request because its database has reached the quota.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        // etcd uses the same status code for rate limits, and its own clients also match on the message.
+        matches!(self, EtcdError::Refused(message) if message.contains("database space exceeded"))
+    }
+}
+
 /// What is to be done after a call that etcd refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recovery {

@@ -13,11 +13,13 @@
 //! | `heartbeat`, `session_cache` | this agent's heartbeat; the watch on sessions and nodes |
 //! | `checks` | invalidates sessions whose checks fail |
 //! | `backup` | reads all keys, and restores them |
+//! | `health` | whether etcd is reachable and has space |
 
 mod backup;
 mod checks;
 mod cleanup;
 mod error;
+mod health;
 mod heartbeat;
 mod key_locks;
 mod read;
@@ -36,6 +38,7 @@ pub use tidings_net::etcd::{EtcdConfig, EtcdSettings};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+pub(crate) use self::health::EtcdHealth;
 use self::key_locks::KeyLocks;
 use self::records::KeyLayout;
 use self::session_cache::SessionCache;
