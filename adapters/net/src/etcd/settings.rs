@@ -111,6 +111,9 @@ impl EtcdConfig {
         let login = match (user.is_empty(), password.is_empty()) {
             (true, true) => None,
             (false, false) => Some(Login { user, password }),
+            (false, true) if user.contains(':') => {
+                return Err("etcd's user contains a ':': set 'user' and 'password' separately".to_owned());
+            }
             (false, true) => return Err(format!("etcd's user {user:?} needs a password")),
             (true, false) => return Err("the password for etcd needs a user".to_owned()),
         };
@@ -187,7 +190,6 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
     if rest.contains('@') {
         return Err("an endpoint of etcd has no user: set 'user' and 'password'".to_owned());
     }
-    let wrong = |what: &str| Err(format!("{what} in the endpoint {rest:?} of etcd"));
     // An IPv6 address has colons of its own, and brackets around it.
     let (host, port) = match rest.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
@@ -195,13 +197,14 @@ fn endpoint(text: &str) -> Result<(String, Option<bool>), String> {
     };
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     if bare.unwrap_or(host).is_empty() {
-        return wrong("there is no host");
+        return Err("there is no host in an endpoint of etcd, which is HOST:PORT".to_owned());
     }
     if bare.is_none() && host.contains(':') {
         return Err("an endpoint of etcd has an address of version 6 without brackets".to_owned());
     }
     if host.contains(|c: char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '?' | '#')) {
-        return wrong("there is no host name");
+        // A query string may contain a password.
+        return Err("an endpoint of etcd contains a space, '/', '?' or '#': write HOST:PORT".to_owned());
     }
     let port = match port {
         None => PORT,
