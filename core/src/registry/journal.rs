@@ -95,7 +95,7 @@ impl Journal {
         waiter: Option<Waiter>,
     ) -> bool {
         let mut changed = core::mem::take(&mut own.unsaved);
-        changed.retain(|key| !key.is_version());
+        changed.retain(|key| !key.is_transient());
         let awake = core::mem::take(&mut own.awake_unsaved);
         if changed.is_empty() && !awake && !self.rewrite {
             // What an earlier command has changed may still be on its way to the disk.
@@ -117,7 +117,7 @@ impl Journal {
         }
         if compact {
             let me = own.me.clone();
-            let stored = table.of_owner(&me).filter(|record| !record.key().is_version());
+            let stored = table.of_owner(&me).filter(|record| !record.key().is_transient());
             stored.for_each(|record| put_record(own, table, record.key(), &mut bytes));
             self.compact_len = bytes.len();
             self.len = 0;

@@ -10,7 +10,7 @@ use self::checks::Checks;
 use super::check::CheckSpec;
 use super::command::RegistryError;
 use super::node::NodeInfo;
-use super::properties::{self, VERSION_PROPERTY};
+use super::properties;
 use super::record::{Body, Key, Kind, Record, Stamp, Update};
 use super::service::Text;
 use super::table::{MergeResult, Table};
@@ -259,9 +259,10 @@ impl LocalRecords {
         keys: impl IntoIterator<Item = Key>,
     ) -> Result<(), RegistryError> {
         let max = cx.config.registry.own_records_max;
-        let more = keys.into_iter().filter(|key| !key.is_version() && table.get(key).is_none()).count();
-        let version = Key { node: properties::NODE.into(), ..self.key(Kind::Service, VERSION_PROPERTY) };
-        let records = self.records.saturating_sub(usize::from(table.get(&version).is_some()));
+        let more = keys.into_iter().filter(|key| !key.is_transient() && table.get(key).is_none()).count();
+        let property = |id| Key { node: properties::NODE.into(), ..self.key(Kind::Service, id) };
+        let transient = properties::TRANSIENT.into_iter().filter(|id| table.get(&property(*id)).is_some());
+        let records = self.records.saturating_sub(transient.count());
         if more > 0 && records + more > max { Err(RegistryError::TooMany(max)) } else { Ok(()) }
     }
 }

@@ -22,6 +22,13 @@ pub(super) const NODE: &str = "tidings-properties";
 /// [`own_records_max`](crate::config::Registry::own_records_max).
 pub const VERSION_PROPERTY: &str = "tidings-version";
 
+/// The key of the property in which an agent announces a hash of its access rules.
+#[doc(hidden)]
+pub const ACCESS_PROPERTY: &str = "tidings-access";
+
+/// The properties that describe the running process. They are never stored, and do not count toward `own_records_max`.
+pub(super) const TRANSIENT: [&str; 2] = [VERSION_PROPERTY, ACCESS_PROPERTY];
+
 /// Bytes of a value at most.
 const VALUE_MAX: usize = 128 << 10;
 const _: () = assert!(VALUE_MAX <= RECORD_MAX / 2);
@@ -40,6 +47,13 @@ impl Key {
     #[must_use]
     pub fn is_version(&self) -> bool {
         self.is_property() && *self.id == *VERSION_PROPERTY
+    }
+
+    /// Whether the record is a property that describes the running process, and so is never stored.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        self.is_property() && TRANSIENT.contains(&&*self.id)
     }
 }
 

@@ -31,6 +31,16 @@ pub(crate) enum Mode {
     Enforced,
 }
 
+impl Mode {
+    pub(super) const fn of(tokens: Option<&Tokens>) -> Mode {
+        match tokens {
+            None => Mode::Off,
+            Some(tokens) if tokens.enforce => Mode::Enforced,
+            Some(_) => Mode::Trial,
+        }
+    }
+}
+
 /// How a request has ended, for the counters and the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -89,11 +99,7 @@ impl Gate {
     }
 
     pub(crate) fn mode(&self) -> Mode {
-        match &*lock(&self.0.current) {
-            None => Mode::Off,
-            Some((tokens, _)) if tokens.enforce => Mode::Enforced,
-            Some(_) => Mode::Trial,
-        }
+        Mode::of(lock(&self.0.current).as_ref().map(|(tokens, _)| &**tokens))
     }
 
     pub(super) fn node(&self) -> &str {

@@ -12,8 +12,10 @@
 //! | `tokens` | the policies and tokens of a configuration |
 //! | `gate` | the tokens in force; counters, the log, and the limit on unknown secrets |
 //! | `caller` | the questions that handlers put about one request |
+//! | `digest` | the hash by which agents compare their ACLs |
 
 mod caller;
+mod digest;
 mod gate;
 mod rights;
 pub(crate) mod rules;
@@ -21,6 +23,7 @@ mod secret;
 mod tokens;
 
 pub(crate) use self::caller::{Caller, Denied, Need};
+pub(crate) use self::digest::{RuleGroup, announce_rules, announces_rules, hosts_by_rules};
 pub(crate) use self::gate::{Gate, Mode};
 pub(crate) use self::rights::Rights;
 pub(crate) use self::rules::{Level, Resource, Rule};

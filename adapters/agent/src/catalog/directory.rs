@@ -160,7 +160,7 @@ impl LiveCatalog {
     pub(crate) fn own_records(&self) -> usize {
         let name = self.node().config().name.as_str();
         let registry = self.node().registry();
-        registry.records().iter().filter(|it| *it.key().owner == *name && !it.key().is_version()).count()
+        registry.records().iter().filter(|it| *it.key().owner == *name && !it.key().is_transient()).count()
     }
 
     /// The current catalog. Release the guard quickly: it blocks updates.

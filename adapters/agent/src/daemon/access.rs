@@ -1,13 +1,23 @@
 //! Puts the settings of access control in force, at the start and at a reload.
 
 use super::Agent;
-use crate::access::Gate;
+use crate::access::{Gate, announce_rules};
 use crate::config::{AccessConfig, AgentConfig, ConfigError, EncryptionConfig};
+use crate::control::Control;
 
 pub(super) fn install(gate: &Gate, access: &AccessConfig) {
     gate.set_hosts(access.hosts.clone());
     if let Some(tokens) = &access.tokens {
         gate.install(tokens.clone());
+    }
+}
+
+/// Announces a hash of the ACLs in effect, so that `doctor` can find agents that differ.
+pub(super) async fn announce(control: &Control) {
+    if control.node().config().registry.enabled
+        && let Err(error) = announce_rules(control.node(), control.gate()).await
+    {
+        control.log().warn("access", format_args!("Failed to announce the ACLs to other agents: {error}"));
     }
 }
 
@@ -35,6 +45,7 @@ impl Agent {
         if access.tokens.is_some() {
             self.server.set_key(rpc_auth);
         }
+        announce(&self.control).await;
         if gate.mode() != before {
             let state = if access.is_enforced() { "enforced" } else { "on trial (enforce = false)" };
             self.control.log().info("access", format_args!("The rules are now {state}"));

@@ -100,6 +100,7 @@ impl BoundParts {
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
         }
+        super::access::announce(control).await;
         let catalog = LiveCatalog::new(control.node().clone());
         if self.joins {
             catalog.delay_until_synced();
