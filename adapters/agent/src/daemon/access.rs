@@ -2,7 +2,7 @@
 
 use super::Agent;
 use crate::access::{Gate, announce_rules};
-use crate::config::{AccessConfig, AgentConfig, ConfigError, EncryptionConfig};
+use crate::config::{AccessConfig, AgentConfig, ConfigError, EncryptionConfig, Flags};
 use crate::control::Control;
 
 pub(super) fn install(gate: &Gate, access: &AccessConfig) {
@@ -37,13 +37,22 @@ impl Agent {
         access.check_gossip(has_key && encryption.verify_incoming || config.bind.ip().is_loopback())
     }
 
-    /// With rules, `rpc_auth` is reloaded too: they make it necessary, and are turned on without a restart.
+    /// Lets `tidings reload` authenticate with a new `rpc_auth` key as soon as it is in the configuration files.
+    pub(super) fn accept_configured_rpc_key(&self, flags: Flags) {
+        self.server.accept_configured_key(move || flags.read().ok().map(|settings| settings.rpc_auth));
+    }
+
+    /// Applies the reloaded ACLs and RPC key.
     pub(super) async fn reload_access(&self, access: &AccessConfig, rpc_auth: &str) {
         let gate = self.control.gate();
         let before = gate.mode();
         install(gate, access);
-        if access.tokens.is_some() {
+        if access.tokens.is_some() || !rpc_auth.is_empty() {
             self.server.set_key(rpc_auth);
+        } else if self.server.has_key() {
+            // Without ACLs the key is all that protects RPC, and a lost file must not open it.
+            let line = format_args!("'rpc_auth' is no longer configured; the key stays in effect until a restart");
+            self.control.log().warn("access", line);
         }
         announce(&self.control).await;
         if gate.mode() != before {

@@ -55,6 +55,7 @@ pub(crate) struct MainLoop<'a> {
 
 impl MainLoop<'_> {
     pub(crate) async fn run_until_exit(mut self, agent: Agent, signals: &mut Signals) -> u8 {
+        agent.accept_configured_rpc_key(self.flags.clone());
         let end = self.wait(&agent, signals).await;
         agent.shutdown(end.left).await;
         end.status

@@ -13,23 +13,21 @@ use tidings_tokio::Error;
 use super::connection::{Close, Connection, Done};
 use super::judge;
 use super::records::{RecordStream, STREAMS_MAX};
-use crate::access::{self, Caller, Credentials, Identity, Mode, Need, Proof, Resource};
+use crate::access::{self, Caller, Resource};
 use crate::config::decode_key;
 use crate::control::Control;
 use crate::handlers::EventFilter;
 use crate::log::Level;
-use crate::mutex::lock;
 use crate::operations::members::Filter;
 use crate::operations::stats;
 use crate::operations::{self, Operator};
-use crate::text::constant_time_eq;
 
 impl Connection<'_> {
     /// Executes a request immediately, or starts it as the pending one.
     pub(super) fn execute(&mut self, seq: u64, request: Request) -> Result<(), Close> {
         match request {
             Request::Handshake(body) => self.handshake(seq, body.version),
-            Request::Auth(body) => self.auth(seq, &body.auth_key),
+            Request::Auth(body) => self.auth(seq, body.auth_key),
             Request::Members => return self.members_filtered(seq, &MembersFiltered::default()),
             Request::MembersFiltered(body) => return self.members_filtered(seq, &body),
             Request::Stream(body) => self.stream(seq, &body.event_type),
@@ -106,29 +104,6 @@ impl Connection<'_> {
             self.raise_limits();
             self.respond(seq, "");
         }
-    }
-
-    fn auth(&mut self, seq: u64, key: &str) {
-        let (gate, identity) = (self.shared.control.gate(), Identity::Proof(Proof::of(key)));
-        if constant_time_eq(key, &lock(&self.shared.auth_key)) {
-            if !key.is_empty() {
-                self.credentials.identity = Identity::Host;
-            }
-        } else if gate.is_valid(identity) {
-            self.credentials.identity = identity;
-        } else {
-            let caller = gate.identify(Credentials { identity, ..self.credentials });
-            if gate.mode() == Mode::Enforced {
-                judge::record(&caller, "auth", "", false);
-            }
-            return match caller.check(Need::InHandler, "") {
-                Err(denied @ access::Denied::Guessing) => self.respond(seq, &denied.to_string()),
-                _ => self.respond(seq, error_text::INVALID_AUTHENTICATION_TOKEN),
-            };
-        }
-        self.authenticated = true;
-        self.raise_limits();
-        self.respond(seq, "");
     }
 
     fn members(&mut self, seq: u64) {

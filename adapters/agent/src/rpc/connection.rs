@@ -11,10 +11,11 @@ use std::time::Duration;
 use tidings_client::protocol::{
     Command, Message as _, ObjectBuffer, RequestHeader, ResponseHeader, error_text,
 };
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::Shared;
+use super::auth::{Admission, CheckedKey};
 use super::records::{self, PendingQueries, RecordStream, RecordStreams};
 use crate::access::{Caller, Credentials, Identity};
 use crate::clients::Client;
@@ -58,6 +59,8 @@ pub(super) struct Done {
     pub(super) answered: Option<u64>,
     /// The agent has left the cluster, and ends when this is dropped.
     pub(super) left: Option<oneshot::Sender<()>>,
+    /// The request was `auth`, whose response depends on this.
+    pub(super) auth: Option<CheckedKey>,
 }
 
 /// Closes the connection without a further response.
@@ -71,7 +74,8 @@ pub(super) struct Connection<'a> {
     pub(super) streams: RecordStreams,
     pub(super) queries: PendingQueries,
     pub(super) handshake_done: bool,
-    pub(super) authenticated: bool,
+    pub(super) admission: Admission,
+    pub(super) key_changes: watch::Receiver<String>,
     pub(super) credentials: Credentials,
     /// The client's rights at its last command or record.
     pub(super) caller: Caller,
@@ -99,14 +103,7 @@ pub(super) struct Connection<'a> {
 
 /// Serves a client until it disconnects or is evicted.
 pub(super) async fn serve(socket: &Socket, client: &Client, shared: &Arc<Shared>) {
-    let credentials = match socket {
-        // The permissions of the file decide.
-        Socket::Unix(_) if !shared.has_key() => Credentials { identity: Identity::Host, from: None },
-        _ => {
-            Credentials { identity: Identity::Anonymous, from: socket.peer_addr().ok().map(|addr| addr.ip()) }
-        }
-    };
-    let mut connection = Connection::new(client.from.clone(), credentials, shared);
+    let mut connection = Connection::new(client.from.clone(), socket, shared);
     let mut closing = shared.closing.subscribe();
     let _ = tokio::select! {
         end = connection.run(socket, client) => end,
@@ -122,14 +119,22 @@ impl Drop for Connection<'_> {
 }
 
 impl<'a> Connection<'a> {
-    fn new(from: String, credentials: Credentials, shared: &'a Arc<Shared>) -> Self {
+    fn new(from: String, socket: &Socket, shared: &'a Arc<Shared>) -> Self {
+        let key_changes = shared.auth_key.subscribe();
+        let is_open = key_changes.borrow().is_empty();
+        let credentials = match socket {
+            // The permissions of the file decide.
+            Socket::Unix(_) if is_open => Credentials { identity: Identity::Host, from: None },
+            _ => Credentials { identity: Identity::Anonymous, from: socket.peer_addr().ok().map(|addr| addr.ip()) },
+        };
         Connection {
             shared,
             from,
             streams: RecordStreams::default(),
             queries: PendingQueries::default(),
             handshake_done: false,
-            authenticated: !shared.has_key(),
+            admission: if is_open { Admission::Open } else { Admission::None },
+            key_changes,
             credentials,
             caller: Caller::default(),
             inbox: ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX),
@@ -153,6 +158,7 @@ impl<'a> Connection<'a> {
             if !self.has_unsent() {
                 self.last_read = Instant::now();
             }
+            self.follow_key();
             self.execute_requests();
             self.count()?;
             if self.has_unsent() {
@@ -184,7 +190,13 @@ impl<'a> Connection<'a> {
 
     /// The client's next deadline, and the message to log if it passes.
     fn deadline(&mut self, handshake: Instant) -> Option<(Instant, &'static str)> {
-        if !(self.handshake_done && self.authenticated) {
+        let must_authenticate = match self.admission {
+            // A connection that has lost access still gets the response to its last request, which may be the reload.
+            Admission::None => !self.ending,
+            Admission::NextKey(_) => self.pending.is_none(),
+            Admission::Open | Admission::Key(_) | Admission::Token => false,
+        };
+        if !self.handshake_done || must_authenticate {
             return Some((handshake, "No handshake or key in time, closing:"));
         }
         if self.out.len() - self.sent > UNREAD_BYTES_MAX {
@@ -222,6 +234,7 @@ impl<'a> Connection<'a> {
                     records::encode(seq, record, &mut self.queries, &mut self.out);
                 }
             }
+            Ok(()) = self.key_changes.changed() => self.on_key_change(),
             text = passed(deadline) => {
                 self.shared.client_log.write(Level::Warn, format_args!("{text} {}", self.from));
                 return Err(Close);
@@ -259,12 +272,16 @@ impl<'a> Connection<'a> {
                 Err(error) => Err(self.close_on(format_args!("failed to decode request: {error}"))),
             };
             if end.is_err() {
-                // Earlier responses are still sent; the remaining input is discarded.
-                self.ending = true;
-                self.inbox = ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX);
-                self.streams = RecordStreams::default();
+                self.end();
             }
         }
+    }
+
+    /// Stops all streams and discards the remaining input. The connection closes once earlier responses are sent.
+    pub(super) fn end(&mut self) {
+        self.ending = true;
+        self.inbox = ObjectBuffer::new(UNAUTHENTICATED_BYTES_MAX);
+        self.streams = RecordStreams::default();
     }
 
     fn on_object(&mut self, object: &[u8]) -> Result<(), Close> {
@@ -290,7 +307,7 @@ impl<'a> Connection<'a> {
             return Err(Close);
         }
         // Any body is then parsed as a header, which Serf's clients expect.
-        if !self.authenticated && !matches!(command, Some(Command::Auth | Command::Handshake)) {
+        if !self.is_admitted() && !matches!(command, Some(Command::Auth | Command::Handshake)) {
             self.respond(seq, error_text::AUTHENTICATION_REQUIRED);
             return Ok(());
         }
@@ -312,7 +329,7 @@ impl<'a> Connection<'a> {
 
     /// Allows larger requests once the client is authenticated.
     pub(super) fn raise_limits(&mut self) {
-        if self.handshake_done && self.authenticated && self.object_bytes_max != OBJECT_BYTES_MAX {
+        if self.handshake_done && self.is_admitted() && self.object_bytes_max != OBJECT_BYTES_MAX {
             let mut inbox = ObjectBuffer::new(OBJECT_BYTES_MAX);
             inbox.extend(self.inbox.spare());
             self.inbox = inbox;
@@ -346,6 +363,9 @@ impl<'a> Connection<'a> {
 
     /// Appends the response to a request that took time.
     fn finish(&mut self, seq: u64, done: Done) {
+        if let Some(checked) = done.auth {
+            return self.finish_auth(seq, checked);
+        }
         self.respond(seq, &done.error);
         self.out.extend_from_slice(&done.body);
         if let Some(id) = done.answered {

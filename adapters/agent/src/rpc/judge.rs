@@ -6,12 +6,16 @@ use tidings_client::protocol::{
     Router, StatsResponse,
 };
 
+use super::auth::Admission;
 use super::connection::{Close, Connection};
 use super::records::Record;
 use crate::access::Need::{InHandler, Nothing, Read, ReadNamed, Sees, Write};
 use crate::access::Resource::{Agent, Keyring, Node, Operator, Service};
 use crate::access::{Caller, Denied, Identity, Need};
 use crate::operations::{judge, members};
+
+const KEY_NOT_IN_EFFECT: &str = "Permission denied: this key is in the agent's configuration files, but is not in \
+                                 effect yet; run `tidings reload` with it";
 
 /// A command's right, and whether it changes something or reveals a secret.
 const fn row(command: Command) -> (Need, bool) {
@@ -65,6 +69,11 @@ impl Connection<'_> {
             Request::Call(body) => body.name.clone(),
             _ => String::new(),
         };
+        if matches!(self.admission, Admission::NextKey(_)) && command != Command::Reload {
+            self.respond(seq, KEY_NOT_IN_EFFECT);
+            self.append(&empty_body(command));
+            return Ok(());
+        }
         let result = match self.judge(need, &request, &name) {
             // Its operation is judged and logged when it runs.
             Ok(()) if command == Command::Call => return self.execute(seq, request),
@@ -82,11 +91,7 @@ impl Connection<'_> {
     fn judge(&self, need: Need, request: &Request, name: &str) -> Result<(), Denied> {
         let caller = &self.caller;
         caller.check_command(need, name)?;
-        // While rules are on trial, a token stands in for `rpc_auth` only as long as it is valid.
-        let has_secret = matches!(self.credentials.identity, Identity::Proof(_));
-        if has_secret && caller.token().is_none() && self.shared.has_key() {
-            return Err(Denied::Unknown);
-        }
+        self.check_token()?;
         match request {
             Request::Event(_) => judge::require_event(caller, name),
             Request::Query(_) => judge::require_query(caller, name),
@@ -99,11 +104,22 @@ impl Connection<'_> {
         }
     }
 
+    /// In audit mode, a token stands in for `rpc_auth` only as long as it is valid.
+    fn check_token(&self) -> Result<(), Denied> {
+        let has_secret = matches!(self.credentials.identity, Identity::Proof(_));
+        let is_revoked = has_secret && self.caller.token().is_none() && self.shared.has_key();
+        if is_revoked { Err(Denied::Unknown) } else { Ok(()) }
+    }
+
     /// What the client is shown of a record, under the rules in force now.
     ///
     /// # Errors
     /// It has lost the right to the stream. The protocol cannot report that, except by closing the connection.
     pub(super) fn visible(&mut self, record: Record) -> Result<Option<Record>, Close> {
+        self.follow_key();
+        if !self.is_admitted() {
+            return Ok(None);
+        }
         if self.caller.is_outdated() {
             self.caller = self.shared.control.gate().identify(self.credentials);
         }
@@ -112,6 +128,7 @@ impl Connection<'_> {
             Record::Line(_) => self.caller.check(Read(Agent), ""),
             Record::Answer(_) => Ok(()),
         };
+        let allowed = allowed.and_then(|()| self.check_token());
         allowed.map_err(|denied| self.close_on(format_args!("closing a stream: {denied}")))?;
         Ok(match record {
             Record::Event(event) => judge::visible(&self.caller, event).map(Record::Event),

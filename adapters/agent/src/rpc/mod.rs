@@ -1,6 +1,7 @@
 //! The RPC server (`adapters/agent/docs/rpc.md`).
 
 mod apps;
+mod auth;
 mod command;
 mod connection;
 mod judge;
@@ -9,13 +10,14 @@ mod records;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use self::auth::ConfiguredKey;
 use crate::blued::Blued;
 use crate::clients::Clients;
 use crate::control::Control;
@@ -23,10 +25,10 @@ pub use crate::event_hub::Hub;
 use crate::handlers::EventScript;
 use crate::listen::{NOWHERE, RpcListener};
 use crate::log::{Level, RateLimitedLog};
-use crate::mutex::lock;
 use crate::operations::members::MembersCache;
 use crate::operations::{Operator, Process};
 use crate::socket::Listener;
+use crate::text::constant_time_eq;
 
 /// Concurrent clients, above which idle ones are evicted. Together with gossip streams this stays below the default limit
 /// of 1024 file descriptors.
@@ -54,7 +56,10 @@ pub struct Setup {
 pub(crate) struct Shared {
     control: Control,
     hub: Hub,
-    auth_key: Mutex<String>,
+    /// The key in effect; empty: none. Connections watch it.
+    auth_key: watch::Sender<String>,
+    /// Unset if the agent cannot reload.
+    configured_key: OnceLock<ConfiguredKey>,
     handlers: Arc<[EventScript]>,
     blued: Option<Blued>,
     /// For `call`. `None`: the server runs on a bare node, without an agent.
@@ -74,7 +79,11 @@ pub(crate) struct Shared {
 impl Shared {
     /// Whether clients must authenticate.
     fn has_key(&self) -> bool {
-        !lock(&self.auth_key).is_empty()
+        !self.auth_key.borrow().is_empty()
+    }
+
+    fn is_key(&self, key: &str) -> bool {
+        constant_time_eq(key, &self.auth_key.borrow())
     }
 }
 
@@ -112,7 +121,8 @@ impl Server {
         let shared = Arc::new(Shared {
             control,
             hub,
-            auth_key: Mutex::new(auth_key),
+            auth_key: watch::Sender::new(auth_key),
+            configured_key: OnceLock::new(),
             handlers,
             blued,
             operator,
@@ -135,9 +145,21 @@ impl Server {
         self.local_addr
     }
 
-    /// Replaces the key for clients that connect from now on.
+    /// Whether clients must authenticate.
+    pub(crate) fn has_key(&self) -> bool {
+        self.shared.has_key()
+    }
+
+    /// Replaces the key. If it differs, connections that have neither the new key nor a token are closed.
     pub(crate) fn set_key(&self, key: &str) {
-        key.clone_into(&mut lock(&self.shared.auth_key));
+        if !self.shared.is_key(key) {
+            self.shared.auth_key.send_replace(key.to_owned());
+        }
+    }
+
+    /// Lets a client reload if it presents the key that `read` finds in the configuration files. `read` may block.
+    pub(crate) fn accept_configured_key(&self, read: impl Fn() -> Option<String> + Send + Sync + 'static) {
+        self.shared.configured_key.get_or_init(|| ConfiguredKey::new(Arc::new(read)));
     }
 
     /// Waits until a client's leave request has been answered.

@@ -6,6 +6,7 @@ mod doors;
 mod hiding;
 mod matrix;
 mod recorded;
+mod rpc_key;
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
