@@ -36,7 +36,7 @@ pub(crate) enum Need {
     InHandler,
 }
 
-/// A refusal. Clients look for the beginnings of these texts.
+/// A refusal. Consul's clients search for `Permission denied`, and for the exact body `ACL not found`.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub(crate) enum Denied {
     #[error("ACL not found")]
@@ -163,9 +163,7 @@ impl Caller {
     /// # Errors
     /// The secret is not valid, or the right is lacking.
     pub(crate) fn check(&self, need: Need, name: &str) -> Result<(), Denied> {
-        if need != Need::Nothing
-            && self.judgement.as_ref().is_some_and(|it| it.enforce && it.invalid.is_some())
-        {
+        if need != Need::Nothing && self.is_rejected() {
             let is_guessing = self.gate.as_ref().is_some_and(|gate| gate.is_guessing(self.credentials.from));
             return Err(if is_guessing { Denied::Guessing } else { Denied::Unknown });
         }
@@ -267,7 +265,8 @@ impl Caller {
             judgement.lacking.get_or_init(|| lacking.to_string());
         }
         if self.is_enforced() {
-            Err(Denied::Lacks(format!("{} lacks {lacking}", self.subject())))
+            let agent = self.gate.as_ref().map(|gate| format!(" at agent {:?}", gate.node())).unwrap_or_default();
+            Err(Denied::Lacks(format!("{} lacks {lacking}{agent}", self.subject())))
         } else {
             Ok(())
         }
@@ -276,6 +275,11 @@ impl Caller {
     /// Whether a right was refused during this request.
     pub(crate) fn was_refused(&self) -> bool {
         self.judgement.as_ref().is_some_and(|it| it.enforce && it.lacking.get().is_some())
+    }
+
+    /// Whether the client's secret is unknown or expired, so that its request is refused.
+    pub(crate) fn is_rejected(&self) -> bool {
+        self.judgement.as_ref().is_some_and(|it| it.enforce && it.invalid.is_some())
     }
 
     fn subject(&self) -> String {

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use chrono::{SecondsFormat, Utc};
 use clap::Parser;
-use http::Method;
+use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::flags::Switch as _;
 use super::terminal::{Context as _, Failure, Terminal, no_words};
-use super::web::{HttpFlags, REQUEST_TIMEOUT, items, text};
+use super::web::{HttpClient, HttpFlags, REQUEST_TIMEOUT, Reply, items, text};
 use crate::access::rules::quote;
 use crate::access::{HTTP_TOKEN, LIFETIME_MAX, Proof, Resource, SECRET_MAX, WITHOUT_SECRET, check_name};
 use crate::errors::FileError;
-use crate::quote::Quoted;
+use crate::quote::{EscapedText, Quoted};
 use crate::{duration, uuid};
 
 /// Characters of a secret that was not made here. Its hash is fast, so it must not be guessable.
@@ -136,11 +136,91 @@ pub(crate) async fn itself(flags: SelfFlags, terminal: &mut Terminal<'_>) -> Res
             "No token is given, so this client is anonymous: set -token-file".to_owned(),
         ));
     }
-    let token = flags.web.client(terminal)?.get("/v1/acl/token/self").await?;
+    let token: Value = Question::Token.ask(&flags.web.client(terminal)?, true, terminal).await?.success()?.json()?;
     format.print(terminal, &token, || {
         let rules: String = text(&token["Rules"]).lines().map(|rule| format!("\n  {rule}")).collect();
         format!("Name:    {}\nExpires: {}\nRules:{rules}", text(&token["Description"]), expiry(&token))
     })
+}
+
+/// A question about the token in use.
+enum Question {
+    /// Its name, expiry and rules.
+    Token,
+    /// Whether it has a permission. The text is the body of the request.
+    Permission(String),
+}
+
+/// What an agent's ACLs say about a token.
+#[derive(PartialEq, Eq)]
+enum Decision {
+    NoAcls,
+    Rejected,
+    Accepted { name: String, expiry: String, rules: String },
+    Allowed,
+    Denied,
+}
+
+impl Question {
+    /// Asks the agent. With `compares`, also asks the store host, and warns if it decides differently.
+    async fn ask(&self, client: &HttpClient, compares: bool, terminal: &mut Terminal<'_>) -> Result<Reply, Failure> {
+        let (method, path, body) = match self {
+            Question::Token => (Method::GET, "/v1/acl/token/self", ""),
+            Question::Permission(body) => (Method::POST, "/v1/internal/acl/authorize", body.as_str()),
+        };
+        let reply = client.request(method.clone(), path, body.to_owned(), REQUEST_TIMEOUT).await?;
+        let Some(local) = self.decision(&reply).filter(|_| compares) else { return Ok(reply) };
+        let other = client.request(method, &format!("{path}?store-host"), body.to_owned(), REQUEST_TIMEOUT).await?;
+        // Without the header, no other agent decides, or this one is too old to ask it.
+        let Some(host) = &other.store_host else { return Ok(reply) };
+        match self.decision(&other) {
+            Some(remote) if remote == local => {}
+            Some(remote) => terminal.warn(format_args!(
+                "the store host {host:?} decides differently: {}. Its ACLs apply to keys and sessions; `tidings \
+                 doctor` lists the agents whose ACLs differ",
+                EscapedText(&remote.describe())
+            )),
+            None => terminal.warn(format_args!(
+                "cannot check this with the store host {host:?}, whose ACLs apply to keys and sessions: {}",
+                EscapedText(String::from_utf8_lossy(&other.body).trim_end())
+            )),
+        }
+        Ok(reply)
+    }
+
+    /// `None`: the response is an error that says nothing about the token.
+    fn decision(&self, reply: &Reply) -> Option<Decision> {
+        let json = match reply.status {
+            StatusCode::OK => reply.json::<Value>().ok()?,
+            StatusCode::FORBIDDEN => return Some(Decision::Rejected),
+            StatusCode::UNAUTHORIZED | StatusCode::NOT_FOUND => return Some(Decision::NoAcls),
+            _ => return None,
+        };
+        Some(match self {
+            Question::Token => Decision::Accepted {
+                name: text(&json["Description"]),
+                expiry: expiry(&json),
+                rules: text(&json["Rules"]),
+            },
+            Question::Permission(_) if json[0]["Allow"] == true => Decision::Allowed,
+            Question::Permission(_) => Decision::Denied,
+        })
+    }
+}
+
+impl Decision {
+    fn describe(&self) -> String {
+        match self {
+            Decision::NoAcls => "it has no ACLs".to_owned(),
+            Decision::Rejected => "it does not accept this token".to_owned(),
+            Decision::Accepted { name, expiry, rules } => {
+                let rules = if rules.is_empty() { "none".to_owned() } else { rules.trim_end().replace('\n', ", ") };
+                format!("it accepts this token as {name:?} (expires: {expiry}; rules: {rules})")
+            }
+            Decision::Allowed => "it allows this".to_owned(),
+            Decision::Denied => "it denies this".to_owned(),
+        }
+    }
 }
 
 fn expiry(token: &Value) -> String {
@@ -178,8 +258,10 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
     };
     let question = json!([{ "Resource": resource.as_str(), "Segment": name, "Access": level }]).to_string();
     let client = flags.web.client(terminal)?;
-    let reply = client.request(Method::POST, "/v1/internal/acl/authorize", question, REQUEST_TIMEOUT).await?;
-    if reply.status == http::StatusCode::NOT_FOUND {
+    // The store host also authorizes backups and restores, which need acl:write.
+    let is_for_store = matches!((resource, level), (Resource::Key | Resource::Session, _) | (Resource::Acl, "write"));
+    let reply = Question::Permission(question).ask(&client, is_for_store, terminal).await?;
+    if reply.status == StatusCode::NOT_FOUND {
         return Err(Failure::because("Error querying agent", "it has no 'access' block, and so no rules"));
     }
     let answers: Value = reply.success()?.json()?;

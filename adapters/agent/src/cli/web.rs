@@ -22,6 +22,7 @@ use super::token_file;
 use crate::go;
 use crate::quote::EscapedText;
 use crate::text;
+use crate::web::answer::{REFUSED_BY, STORE_HOST};
 
 /// The port of an agent's HTTP where none is given.
 const PORT: u16 = 8500;
@@ -196,6 +197,10 @@ pub(crate) struct Reply {
     pub(crate) index: u64,
     /// The cursor of the next page, if there is one.
     pub(crate) next_page: Option<String>,
+    /// The agent that sent a 403, which may not be the one that was called.
+    refused_by: Option<String>,
+    /// The store host, if the request was for its response.
+    pub(crate) store_host: Option<String>,
     pub(crate) body: Bytes,
 }
 
@@ -223,7 +228,11 @@ impl Reply {
         } else {
             ""
         };
-        format!("{} ({}){advice}", String::from_utf8_lossy(&self.body).trim_end(), self.status)
+        let body = String::from_utf8_lossy(&self.body);
+        // Some bodies already name the agent.
+        let agent = self.refused_by.as_ref().map(|name| format!("agent {name:?}"));
+        let agent = agent.filter(|agent| !body.contains(agent)).map(|agent| format!("; refused by {agent}"));
+        format!("{} ({}){}{advice}", body.trim_end(), self.status, agent.unwrap_or_default())
     }
 
     /// Whether no store has seen the request, so that it can be repeated whatever it does: the cluster has none, or it is
@@ -348,7 +357,9 @@ impl HttpClient {
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =
             reply.headers.get("x-tidings-next-page").and_then(|value| value.to_str().ok()).map(part);
-        Ok(Reply { status: reply.status, next_page, index: index.unwrap_or(0), body: reply.body })
+        let [refused_by, store_host] = [REFUSED_BY, STORE_HOST]
+            .map(|name| reply.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()));
+        Ok(Reply { status: reply.status, next_page, refused_by, store_host, index: index.unwrap_or(0), body: reply.body })
     }
 }
 

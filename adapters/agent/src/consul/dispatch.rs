@@ -5,7 +5,7 @@ use tidings_core::registry::catalog::Catalog;
 
 use super::catalog::node_named;
 use super::routes::{self, Endpoint};
-use super::{ConsulApi, across, catalog_read, control, judge, kv, txn, ui, unsupported};
+use super::{ConsulApi, across, catalog_read, control, judge, kv, store_host, txn, ui, unsupported};
 use crate::access::{Need, Resource};
 use crate::catalog::Watch;
 use crate::log::Log;
@@ -34,12 +34,9 @@ const ANY_NAME: [&str; 7] = [
 const CROSS_SITE: &str =
     "Permission denied: cross-site request refused: Origin does not match Host, and no token is set";
 
-impl Api for ConsulApi {
-    fn log(&self) -> &Log {
-        self.control.log()
-    }
-
-    fn refusal(&self, head: &Head<'_>) -> Option<Answer> {
+impl ConsulApi {
+    /// The error response for a request that is rejected before its body is read.
+    fn refuse_head(&self, head: &Head<'_>) -> Option<Answer> {
         if let Some(refusal) = self.config.rules.refusal(head.from.addr, head.method, head.path) {
             return Some(refusal);
         }
@@ -62,13 +59,24 @@ impl Api for ConsulApi {
             .or_else(|| access.refuse_page(gate, head))
             .or_else(|| kv::refuse_body(head, self.registry.limits))
     }
+}
+
+impl Api for ConsulApi {
+    fn log(&self) -> &Log {
+        self.control.log()
+    }
+
+    fn refusal(&self, head: &Head<'_>) -> Option<Answer> {
+        self.refuse_head(head).map(|refusal| refusal.refused_by(self.name()))
+    }
 
     fn large_body(&self, head: &Head<'_>) -> Result<Option<LargeBody>, Answer> {
         if head.path == SNAPSHOT && head.method == Method::PUT {
             // Before the body is read, or any client could fill the memory and keep restores waiting.
             let caller = self.control.gate().identify(credentials(head));
-            caller.check(Need::Write(Resource::Acl), "").inspect_err(|denied| {
-                caller.record(format_args!("PUT {SNAPSHOT}"), format_args!(""), true, denied);
+            caller.check(Need::Write(Resource::Acl), "").map_err(|denied| {
+                caller.record(format_args!("PUT {SNAPSHOT}"), format_args!(""), true, &denied);
+                Answer::from(denied).refused_by(self.name())
             })?;
         }
         self.snapshots.admit(head)
@@ -117,12 +125,17 @@ pub(super) async fn answer(api: &ConsulApi, request: Request) -> Answer {
         // Boxed: it executes prepared queries, and would enlarge the future of every request.
         return Box::pin(across::answer(api, endpoint, request, &datacenter)).await.into();
     }
+    if store_host::is_requested(&request)
+        && let Some(answer) = Box::pin(store_host::ask(api, &request)).await
+    {
+        return answer;
+    }
     // An in-memory store serves only this agent, and each agent reaches etcd directly.
     if endpoint.stored && (api.store_backend.is_none() && !txn::uses_catalog(&request) || api.announces()) {
         match api.forwarder.answer(api.announces(), &request).await {
             ForwardResult::Here => {}
             ForwardResult::NoStore => return unsupported::store(),
-            ForwardResult::Forwarded(answer) => return answer,
+            ForwardResult::Forwarded(answer) => return store_host::name_in_refusal(api, answer),
         }
     }
     judge::answer(api, endpoint, request).await

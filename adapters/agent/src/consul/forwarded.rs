@@ -109,7 +109,8 @@ async fn for_store(api: &ConsulApi, limits: &WaitLimits, request: Request, mut r
         return reply.answer(write_answer(query_sync::serve(api, &request).await.into()));
     }
     let is_stored = routes::find(&request.path).is_some_and(|(endpoint, _)| endpoint.stored)
-        || query_sync::is_change(&request);
+        || query_sync::is_change(&request)
+        || super::store_host::is_requested(&request);
     if !api.announces() || !is_stored {
         return reply.refuse("it has no store for that");
     }

@@ -9,6 +9,7 @@
 //! | `dispatch` | finds the row; runs blocking queries, or answers from `cache`, which is assembled from `entry_cache` |
 //! | `agent`, `agent_service`, `catalog`, `catalog_write`, `coordinates`, `events`, `host`, `kv`, `metrics`, `overview`, `overview_feed`, `query`, `session`, `snapshot`, `status`, `txn`, `txn_registry` | handlers, by path |
 //! | `judge`, `acl` | access control: the right of a row, what handlers judge; the tokens in force |
+//! | `store_host` | asks the store host what its ACLs say about a token |
 //! | `control` | the operations that RPC offers too |
 //! | `forwarded` | requests of other agents: for the store, and for other datacentres |
 //! | `across`, `from_across` | requests for other datacentres, and from them |
@@ -54,6 +55,7 @@ mod server;
 mod session;
 mod snapshot;
 mod status;
+mod store_host;
 mod template;
 mod txn;
 mod txn_registry;

@@ -13,6 +13,11 @@ use crate::access::Denied;
 use crate::catalog::{RegistrationError, SCRIPTS_OFF};
 use crate::log::Line;
 
+/// The header that names the agent behind a 403. The body cannot always do so, because clients compare it.
+pub(crate) const REFUSED_BY: &str = "x-tidings-refused-by";
+/// The header that names the store host in a response to `?store-host`.
+pub(crate) const STORE_HOST: &str = "x-tidings-store-host";
+
 /// Why serialising a response cannot fail.
 pub(crate) const WRITABLE: &str = "all keys of answers are texts";
 
@@ -95,6 +100,14 @@ impl Answer {
     /// Whether the body is a stream.
     pub(crate) const fn is_stream(&self) -> bool {
         matches!(self.body, Body::Lines(_) | Body::Log { .. })
+    }
+
+    /// Names the agent that sent a 403, unless the response already names one. Other responses are unchanged.
+    pub(crate) fn refused_by(self, agent: &str) -> Self {
+        if self.status != StatusCode::FORBIDDEN || self.headers.iter().any(|(name, _)| name == REFUSED_BY) {
+            return self;
+        }
+        self.with(REFUSED_BY, agent)
     }
 
     /// Adds a header; an invalid one is omitted.

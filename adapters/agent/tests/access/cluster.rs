@@ -12,9 +12,9 @@ use super::{
 };
 
 const CI: &str = r#"key_prefix "app/" { policy = "write" } session "beta" { policy = "write" }"#;
-const STORE: &[&str] = &["-store", "-data-dir=data", "-log-level=debug"];
+pub(super) const STORE: &[&str] = &["-store", "-data-dir=data", "-log-level=debug"];
 
-fn join(name: &str, config: &Value, store: &Node) -> Node {
+pub(super) fn join(name: &str, config: &Value, store: &Node) -> Node {
     let seed = format!("-join={}", store.process.shown::<SocketAddr>("Bind addr"));
     let node = Node::start(name, config, &[&seed, "-data-dir=data", "-log-level=debug"]);
     eventually("the store is found", || node.get(OPERATOR, "/v1/kv/absent").status != 501);

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod datacenters;
+mod differing;
 mod doors;
 mod hiding;
 mod matrix;

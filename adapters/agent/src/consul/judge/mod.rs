@@ -34,6 +34,10 @@ pub(super) async fn answer(api: &ConsulApi, endpoint: &Endpoint, mut request: Re
     if endpoint.need != Need::Nothing {
         record(&request, &answer);
     }
+    // A handler may also pass on another agent's 403.
+    if caller.is_rejected() || caller.was_refused() || request.path.starts_with(ACL) {
+        answer = answer.refused_by(api.name());
+    }
     // Others could find out with it what exists.
     if caller.is_enforced() && caller.is_authenticated() {
         answer = mark_filtered(caller, answer);
