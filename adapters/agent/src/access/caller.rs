@@ -265,7 +265,8 @@ impl Caller {
             judgement.lacking.get_or_init(|| lacking.to_string());
         }
         if self.is_enforced() {
-            let agent = self.gate.as_ref().map(|gate| format!(" at agent {:?}", gate.node())).unwrap_or_default();
+            let agent =
+                self.gate.as_ref().map(|gate| format!(" at agent {:?}", gate.node())).unwrap_or_default();
             Err(Denied::Lacks(format!("{} lacks {lacking}{agent}", self.subject())))
         } else {
             Ok(())

@@ -112,7 +112,10 @@ mod tests {
     #[test]
     fn the_announcement_is_stable() {
         assert_eq!(announcement(None), "v1:off:");
-        assert_eq!(announcement(Some(&tokens("ci", "secret"))), "v1:enforced:55cbd8ef8b068e11dd81975a8c047ab1");
+        assert_eq!(
+            announcement(Some(&tokens("ci", "secret"))),
+            "v1:enforced:55cbd8ef8b068e11dd81975a8c047ab1"
+        );
     }
 
     #[test]

@@ -2,19 +2,23 @@
 
 use clap::Parser;
 use http::Method;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::format::Format;
 use super::store::Store;
 use super::table;
 use super::terminal::{Failure, Terminal, no_words, require_words};
-use super::web::{HttpFlags, part, text};
+use super::web::{HttpFlags, RequestError, items, part, text};
 use crate::duration;
 use crate::quote::EscapedText;
 
+/// Maximum number of a session's locks that `session list` prints as text.
+const LOCKS_SHOWN: usize = 3;
+
 #[derive(Debug, Parser)]
 #[command(
-    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name.",
+    about = "Lists sessions: ID, node, TTL, behavior on invalidation, and name. A session that holds locks is\n  \
+             followed by their keys, the host that holds them, and since when.",
     override_usage = "tidings session list [options]"
 )]
 pub(crate) struct ListFlags {
@@ -32,13 +36,54 @@ pub(crate) async fn list(flags: ListFlags, terminal: &mut Terminal<'_>) -> Resul
     let format = flags.web.format()?;
     let path = if flags.node.is_empty() { "list".to_owned() } else { format!("node/{}", part(&flags.node)) };
     let store = Store::new(flags.web.client(terminal)?);
-    let sessions = store.wait(terminal, store.sessions(Method::GET, &path)).await?;
+    let mut sessions = store.wait(terminal, store.sessions(Method::GET, &path)).await?;
+    if !sessions.is_empty() {
+        add_locks(&store, &mut sessions, terminal).await;
+    }
     let cells = |it: &Value| {
         let ttl = text(&it["TTL"]);
         let ttl = if ttl.is_empty() { "-".to_owned() } else { ttl };
-        vec![text(&it["ID"]), text(&it["Node"]), ttl, text(&it["Behavior"]), text(&it["Name"])]
+        let cells = [text(&it["ID"]), text(&it["Node"]), ttl, text(&it["Behavior"]), text(&it["Name"])];
+        cells.into_iter().chain(describe_locks(it)).collect()
     };
     format.list(terminal, &sessions, &sessions.iter().map(cells).collect::<Vec<_>>())
+}
+
+/// Adds `Locks` to each session that holds any. The list is still useful without them, so a failure only warns.
+async fn add_locks(store: &Store, sessions: &mut [Value], terminal: &mut Terminal<'_>) {
+    let reply = store.wait(terminal, store.session(Method::GET, "locks?detailed", String::new())).await;
+    // Consul has no such endpoint.
+    if reply.as_ref().is_ok_and(|reply| reply.status == http::StatusCode::NOT_FOUND) {
+        return;
+    }
+    let locks = match reply.and_then(|reply| reply.success()?.json::<Value>()) {
+        Ok(locks) => locks,
+        Err(RequestError::Unavailable(why) | RequestError::Refused(why)) => {
+            return terminal.warn(format_args!("locks are not listed: {}", EscapedText(&why)));
+        }
+    };
+    // Agents up to 0.2.0 ignore `detailed`, and send only the keys.
+    let detailed = |lock: &Value| if lock.is_string() { json!({ "Key": lock }) } else { lock.clone() };
+    for session in sessions {
+        if let Some(held) = locks.get(text(&session["ID"])) {
+            session["Locks"] = items(held).map(detailed).collect();
+        }
+    }
+}
+
+/// Such as `holds jobs/.lock on web-1 since 2030-01-31T12:00:00Z`. Whatever is unknown is left out.
+fn describe_locks(session: &Value) -> Option<String> {
+    let locks = session["Locks"].as_array()?;
+    let describe = |lock: &Value| {
+        let host = session["Node"].as_str().filter(|node| !node.is_empty()).or(lock["Agent"].as_str());
+        let host = host.map(|host| format!(" on {host}")).unwrap_or_default();
+        let before = if lock["Exact"] == true { "" } else { "before " };
+        let since = lock["Since"].as_str().map(|time| format!(" since {before}{time}")).unwrap_or_default();
+        format!("{}{host}{since}", text(&lock["Key"]))
+    };
+    let more = (locks.len() > LOCKS_SHOWN).then(|| format!("and {} more", locks.len() - LOCKS_SHOWN));
+    let parts: Vec<String> = locks.iter().take(LOCKS_SHOWN).map(describe).chain(more).collect();
+    Some(format!("holds {}", parts.join(", ")))
 }
 
 #[derive(Debug, Parser)]

@@ -136,7 +136,8 @@ pub(crate) async fn itself(flags: SelfFlags, terminal: &mut Terminal<'_>) -> Res
             "No token is given, so this client is anonymous: set -token-file".to_owned(),
         ));
     }
-    let token: Value = Question::Token.ask(&flags.web.client(terminal)?, true, terminal).await?.success()?.json()?;
+    let token: Value =
+        Question::Token.ask(&flags.web.client(terminal)?, true, terminal).await?.success()?.json()?;
     format.print(terminal, &token, || {
         let rules: String = text(&token["Rules"]).lines().map(|rule| format!("\n  {rule}")).collect();
         format!("Name:    {}\nExpires: {}\nRules:{rules}", text(&token["Description"]), expiry(&token))
@@ -163,14 +164,20 @@ enum Decision {
 
 impl Question {
     /// Asks the agent. With `compares`, also asks the store host, and warns if it decides differently.
-    async fn ask(&self, client: &HttpClient, compares: bool, terminal: &mut Terminal<'_>) -> Result<Reply, Failure> {
+    async fn ask(
+        &self,
+        client: &HttpClient,
+        compares: bool,
+        terminal: &mut Terminal<'_>,
+    ) -> Result<Reply, Failure> {
         let (method, path, body) = match self {
             Question::Token => (Method::GET, "/v1/acl/token/self", ""),
             Question::Permission(body) => (Method::POST, "/v1/internal/acl/authorize", body.as_str()),
         };
         let reply = client.request(method.clone(), path, body.to_owned(), REQUEST_TIMEOUT).await?;
         let Some(local) = self.decision(&reply).filter(|_| compares) else { return Ok(reply) };
-        let other = client.request(method, &format!("{path}?store-host"), body.to_owned(), REQUEST_TIMEOUT).await?;
+        let other =
+            client.request(method, &format!("{path}?store-host"), body.to_owned(), REQUEST_TIMEOUT).await?;
         // Without the header, no other agent decides, or this one is too old to ask it.
         let Some(host) = &other.store_host else { return Ok(reply) };
         match self.decision(&other) {
@@ -214,7 +221,8 @@ impl Decision {
             Decision::NoAcls => "it has no ACLs".to_owned(),
             Decision::Rejected => "it does not accept this token".to_owned(),
             Decision::Accepted { name, expiry, rules } => {
-                let rules = if rules.is_empty() { "none".to_owned() } else { rules.trim_end().replace('\n', ", ") };
+                let rules =
+                    if rules.is_empty() { "none".to_owned() } else { rules.trim_end().replace('\n', ", ") };
                 format!("it accepts this token as {name:?} (expires: {expiry}; rules: {rules})")
             }
             Decision::Allowed => "it allows this".to_owned(),
@@ -259,7 +267,8 @@ pub(crate) async fn may(flags: MayFlags, terminal: &mut Terminal<'_>) -> Result<
     let question = json!([{ "Resource": resource.as_str(), "Segment": name, "Access": level }]).to_string();
     let client = flags.web.client(terminal)?;
     // The store host also authorizes backups and restores, which need acl:write.
-    let is_for_store = matches!((resource, level), (Resource::Key | Resource::Session, _) | (Resource::Acl, "write"));
+    let is_for_store =
+        matches!((resource, level), (Resource::Key | Resource::Session, _) | (Resource::Acl, "write"));
     let reply = Question::Permission(question).ask(&client, is_for_store, terminal).await?;
     if reply.status == StatusCode::NOT_FOUND {
         return Err(Failure::because("Error querying agent", "it has no 'access' block, and so no rules"));

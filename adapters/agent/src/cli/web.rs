@@ -357,9 +357,17 @@ impl HttpClient {
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =
             reply.headers.get("x-tidings-next-page").and_then(|value| value.to_str().ok()).map(part);
-        let [refused_by, store_host] = [REFUSED_BY, STORE_HOST]
-            .map(|name| reply.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()));
-        Ok(Reply { status: reply.status, next_page, refused_by, store_host, index: index.unwrap_or(0), body: reply.body })
+        let [refused_by, store_host] = [REFUSED_BY, STORE_HOST].map(|name| {
+            reply.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
+        });
+        Ok(Reply {
+            status: reply.status,
+            next_page,
+            refused_by,
+            store_host,
+            index: index.unwrap_or(0),
+            body: reply.body,
+        })
     }
 }
 

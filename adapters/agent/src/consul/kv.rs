@@ -12,6 +12,7 @@ use tidings_core::store::{Condition, Entry, Failure, Operation, RESERVED, Sessio
 
 use super::ConsulApi;
 use super::catalog_read;
+use super::judge::mark_hidden;
 use super::judge::store::{self as judge, Visible};
 use crate::access::{Caller, Level, Resource};
 use crate::quote::Quoted;
@@ -173,14 +174,14 @@ async fn get(api: &ConsulApi, request: &Request, key: Bytes) -> Result<Answer, A
     entries.retain(is_shown);
     visible.retain(caller, &mut entries);
     if entries.is_empty() && !(keys && visible == Visible::Nothing) {
-        return Ok(Answer {
-            status: StatusCode::NOT_FOUND,
-            ..catalog_read::state(index.max(1), Body::Empty)
-        });
+        let answer =
+            Answer { status: StatusCode::NOT_FOUND, ..catalog_read::state(index.max(1), Body::Empty) };
+        return Ok(if keys { mark_hidden(caller, &[Resource::Key], &key, answer) } else { answer });
     }
     if keys {
         let separator = params.get("separator").unwrap_or_default();
-        return Ok(with_index(index, &names(&entries, key.len(), separator.as_bytes())));
+        let answer = with_index(index, &names(&entries, key.len(), separator.as_bytes()));
+        return Ok(mark_hidden(caller, &[Resource::Key], &key, answer));
     }
     if params.has("raw") && !recurse {
         let value = entries.into_iter().next().map(|entry| entry.value).unwrap_or_default();

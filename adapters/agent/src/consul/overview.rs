@@ -5,14 +5,17 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use chrono::SecondsFormat;
 use serde::Serialize;
 use tidings_core::registry::catalog::Instance;
 use tidings_core::registry::check::Health;
+use tidings_core::store::{Entry, SessionId};
 
 use super::catalog::is_shown;
 use super::{ConsulApi, judge, kv};
 use crate::access::Resource;
 use crate::store::ReadTarget;
+use crate::store::holders::{Holder, Since};
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
 
@@ -54,15 +57,60 @@ pub(super) async fn services(api: &ConsulApi, request: &Request) -> Answer {
     Answer::written(answer::written(&all))
 }
 
-/// The keys that sessions hold, by session; those without any are not named.
+/// A locked key, with what is known about its holder.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct LockJson<'a> {
+    key: Cow<'a, str>,
+    agent: Option<String>,
+    since: Option<String>,
+    /// `false`: the lock was acquired earlier than `since`, or at an unknown time.
+    exact: bool,
+}
+
+impl<'a> LockJson<'a> {
+    fn new(entry: &'a Entry, Holder { agent, since }: Holder) -> Self {
+        let time = match since {
+            Since::At(time) | Since::Before(time) => Some(time.to_rfc3339_opts(SecondsFormat::Secs, true)),
+            Since::Unknown => None,
+        };
+        LockJson {
+            key: String::from_utf8_lossy(&entry.key),
+            agent,
+            since: time,
+            exact: matches!(since, Since::At(_)),
+        }
+    }
+}
+
+/// The keys that sessions hold, by session; those without any are not named. `?detailed` adds each lock's holder.
 pub(super) async fn locks(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let mut found = kv::read_store(api, &request.params, ReadTarget::Prefix(Bytes::new())).await?;
     judge::store::retain_locks(api, &request.caller, &mut found.entries).await?;
-    let mut held = BTreeMap::<String, Vec<Cow<'_, str>>>::new();
-    for entry in &found.entries {
+    let answer = if request.params.has("detailed") {
+        let mut holders = api.store_backend()?.holders().await?;
+        let held = by_session(&found.entries, |session, entry| {
+            LockJson::new(entry, holders.remove(&(session, entry.key.clone())).unwrap_or_default())
+        });
+        kv::with_index(found.index, &held)
+    } else {
+        kv::with_index(
+            found.index,
+            &by_session(&found.entries, |_, entry| String::from_utf8_lossy(&entry.key)),
+        )
+    };
+    Ok(judge::mark_hidden(&request.caller, &[Resource::Session, Resource::Key], b"", answer))
+}
+
+fn by_session<'a, T>(
+    entries: &'a [Entry],
+    mut json: impl FnMut(SessionId, &'a Entry) -> T,
+) -> BTreeMap<String, Vec<T>> {
+    let mut held = BTreeMap::<String, Vec<T>>::new();
+    for entry in entries {
         if let Some(session) = entry.session {
-            held.entry(session.to_string()).or_default().push(String::from_utf8_lossy(&entry.key));
+            held.entry(session.to_string()).or_default().push(json(session, entry));
         }
     }
-    Ok(kv::with_index(found.index, &held))
+    held
 }

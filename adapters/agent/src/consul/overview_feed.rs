@@ -17,6 +17,7 @@ use tidings_core::{Member, View};
 use super::ConsulApi;
 use super::catalog::is_shown;
 use super::history::{self, Change, DatedEntry, check_state, member_state, prefix};
+use super::judge::mark_hidden;
 use crate::access::{Caller, Resource};
 use crate::config::StoreConfig;
 use crate::mutex::lock;
@@ -72,6 +73,7 @@ pub(super) async fn overview(api: &ConsulApi, request: &Request) -> Result<Answe
     let answer = Answer::new(StatusCode::OK, Body::Written(Arc::clone(&response.body)))
         .with("x-consul-index", response.index)
         .with("x-tidings-time", history::now());
+    let answer = mark_hidden(caller, &[Resource::Node, Resource::Service, Resource::Event], b"", answer);
     // Changes are of no use to a client that has read the rest with other rights.
     Ok(if caller.is_enforced() {
         answer.with("x-tidings-rights", format!("{}.{}", rights.0, rights.1))

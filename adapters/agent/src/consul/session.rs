@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::ConsulApi;
 use super::catalog::node_named;
 use super::catalog_write::as_spelt;
+use super::judge::mark_hidden;
 use super::judge::store::{change_session, node_of};
 use super::kv::{NO_UUID, read_store, with_index};
 use crate::access::{Level, Resource};
@@ -53,7 +54,10 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
         }
         "renew" => {
             match api.store_backend()?.renew(change_session(api, request, id(argument)?).await?).await? {
-                Some(session) => Ok(Answer::json(json!([SessionJson::from(&session)]))),
+                Some(session) => {
+                    api.store_backend()?.record_agent(session.id, called_agent(api, request));
+                    Ok(Answer::json(json!([SessionJson::from(&session)])))
+                }
                 None => {
                     Err(Answer::error(StatusCode::NOT_FOUND, format!("Session id '{argument}' not found")))
                 }
@@ -67,6 +71,11 @@ pub(super) async fn session(api: &ConsulApi, request: &Request) -> Result<Answer
         }
         _ => list(api, request, ReadTarget::Sessions, |_| true).await,
     }
+}
+
+/// The agent to which the client sent its request.
+fn called_agent<'a>(api: &'a ConsulApi, request: &'a Request) -> &'a str {
+    request.forwarded_by.as_deref().unwrap_or(api.name())
 }
 
 fn id(text: &str) -> Result<SessionId, Answer> {
@@ -91,7 +100,7 @@ async fn list(
     let found = read_store(api, &request.params, what).await?;
     let sessions: Vec<_> =
         found.sessions.iter().filter(|it| sees(it) && is_selected(it)).map(SessionJson::from).collect();
-    Ok(with_index(found.index, &sessions))
+    Ok(mark_hidden(&request.caller, &[Resource::Session], b"", with_index(found.index, &sessions)))
 }
 
 /// A session as the API shows it.
@@ -138,12 +147,13 @@ async fn create(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
     let New { mut session, is_lease } = read(&request.body)?;
     request.caller.require(Level::Write, Resource::Session, node_of(api, request, &session))?;
     if is_lease {
-        let id = session.id.to_string();
-        api.store_backend()?.create_session(session).await?;
-        return Ok(Answer::json(json!({ "ID": id })));
+        let (id, store) = (session.id, api.store_backend()?);
+        store.create_session(session).await?;
+        store.record_agent(id, called_agent(api, request));
+        return Ok(Answer::json(json!({ "ID": id.to_string() })));
     }
     if session.node.is_empty() {
-        session.node = request.forwarded_by.clone().unwrap_or_else(|| api.name().to_owned());
+        session.node = called_agent(api, request).to_owned();
     }
     api.catalog.synced().await;
     // A registration that the client has just made at the forwarding agent arrives here a moment later.

@@ -51,7 +51,8 @@ impl Agent {
             self.server.set_key(rpc_auth);
         } else if self.server.has_key() {
             // Without ACLs the key is all that protects RPC, and a lost file must not open it.
-            let line = format_args!("'rpc_auth' is no longer configured; the key stays in effect until a restart");
+            let line =
+                format_args!("'rpc_auth' is no longer configured; the key stays in effect until a restart");
             self.control.log().warn("access", line);
         }
         announce(&self.control).await;

@@ -60,7 +60,10 @@ struct LastRead {
 impl ConfiguredKey {
     pub(super) fn new(read: ReadKey) -> ConfiguredKey {
         let now = Instant::now();
-        ConfiguredKey { read, last: Arc::new(Mutex::new(LastRead { key: None, started: now, pause_until: now })) }
+        ConfiguredKey {
+            read,
+            last: Arc::new(Mutex::new(LastRead { key: None, started: now, pause_until: now })),
+        }
     }
 
     /// Whether the files have this key, according to a read that started after this call.
@@ -76,7 +79,8 @@ impl ConfiguredKey {
             let reader = std::thread::Builder::new().spawn(move || {
                 std::thread::sleep(last.pause_until.saturating_duration_since(Instant::now()));
                 let (started, key) = (Instant::now(), read());
-                *last = LastRead { key, started, pause_until: Instant::now() + started.elapsed() * PAUSE_FACTOR };
+                *last =
+                    LastRead { key, started, pause_until: Instant::now() + started.elapsed() * PAUSE_FACTOR };
             });
             if reader.is_err() {
                 return false;
@@ -97,7 +101,8 @@ impl Connection<'_> {
         } else if self.shared.control.gate().is_valid(identity) {
             self.admit(Admission::Token, identity);
             self.respond(seq, "");
-        } else if let Some(configured) = self.shared.configured_key.get().filter(|_| !key.is_empty()).cloned() {
+        } else if let Some(configured) = self.shared.configured_key.get().filter(|_| !key.is_empty()).cloned()
+        {
             self.later(seq, async move {
                 let is_configured = timeout(READ_TIMEOUT, configured.is(&key)).await.unwrap_or(false);
                 Done { auth: Some(CheckedKey { key, is_configured }), ..Done::default() }
@@ -115,7 +120,8 @@ impl Connection<'_> {
             return self.respond(seq, "");
         }
         let gate = self.shared.control.gate();
-        let caller = gate.identify(Credentials { identity: Identity::Proof(Proof::of(&key)), ..self.credentials });
+        let caller =
+            gate.identify(Credentials { identity: Identity::Proof(Proof::of(&key)), ..self.credentials });
         if gate.mode() == Mode::Enforced {
             judge::record(&caller, "auth", "", false);
         }

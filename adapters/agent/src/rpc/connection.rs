@@ -125,7 +125,10 @@ impl<'a> Connection<'a> {
         let credentials = match socket {
             // The permissions of the file decide.
             Socket::Unix(_) if is_open => Credentials { identity: Identity::Host, from: None },
-            _ => Credentials { identity: Identity::Anonymous, from: socket.peer_addr().ok().map(|addr| addr.ip()) },
+            _ => Credentials {
+                identity: Identity::Anonymous,
+                from: socket.peer_addr().ok().map(|addr| addr.ip()),
+            },
         };
         Connection {
             shared,

@@ -6,6 +6,7 @@
 //! | `local` | the backend in memory or on this host's disk |
 //! | `disk` | its log |
 //! | `etcd` | the etcd backend |
+//! | `holders` | which host holds each lock, and since when |
 //! | `backup` | backups of any backend, and their file |
 //! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
 //! | `announce`, `forward` | finds the agent that hosts the store, and forwards requests to it |
@@ -15,6 +16,7 @@ pub(crate) mod backup;
 pub(crate) mod disk;
 pub(crate) mod etcd;
 pub(crate) mod forward;
+pub(crate) mod holders;
 pub(crate) mod local;
 mod nodes;
 pub(crate) mod session_invalidation;

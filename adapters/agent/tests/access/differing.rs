@@ -29,7 +29,9 @@ fn token_commands_warn_when_the_store_host_decides_differently() {
     let store = Node::start("alpha", &full, STORE);
     let (beta, forgotten) = (join("beta", &full, &store), join("gamma", &json!({}), &store));
     for node in [&store, &beta] {
-        eventually("no warning", || [&["self"][..], &may].iter().all(|words| token(node, words).2.is_empty()));
+        eventually("no warning", || {
+            [&["self"][..], &may].iter().all(|words| token(node, words).2.is_empty())
+        });
     }
     eventually("the announcement", || forgotten.get("ci", "/v1/acl/token/self?store-host").status == 200);
     assert_warns(&forgotten, &["self"], 1, "it accepts this token as \"ci\"");
@@ -37,7 +39,12 @@ fn token_commands_warn_when_the_store_host_decides_differently() {
 
     assert_eq!(beta.reload(&config::<&str>(&[])).status, 200);
     assert_eq!(beta.call("ci", "PUT", "/v1/kv/app/db", "1").status, 200);
-    assert_warns(&beta, &["self"], 1, &format!("it accepts this token as \"ci\" (expires: never; rules: {APP})"));
+    assert_warns(
+        &beta,
+        &["self"],
+        1,
+        &format!("it accepts this token as \"ci\" (expires: never; rules: {APP})"),
+    );
     assert_warns(&beta, &may, 1, "it allows this");
 
     assert_eq!((beta.reload(&full).status, store.reload(&config(&[("ci", READ_APP)])).status), (200, 200));
@@ -64,15 +71,31 @@ fn a_403_names_the_agent_that_refused() {
         ("ci", "PUT", "/v1/kv/app/db", "alpha", "ACL not found"),
         ("unknown", "GET", "/v1/agent/self", "beta", "ACL not found"),
         (NO_TOKEN, "GET", "/v1/acl/token/self", "beta", "ACL not found"),
-        ("reader", "PUT", "/v1/kv/app/db", "alpha", r#"Permission denied: token "reader" lacks key:write on "app/db" at agent "alpha""#),
-        ("ci", "PUT", "/v1/snapshot", "beta", r#"Permission denied: token "ci" lacks acl:write at agent "beta""#),
+        (
+            "reader",
+            "PUT",
+            "/v1/kv/app/db",
+            "alpha",
+            r#"Permission denied: token "reader" lacks key:write on "app/db" at agent "alpha""#,
+        ),
+        (
+            "ci",
+            "PUT",
+            "/v1/snapshot",
+            "beta",
+            r#"Permission denied: token "ci" lacks acl:write at agent "beta""#,
+        ),
     ] {
         let answer = beta.call(token, method, path, "");
-        assert_eq!((answer.status, &*answer.text(), &*answer.headers["x-tidings-refused-by"]), (403, body, agent));
+        assert_eq!(
+            (answer.status, &*answer.text(), &*answer.headers["x-tidings-refused-by"]),
+            (403, body, agent)
+        );
     }
-    for (token, end) in
-        [("ci", "ACL not found (403 Forbidden); refused by agent \"alpha\"\n"), ("reader", "at agent \"alpha\" (403 Forbidden)\n")]
-    {
+    for (token, end) in [
+        ("ci", "ACL not found (403 Forbidden); refused by agent \"alpha\"\n"),
+        ("reader", "at agent \"alpha\" (403 Forbidden)\n"),
+    ] {
         let errors = beta.command(&["kv", "put", "app/db", "1"], &[("TIDINGS_HTTP_TOKEN", &secret(token))]).2;
         assert!(errors.ends_with(end), "{errors}");
     }
@@ -88,7 +111,11 @@ async fn the_announced_hash_changes_only_with_the_effective_rules() {
     base["http_token"] = "guessable".into();
     let node = Node::start("alpha", &base, &["-data-dir=data"]);
     let member = agent(&Spec::new("member", &["-http-addr=127.0.0.1:0"])).await;
-    member.control().join(vec![node.process.shown::<SocketAddr>("Bind addr").to_string()], false).await.unwrap();
+    member
+        .control()
+        .join(vec![node.process.shown::<SocketAddr>("Bind addr").to_string()], false)
+        .await
+        .unwrap();
     // The hash once it differs from `previous`.
     let next = async |previous: Option<&String>| {
         let wait = async {
@@ -111,7 +138,10 @@ async fn the_announced_hash_changes_only_with_the_effective_rules() {
     ]});
     let edits: [fn(&mut Value); 6] = [
         |config| config["access"]["token"]["ci"]["hash"] = hash("next").into(),
-        |config| config["access"]["token"]["ci"]["expires"] = (chrono::Utc::now() + chrono::Days::new(1)).to_rfc3339().into(),
+        |config| {
+            config["access"]["token"]["ci"]["expires"] =
+                (chrono::Utc::now() + chrono::Days::new(1)).to_rfc3339().into()
+        },
         |config| config["access"]["token"]["ci"]["nodes"] = json!(["web-1"]),
         |config| config["access"]["token"]["anonymous"] = json!({"policies": ["ci"]}),
         |config| config["access"]["enforce"] = false.into(),

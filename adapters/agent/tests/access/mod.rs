@@ -5,6 +5,7 @@ mod datacenters;
 mod differing;
 mod doors;
 mod hiding;
+mod holders;
 mod matrix;
 mod recorded;
 mod rpc_key;

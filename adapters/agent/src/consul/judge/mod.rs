@@ -87,6 +87,20 @@ pub(super) fn adopt_filtered(caller: &Caller, answer: &mut Answer) {
     }
 }
 
+/// Tells the client which of these lists its rules may have shortened, as in `event=all, service=some`.
+///
+/// The header depends only on the client's own rules, so it reveals nothing that exists and anonymous clients get it too.
+pub(super) fn mark_hidden(caller: &Caller, resources: &[Resource], prefix: &[u8], answer: Answer) -> Answer {
+    let is_limited =
+        |resource: &&Resource| caller.is_enforced() && !caller.may_all(Level::Read, **resource, prefix);
+    let describe = |resource: &Resource| {
+        let extent = if caller.may_any(Level::Read, *resource, prefix) { "some" } else { "all" };
+        format!("{}={extent}", resource.as_str())
+    };
+    let hidden: Vec<String> = resources.iter().filter(is_limited).map(describe).collect();
+    if hidden.is_empty() { answer } else { answer.with("x-tidings-hidden", hidden.join(", ")) }
+}
+
 /// Prefixes the cache key of a look-up with the client's rights, unless it may read the complete catalog.
 pub(super) fn cache_key(caller: &Caller, key: String) -> String {
     if [Resource::Node, Resource::Service].iter().all(|it| caller.may_all(Level::Read, *it, "")) {

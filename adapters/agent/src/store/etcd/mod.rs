@@ -12,6 +12,7 @@
 //! | `sessions`, `cleanup` | sessions, and the release of their keys |
 //! | `heartbeat`, `session_cache` | this agent's heartbeat; the watch on sessions and nodes |
 //! | `checks` | invalidates sessions whose checks fail |
+//! | `holders` | which agent acquired each lock, and when |
 //! | `backup` | reads all keys, and restores them |
 //! | `health` | whether etcd is reachable and has space |
 
@@ -21,6 +22,7 @@ mod cleanup;
 mod error;
 mod health;
 mod heartbeat;
+mod holders;
 mod key_locks;
 mod read;
 mod read_set;

@@ -15,10 +15,13 @@
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use chrono::{DateTime, Utc};
 use prost::Message;
 use tidings_core::store::{Behavior, Entry, LOCK_DELAY_MAX, Session, SessionId};
 use tidings_net::etcd::EtcdError;
 use tidings_net::etcd::messages::KeyValue;
+
+use crate::store::holders::{Holder, Since};
 
 /// The format version that is written. Earlier ones can be read too.
 const FORMAT: u8 = 1;
@@ -143,6 +146,12 @@ struct HoldRecord {
     lock_delay_ns: u64,
     #[prost(bool, tag = "2")]
     deletes: bool,
+    /// The agent through which the key was acquired. Empty up to version 0.2.0.
+    #[prost(string, tag = "14")]
+    agent: String,
+    /// When, in Unix milliseconds by that agent's clock. 0 up to version 0.2.0.
+    #[prost(int64, tag = "15")]
+    acquired_ms: i64,
 }
 
 /// What happens to a key when its session is destroyed.
@@ -271,9 +280,14 @@ pub(super) fn read_session(layout: &KeyLayout, kv: &KeyValue) -> Result<StoredSe
     Ok(StoredSession { session, node_revision: record.node_revision, lease: kv.lease })
 }
 
-pub(super) fn write_hold(session: &Session) -> Bytes {
+pub(super) fn write_hold(session: &Session, agent: &str) -> Bytes {
     let lock_delay_ns = nanos(session.lock_delay.min(LOCK_DELAY_MAX));
-    written(&HoldRecord { lock_delay_ns, deletes: session.behavior == Behavior::Delete })
+    written(&HoldRecord {
+        lock_delay_ns,
+        deletes: session.behavior == Behavior::Delete,
+        agent: agent.to_owned(),
+        acquired_ms: Utc::now().timestamp_millis(),
+    })
 }
 
 /// An empty record: only its existence matters.
@@ -282,8 +296,17 @@ pub(super) fn write_mark() -> Bytes {
 }
 
 pub(super) fn read_hold(kv: &KeyValue) -> Result<HeldKey, EtcdError> {
-    let HoldRecord { lock_delay_ns, deletes } = read(kv)?;
+    let HoldRecord { lock_delay_ns, deletes, .. } = read(kv)?;
     Ok(HeldKey { lock_delay: Duration::from_nanos(lock_delay_ns), behavior: behavior(deletes) })
+}
+
+pub(super) fn read_holder(kv: &KeyValue) -> Result<Holder, EtcdError> {
+    let HoldRecord { agent, acquired_ms, .. } = read(kv)?;
+    let time = DateTime::from_timestamp_millis(acquired_ms).filter(|_| acquired_ms > 0);
+    Ok(Holder {
+        agent: Some(agent).filter(|agent| !agent.is_empty()),
+        since: time.map_or(Since::Unknown, Since::At),
+    })
 }
 
 #[cfg(test)]
@@ -337,7 +360,7 @@ mod tests {
         };
         let read = read_session(&layout, &kv(layout.session(session.id), write_session(&session, 8)));
         assert_eq!(read.unwrap(), StoredSession { session: session.clone(), node_revision: 8, lease: 5 });
-        let hold = read_hold(&kv(Bytes::new(), write_hold(&session))).unwrap();
+        let hold = read_hold(&kv(Bytes::new(), write_hold(&session, "web-1"))).unwrap();
         assert_eq!(hold, HeldKey { lock_delay: LOCK_DELAY_MAX, behavior: Behavior::Delete });
     }
 

@@ -171,7 +171,7 @@ impl Backend {
             if before != holder {
                 writes.extend(before.map(|id| delete(layout.hold(id, key))));
                 let session = holder.and_then(|id| store.session(id));
-                writes.extend(session.map(|it| put(layout.hold(it.id, key), write_hold(it), 0)));
+                writes.extend(session.map(|it| put(layout.hold(it.id, key), write_hold(it, &self.node), 0)));
             }
         }
         writes

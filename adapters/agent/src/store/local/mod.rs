@@ -4,6 +4,7 @@
 //! readers see the `durable` copy. A failed write rolls the working copy back. Without a disk there is one copy.
 
 mod backup;
+mod holders;
 mod pending;
 mod watchers;
 mod writer;
@@ -22,6 +23,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use self::holders::HolderIndex;
 use self::pending::{CommitWait, NextWrite};
 use self::watchers::Watchers;
 use super::disk::{Disk, LogError, OpenedLog};
@@ -58,6 +60,7 @@ struct State {
     pending: NextWrite,
     watchers: Watchers,
     nodes: Nodes,
+    holders: HolderIndex,
 }
 
 impl Local {
@@ -86,8 +89,9 @@ impl Local {
 
     fn start(origin: Instant, working: Store, durable: Option<Store>) -> Local {
         let (nodes, pending, watchers) = (Nodes::of(&working), NextWrite::default(), Watchers::default());
+        let holders = HolderIndex::of(&working);
         // No blocking query uses index 0.
-        let state = State { working, durable, skipped: 0..=0, pending, watchers, nodes };
+        let state = State { working, durable, skipped: 0..=0, pending, watchers, nodes, holders };
         let shared = Shared { origin, state: Mutex::new(state), sooner: Notify::new(), work: Notify::new() };
         let shared = Arc::new(shared);
         let timer = tokio::spawn(expire_sessions(Arc::clone(&shared)));
@@ -275,6 +279,7 @@ impl State {
     fn on_visible(&mut self, commit: &Commit) {
         self.watchers.wake(commit);
         self.nodes.follow(commit);
+        self.holders.follow(commit);
     }
 
     /// Whether a client's index comes from another store, or from a state that was lost in a restore.

@@ -1,0 +1,55 @@
+//! Which host holds each lock, and since when (`adapters/agent/docs/web-ui.md#locks`).
+//!
+//! Consul's data model records neither, and the sessions of `tidings lock` and `elect` belong to no node. Each backend
+//! therefore keeps these facts next to its locks. They are for display only: no decision depends on them.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use chrono::{DateTime, Utc};
+use tidings_core::store::SessionId;
+
+use super::{StoreBackend, StoreError};
+
+/// What is known about a session's hold on a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Holder {
+    /// The agent that the holder's client calls.
+    pub(crate) agent: Option<String>,
+    pub(crate) since: Since,
+}
+
+/// When a lock was acquired.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Since {
+    At(DateTime<Utc>),
+    /// The lock was already held when the store host started, at this time.
+    Before(DateTime<Utc>),
+    /// It was acquired in etcd through an agent that does not record the time.
+    #[default]
+    Unknown,
+}
+
+/// By session and key.
+pub(crate) type Holders = HashMap<(SessionId, Bytes), Holder>;
+
+impl StoreBackend {
+    /// The holders of all locks.
+    ///
+    /// # Errors
+    /// The store is unavailable.
+    pub(crate) async fn holders(&self) -> Result<Holders, StoreError> {
+        match self {
+            StoreBackend::Local(it) => Ok(it.holders()),
+            StoreBackend::Etcd(it) => it.holders().await,
+        }
+    }
+
+    /// Records that a session was created or renewed through this agent. With etcd, the agent that acquires a lock
+    /// records its own name instead.
+    pub(crate) fn record_agent(&self, session: SessionId, agent: &str) {
+        if let StoreBackend::Local(it) = self {
+            it.record_agent(session, agent);
+        }
+    }
+}

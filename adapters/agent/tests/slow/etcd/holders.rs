@@ -1,0 +1,25 @@
+//! Every agent on an etcd knows which host holds a lock, and since when.
+
+use chrono::{DateTime, SubsecRound as _, Utc};
+use serde_json::json;
+
+use super::server::{Etcd, is_installed};
+use super::{http, on};
+use crate::support::web::{get, put};
+
+#[tokio::test]
+async fn a_lock_shows_its_host_and_time_at_another_agent() {
+    if !is_installed() {
+        return;
+    }
+    let etcd = Etcd::alone(&[]);
+    let store = format!("etcd://{}", etcd.client);
+    let (alpha, beta) = (on("alpha", &store).await, on("beta", &store).await);
+    let created = put(http(&beta), "/v1/session/create", r#"{"Lease": "1h"}"#).await.json();
+    let (session, before) = (created["ID"].as_str().unwrap(), Utc::now().trunc_subsecs(0));
+    assert_eq!(put(http(&beta), &format!("/v1/kv/job?acquire={session}"), "").await.text(), "true");
+    let locks = get(http(&alpha), "/v1/session/locks?detailed").await.json();
+    let since = &locks[session][0]["Since"];
+    assert_eq!(locks, json!({ session: [{"Key": "job", "Agent": "beta", "Since": since, "Exact": true}] }));
+    assert!((before..=Utc::now()).contains(&since.as_str().unwrap().parse::<DateTime<Utc>>().unwrap()));
+}
