@@ -54,7 +54,7 @@ fn keys_and_locks_are_managed_with_the_token_behind_a_proxy() {
     folders_follow_the_store(&browser, addr);
     a_key_is_never_overwritten_unseen(&browser, addr);
     sessions_show_their_locks_and_can_be_ended(&browser, addr);
-    browser.press("Forget the token");
+    browser.press("Sign out");
     browser.wait_for_all("main", &[""]);
     assert_eq!(browser.errors(), [Value::Null; 0]);
 }
@@ -62,7 +62,7 @@ fn keys_and_locks_are_managed_with_the_token_behind_a_proxy() {
 fn nothing_is_shown_without_the_token(browser: &Browser) {
     browser.write("[name=token]", "wrong");
     browser.press("Continue");
-    browser.wait_for(".token", "The agent has refused that token");
+    browser.wait_for(".token", "The agent “alpha” has refused that token");
     assert_eq!(browser.texts("main"), [""]);
     browser.write("[name=token]", "s3cr€t");
     browser.press("Continue");
@@ -122,7 +122,8 @@ fn sessions_show_their_locks_and_can_be_ended(browser: &Browser, addr: SocketAdd
     browser.wait_for("tbody tr", "no lock<b>leader</b>");
     let session = created["ID"].as_str().unwrap();
     assert_eq!(call(addr, "PUT", &format!("/v1/kv/job?acquire={session}"), "").json(), true);
-    browser.wait_for("tbody tr", &format!("job<b>leader</b>{session}alpha"));
+    browser.wait_for("tbody tr", "jobsince ");
+    browser.wait_for("tbody tr", &format!("<b>leader</b>{session}alpha"));
     browser.write("[name=q]", "another");
     browser.press("Clear filters");
     browser.press("End");

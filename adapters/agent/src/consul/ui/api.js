@@ -28,6 +28,10 @@ export const token = {
   isRequired: () => pending.length > 0,
   /** The user has chosen to enter one. */
   isOffered: false,
+  /** The agent has refused or hidden something, so a token may show more. */
+  wouldHelp: false,
+  /** The agent that last asked for another token, if it named itself. */
+  refusedBy: null,
   set(value) {
     sessionStorage.setItem("token", value);
     // All that is shown was read with other rights.
@@ -41,6 +45,33 @@ export const token = {
     location.reload();
   },
 };
+
+/**
+ * How much of a list the token cannot see; `undefined` if the list is complete.
+ * @typedef {"all" | "some" | undefined} Hidden
+ */
+
+/**
+ * What the ACLs hide from the lists in a response.
+ * @param {Response} response
+ * @param {...string} kinds The kinds of things that it lists, such as "key".
+ * @returns {Record<string, Hidden>}
+ */
+export function hiddenIn({ headers }, ...kinds) {
+  // A store host or gateway of version 0.2.0 only reports that something may be missing.
+  const isLimited = headers.has("X-Tidings-Warning") || headers.has("X-Consul-Results-Filtered-By-ACLs");
+  const listed = headers.get("X-Tidings-Hidden")?.split(/,\s*/);
+  const pairs = listed?.map((it) => it.split("=")) ?? (isLimited ? kinds.map((kind) => [kind, "some"]) : []);
+  token.wouldHelp ||= pairs.length > 0;
+  return Object.fromEntries(pairs);
+}
+
+/**
+ * How much is hidden of things that need all of these permissions.
+ * @param {...Hidden} parts
+ * @returns {Hidden}
+ */
+export const mostHidden = (...parts) => (parts.includes("all") ? "all" : parts.find(Boolean));
 
 /** The other data centre that the page shows; `null`: the agent's own. */
 export const elsewhere = new URLSearchParams(location.search).get("dc")?.toLowerCase() || null;
@@ -86,11 +117,13 @@ export async function request(path, options = {}) {
       return response;
     }
     const message = (await response.text()).trim();
+    token.wouldHelp ||= response.status === 403;
     if (response.status !== 403 || !TOKEN_REFUSALS.includes(message.replace(/ in datacenter .*/, ""))) {
       // The error page of a proxy is no message.
       throw new ApiError(response.status, response.headers.get("content-type")?.includes("html") ? "" : message);
     }
     if (sent === token.get()) {
+      token.refusedBy = response.headers.get("X-Tidings-Refused-By");
       await new Promise((resume) => {
         pending.push(resume);
         redraw();

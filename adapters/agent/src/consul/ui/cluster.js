@@ -29,7 +29,15 @@ export const cluster = {
   nodes: new Map(),
   /** By lower-case name, as they are looked up. */
   services: new Map(),
+  /** How much the token cannot see of each kind: `node`, `service` and `event`. See `Hidden` in `api.js`. */
+  hidden: {},
 };
+
+/** How much the token cannot see of the agent's history, which has entries about nodes, services and events. */
+export function hiddenHistory() {
+  const { node, service, event } = cluster.hidden;
+  return node === "all" && event === "all" ? "all" : (service || event) && "some";
+}
 
 /** Applies additions, changes and removals (`null`) to a map. */
 function merged(map, changes, convert) {
@@ -154,9 +162,13 @@ export const serviceNamed = (name) => cluster.services.get(name.toLowerCase());
 export const nodeNamed = (name) =>
   cluster.nodes.get(name) ?? [...cluster.nodes.values()].find((it) => it.name.toLowerCase() === name.toLowerCase());
 
-/** The services, worst first; of equally bad ones, that with the smallest share of passing instances. */
+/** 0: no instance gets traffic. 1: only instances with a warning do. 2: some are passing. */
+const availability = (service) => (service.passing ? 2 : service.counts.has("warning") ? 1 : 0);
+
+/** The services, worst first: those without a healthy instance, then by state, then by the share of passing instances. */
 export function sortedServices() {
   const share = (it) => it.passing / it.instances.length;
-  const order = (a, b) => rank(a.state) - rank(b.state) || share(a) - share(b) || byName(a.name, b.name);
+  const order = (a, b) =>
+    availability(a) - availability(b) || rank(a.state) - rank(b.state) || share(a) - share(b) || byName(a.name, b.name);
   return [...cluster.services.values()].sort(order);
 }

@@ -1,6 +1,6 @@
 // Keeps the cluster up to date with one blocking query.
 
-import { blockingQuery, elsewhere, pause, untilHidden, warnings } from "./api.js";
+import { blockingQuery, elsewhere, hiddenIn, mostHidden, pause, untilHidden, warnings } from "./api.js";
 import { applyNodes, cluster } from "./cluster.js";
 import { foreignClockOffset } from "./datacenter.js";
 import { redraw } from "./dom.js";
@@ -34,6 +34,9 @@ async function update(index, signal) {
   connection.error = age ? new Error(`data centre ${elsewhere} cannot be reached`) : null;
   (age ? stopClock : setClock)(connection.updated);
   cluster.agent = overview.Agent ?? cluster.agent;
+  const { node, service, event } = hiddenIn(response, "node", "service", "event");
+  // An instance is visible only if its node is.
+  cluster.hidden = { node, service: mostHidden(node, service), event };
   applyNodes(overview);
   applyHistory(overview);
   return response.headers.get("X-Consul-Index");

@@ -2,6 +2,7 @@
 
 const NBSP = "\u00a0";
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const DATE = new Intl.DateTimeFormat("en-US", { dateStyle: "medium" });
 const NUMBER = new Intl.NumberFormat("en");
 
 /** Sorts `web-2` before `web-10`. */
@@ -14,6 +15,10 @@ export const shareOf = (part, all, what) => [number(part), "of", count(all, what
 
 /** The local time of day. */
 export const clock = (time) => CLOCK.format(time);
+
+/** The local time, with the date unless it is the same as that of `today`. */
+export const dateAndClock = (time, today) =>
+  DATE.format(time) === DATE.format(today) ? clock(time) : `${DATE.format(time)}, ${clock(time)}`;
 
 /** Milliseconds, rounded down, so that "at least" stays true. */
 export function duration(time) {

@@ -6,7 +6,7 @@ import { h, memo, redraw } from "./dom.js";
 import { milliseconds, share } from "./format.js";
 import { nodeState } from "./problems.js";
 import { href } from "./routes.js";
-import { card, empty } from "./widgets.js";
+import { card, emptyUnlessHidden } from "./widgets.js";
 
 /** The map in units that are pixels on the narrowest screen, where labels must not overlap. */
 const [WIDTH, HEIGHT, MARGIN] = [340, 204, 22];
@@ -173,7 +173,9 @@ export function networkCard(kind) {
       kind,
       "Network",
       null,
-      empty(
+      emptyUnlessHidden(
+        cluster.nodes.size === 0 && cluster.hidden.node,
+        "nodes",
         coordinates ? "The map appears when this agent has measured the round trip to another member." : "Loading…",
       ),
     );

@@ -49,6 +49,14 @@ function openView() {
 
 const focusHeading = () => document.querySelector("h1")?.focus({ preventScroll: true });
 
+function account() {
+  if (token.get() !== null) {
+    return h("div.account", button("Change token", offerToken), button("Sign out", token.forget));
+  }
+  const isUseful = connection.rights !== null || token.wouldHelp;
+  return isUseful && h("div.account", button("Sign in", offerToken, { class: "primary" }));
+}
+
 function topBar(wrong) {
   const tab = (it) =>
     h(
@@ -66,6 +74,7 @@ function topBar(wrong) {
       datacenterChooser(),
       h("nav", { "aria-label": "Main" }, TABS.map(tab)),
       cluster.agent && searchBox(),
+      account(),
     ),
   );
 }
@@ -82,19 +91,24 @@ function tokenForm() {
     required: true,
     mounted: (it) => it.focus(),
   });
+  const refusal = `The agent ${token.refusedBy ? `“${token.refusedBy}” ` : ""}has refused that token.`;
+  const cancel = () => {
+    token.isOffered = false;
+  };
   return h(
     "form.card.token",
     { onsubmit },
-    h("h2", token.isRequired() ? "This agent requires a token" : "Enter a token"),
+    h("h2", token.isRequired() ? "This agent requires a token" : "Sign in with a token"),
     h(
       "p.soft",
       "It is the secret of a token, or the value of ",
       h("code.word", "-http-token"),
       ". It stays in this tab, and is sent to this agent only.",
     ),
-    token.isRequired() && token.get() !== null && failure("The agent has refused that token."),
+    token.isRequired() && token.get() !== null && failure(refusal),
     field("Token", input),
     h("button.primary", "Continue"),
+    !token.isRequired() && button("Cancel", cancel),
   );
 }
 
@@ -120,8 +134,7 @@ function hidden() {
     "p.outage.hidden-by-rules",
     { role: "status" },
     h("b", "Not everything is shown: "),
-    `${[...warnings].join("; ")}. `,
-    button("Enter a token", offerToken),
+    `${[...warnings].join("; ")}.`,
   );
 }
 
@@ -133,15 +146,13 @@ function footer() {
       [elsewhere ? "As seen by gateway " : "Served by ", nodeLink(Name)],
       h("span.word", `data centre ${Datacenter}`),
       h("span.word", Commit ? `Tidings ${Version} (${Commit})` : `Tidings ${Version}`),
-      connection.rights !== null && button("Enter a token", offerToken),
-      token.get() !== null && button("Forget the token", token.forget),
     ),
   );
 }
 
 function setTitle(wrong) {
-  const isStale = connection.error || token.isRequired();
-  const prefix = isStale ? "(?) " : wrong ? `(${wrong}) ` : "";
+  const isUnknown = connection.error || token.isRequired() || (!wrong && cluster.hidden.node === "all");
+  const prefix = isUnknown ? "(?) " : wrong ? `(${wrong}) ` : "";
   const place = current.name || (current.tab !== TABS[0] && current.tab.title);
   const title = prefix + [place, cluster.agent?.Datacenter, "Tidings"].filter(Boolean).join(" · ");
   const [icon, file] = [document.getElementById("icon"), prefix ? "bad.svg" : "good.svg"];

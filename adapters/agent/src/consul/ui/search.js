@@ -1,6 +1,6 @@
 // One search over services, nodes, tags, addresses and keys: a combobox that `/` reaches.
 
-import { elsewhere } from "./api.js";
+import { elsewhere, token } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h, redraw } from "./dom.js";
 import { byName, count, matcher } from "./format.js";
@@ -124,7 +124,7 @@ export function searchBox() {
       it.state && badge(it.state),
     );
   const notes = [
-    !shown.length && "Nothing matches.",
+    !shown.length && (token.wouldHelp ? "Nothing that is visible to you matches." : "Nothing matches."),
     more > 0 && `${count(more, "more match", "more matches")}.`,
     search.keysError && `Keys are not searched: ${search.keysError.message}`,
   ].filter(Boolean);

@@ -1,6 +1,6 @@
 // The store's API: keys, sessions, and following their changes.
 
-import { blockingQuery, get, pause, request, untilHidden } from "./api.js";
+import { ApiError, blockingQuery, get, hiddenIn, pause, request, untilHidden } from "./api.js";
 import { redraw } from "./dom.js";
 import { keyPath } from "./routes.js";
 
@@ -33,7 +33,12 @@ async function transact(operation) {
 /** The entry of a key, or `null`. */
 export async function readKey(key) {
   if (isOdd(key)) {
-    return (await transact({ Verb: "get", Key: key }))?.[0] ?? null;
+    const entries = await transact({ Verb: "get", Key: key });
+    // A transaction fails for a missing key, and leaves out a hidden one.
+    if (entries?.length === 0) {
+      throw new ApiError(403, "Permission denied: reading this key requires key:read");
+    }
+    return entries?.[0] ?? null;
   }
   const response = await request(pathOf(key), { accept: [404] });
   return response.ok ? parse(await response.text())[0] : null;
@@ -56,28 +61,38 @@ export async function deleteKey(key, index) {
 
 async function listKeys(path) {
   const response = await request(path, { accept: [404] });
-  return response.ok ? response.json() : [];
+  return { keys: response.ok ? await response.json() : [], hidden: hiddenIn(response, "key").key };
 }
 
-export const allKeys = () => listKeys("/v1/kv/?keys");
+export const allKeys = async () => (await listKeys("/v1/kv/?keys")).keys;
 
-/** A folder's keys and subfolders, the latter with a trailing slash. */
+/** A folder's `keys` and subfolders, the latter with a trailing slash, and how much of it is `hidden`. */
 export async function listFolder(prefix) {
-  if (isOdd(prefix)) {
-    const keys = ((await transact({ Verb: "get-tree", Key: prefix })) ?? []).map((entry) => entry.Key);
-    return [...new Set(keys.map((key) => key.slice(0, key.indexOf("/", prefix.length) + 1 || key.length)))];
+  const listed = await listKeys(changesBelow(prefix));
+  if (!isOdd(prefix)) {
+    return listed;
   }
-  return listKeys(`${pathOf(prefix)}?keys&separator=/`);
+  // That was the list of the root folder, which only shows whether the token can see all keys.
+  const all = ((await transact({ Verb: "get-tree", Key: prefix })) ?? []).map((entry) => entry.Key);
+  const keys = new Set(all.map((key) => key.slice(0, key.indexOf("/", prefix.length) + 1 || key.length)));
+  return { keys: [...keys], hidden: listed.hidden };
 }
 
 /** A small response whose index changes with any key that has this prefix. */
 export const changesBelow = (prefix) => `${pathOf(isOdd(prefix) ? "" : prefix)}?keys&separator=/`;
 
-/** The sessions, each with the `keys` that it holds. */
+/** The `sessions`, each with the `locks` that it holds, and how much is `hidden` of each `session` and `key`. */
 export async function listSessions() {
-  const sessions = (await get("/v1/session/list")) ?? [];
-  const locks = sessions.length ? await get("/v1/session/locks") : {};
-  return sessions.map((session) => ({ ...session, keys: locks[session.ID] ?? [] }));
+  const listed = await request("/v1/session/list");
+  const all = (await listed.json()) ?? [];
+  const held = all.length ? await request("/v1/session/locks?detailed") : null;
+  const locks = (await held?.json()) ?? {};
+  // A store host of version 0.2.0 sends only the keys.
+  const detailed = (lock) => (typeof lock === "string" ? { Key: lock } : lock);
+  return {
+    sessions: all.map((session) => ({ ...session, locks: (locks[session.ID] ?? []).map(detailed) })),
+    hidden: { ...(held && hiddenIn(held, "key")), ...hiddenIn(listed, "session") },
+  };
 }
 
 export const endSession = (id) => request(`/v1/session/destroy/${id}`, { method: "PUT" });
@@ -109,6 +124,8 @@ export function follow(paths, load, signal) {
 }
 
 async function watch(path, data, viewSignal) {
+  // A reload of the ACLs may change what is visible, without a change of the index.
+  let hidden = null;
   for (let index = 0; !viewSignal.aborted;) {
     // Only one window has the focus, so these queries never use up the browser's connections.
     const holds = document.hasFocus() && !document.hidden && !data.error;
@@ -117,9 +134,10 @@ async function watch(path, data, viewSignal) {
     try {
       const response = await blockingQuery(path, index, holds, { signal, accept: [404] });
       await response.arrayBuffer();
-      const [before, start] = [index, performance.now()];
+      const [before, wasHidden, start] = [index, hidden, performance.now()];
       index = response.headers.get("X-Consul-Index") ?? 0;
-      if (index !== before || data.error) {
+      hidden = response.headers.get("X-Tidings-Hidden");
+      if (index !== before || hidden !== wasHidden || data.error) {
         await data.reload();
       }
       // A large and busy store spends at most a fifth of its time on this page.

@@ -1,5 +1,6 @@
 // The parts that several views have.
 
+import { token } from "./api.js";
 import { h, redraw } from "./dom.js";
 import { clock, duration, listed, number } from "./format.js";
 import { now } from "./history.js";
@@ -23,6 +24,34 @@ export const field = (label, input) => h("label.field", h("span", label), input)
 export const failure = (...text) => h("p.failure", { role: "alert" }, text);
 export const empty = (...content) => h("div.empty", content);
 export const dotted = (...parts) => parts.filter(Boolean).map((it, i) => [i > 0 && " · ", it]);
+
+/**
+ * Explains that things such as "events" are missing because of the ACLs.
+ * @param {"all" | "some"} hidden
+ * @param {string} things
+ */
+export function hiddenText(hidden, things) {
+  if (token.get() === null) {
+    return `Sign in to see ${hidden === "all" ? "" : "all "}${things}.`;
+  }
+  return `Your token ${hidden === "all" ? "cannot see any" : "can see only some"} ${things}.`;
+}
+
+/**
+ * Stands in for an empty list. It makes the `claim` that there are no such things only if none are hidden.
+ * @param {import("./api.js").Hidden} hidden
+ * @param {string} things
+ * @param {string} claim
+ */
+export function emptyUnlessHidden(hidden, things, claim) {
+  return empty(hidden ? [hidden === "some" && "None are visible to you. ", hiddenText(hidden, things)] : claim);
+}
+
+/**
+ * Qualifies the counts of a list that may be incomplete.
+ * @param {import("./api.js").Hidden} hidden
+ */
+export const visibleOnly = (hidden) => hidden && "only those visible to you";
 
 export const time = (at) => h("time", { datetime: new Date(at).toISOString() }, clock(at));
 

@@ -54,11 +54,12 @@ export const storeStep = () =>
 
 export const lockStep = () => step("Run a command under a lock:", `tidings lock${addressFlag()} jobs/backup sleep 60`);
 
-/** Nothing once the cluster has a service. */
+/** Nothing once the cluster has a service, or may have one that is hidden. */
 export function nextSteps() {
   const isAlone = cluster.nodes.size === 1 && cluster.nodes.has(cluster.agent.Name);
   return (
     cluster.services.size === 0 &&
+    !cluster.hidden.service &&
     card(".steps", "Next steps", "this page follows as you go", isAlone && joinStep(), registerStep(), tokenNote())
   );
 }

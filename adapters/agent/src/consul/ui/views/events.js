@@ -1,13 +1,13 @@
 // Events and queries as they pass, among all else that the agent has recorded.
 
 import { elsewhere } from "../api.js";
-import { cluster } from "../cluster.js";
+import { cluster, hiddenHistory } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, matcher } from "../format.js";
 import { completeSince, record } from "../history.js";
 import { journal } from "../journal.js";
 import { filterValue } from "../routes.js";
-import { choiceFilter, chooser, empty, heading, noMatch, pager, textFilter } from "../widgets.js";
+import { choiceFilter, chooser, emptyUnlessHidden, heading, hiddenText, noMatch, pager, textFilter } from "../widgets.js";
 import { eventForm, queryForm } from "./send.js";
 
 /** The choices of the filter, and the kinds of entries in each. */
@@ -31,13 +31,17 @@ export function eventsView(_, signal) {
       matches(it.Name, it.Node, it.ServiceName, it.Payload, it.Output, it.To),
     );
     const groups = Map.groupBy(found, choiceOf);
-    const counts = new Map(Object.keys(CHOICES).map((choice) => [choice, groups.get(choice)?.length ?? 0]));
+    const { event, node, service } = cluster.hidden;
+    const hidden = { events: event, queries: event, members: node, checks: service };
+    // Zero would claim that nothing of a hidden kind has happened.
+    const known = Object.keys(CHOICES).filter((choice) => groups.has(choice) || !hidden[choice]);
+    const counts = new Map(known.map((choice) => [choice, groups.get(choice)?.length ?? 0]));
     const { shown, more } = paged(found.filter((it) => hasKind(choiceOf(it))).reverse());
     const none = record.entries.length
       ? noMatch("entry")
-      : empty("Nothing yet. Events, queries and changes appear here as they pass.");
+      : emptyUnlessHidden(hiddenHistory(), "activity", "Nothing yet. Events, queries and changes appear here as they pass.");
     return [
-      heading("Events", coverage()),
+      heading("Events", [coverage(), event && [". ", h("b", hiddenText(event, "events and queries"))]]),
       h(
         "div.cards",
         !elsewhere && h("div.stack.c5.aside", sendEvent(), sendQuery()),

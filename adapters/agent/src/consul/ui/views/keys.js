@@ -4,7 +4,20 @@ import { h } from "../dom.js";
 import { byName, count, matcher } from "../format.js";
 import { filterValue, href } from "../routes.js";
 import { changesBelow, follow, fromBase64, listFolder, readKey } from "../store.js";
-import { dotted, empty, failure, heading, link, noMatch, pager, row, table, textFilter } from "../widgets.js";
+import {
+  dotted,
+  empty,
+  emptyUnlessHidden,
+  failure,
+  heading,
+  link,
+  noMatch,
+  pager,
+  row,
+  table,
+  textFilter,
+  visibleOnly,
+} from "../widgets.js";
 import { storeStep } from "./commands.js";
 import { Editor } from "./editor.js";
 
@@ -31,15 +44,18 @@ function keyHeading(path, facts, title) {
 }
 
 function folderView(prefix, signal) {
-  const names = async () => (await listFolder(prefix)).map((key) => key.slice(prefix.length)).sort(byName);
-  const [data, paged] = [follow([changesBelow(prefix)], names, signal), pager(signal)];
+  const load = async () => {
+    const { keys, hidden } = await listFolder(prefix);
+    return { names: keys.map((key) => key.slice(prefix.length)).sort(byName), hidden };
+  };
+  const [data, paged] = [follow([changesBelow(prefix)], load, signal), pager(signal)];
   const nameRow = (name) =>
     name.endsWith("/")
       ? row(name, link(href.folder(prefix + name), name), "folder")
       : row(name, link(href.key(prefix + name), name || "(the folder itself)"), "key");
-  const content = (all) => {
+  const content = ({ names, hidden }) => {
     const matches = matcher(filterValue("q"));
-    const { shown, more } = paged(all.filter((name) => matches(name)));
+    const { shown, more } = paged(names.filter((name) => matches(name)));
     return h(
       "section.card",
       h(
@@ -49,13 +65,15 @@ function folderView(prefix, signal) {
       ),
       shown.length
         ? table(".keys", ["name", "kind"], shown.map(nameRow))
-        : all.length
+        : names.length
           ? noMatch("key")
-          : empty("There are no keys here."),
+          : emptyUnlessHidden(hidden, "keys", "There are no keys here."),
       more,
     );
   };
-  return () => [keyHeading(prefix, data.value && `${count(data.value.length, "name")} here`), fromStore(data, content)];
+  const facts = ({ names, hidden }) =>
+    (names.length > 0 || !hidden) && dotted(`${count(names.length, "name")} here`, visibleOnly(hidden));
+  return () => [keyHeading(prefix, data.value && facts(data.value)), fromStore(data, content)];
 }
 
 function entryView(key, signal) {

@@ -1,14 +1,17 @@
 // Sessions, and the locks that each holds.
 
+import { mostHidden } from "../api.js";
 import { h } from "../dom.js";
-import { byName, count, matcher } from "../format.js";
+import { byName, count, dateAndClock, duration, matcher } from "../format.js";
+import { now } from "../history.js";
 import { filterValue, href } from "../routes.js";
 import { changesBelow, endSession, follow, listSessions } from "../store.js";
 import {
   button,
   dotted,
-  empty,
+  emptyUnlessHidden,
   heading,
+  hiddenText,
   link,
   noMatch,
   nodeLink,
@@ -21,25 +24,55 @@ import {
 import { lockStep } from "./commands.js";
 import { fromStore } from "./keys.js";
 
-async function end(session, data) {
+async function end(session, keysHidden, data) {
   const fate = session.Behavior === "delete" ? "deleted" : "released";
-  if (
-    confirm(
-      `End this session? ${session.keys.length ? `${count(session.keys.length, "key")} will be ${fate}.` : "It holds no key."}`,
-    )
-  ) {
+  const known = session.locks.length ? `${count(session.locks.length, "key")} will be ${fate}.` : "It holds no key.";
+  if (confirm(`End this session? ${keysHidden ? `Its keys will be ${fate}, including any you cannot see.` : known}`)) {
     await endSession(session.ID).then(data.reload, (error) => alert(`Ending the session failed: ${error.message}`));
   }
 }
 
-function sessionRow(session, data) {
-  const { ID, Name, Node, TTL, keys } = session;
+/** The sessions of `tidings lock` and `elect` belong to no node, so their host is that of the agent they call. */
+const hostOf = (session) => session.Node || session.locks.find((lock) => lock.Agent)?.Agent || "";
+
+/** Nothing if the store does not know when the lock was acquired. */
+function heldSince({ Since, Exact }) {
+  const at = Date.parse(Since);
+  const [before, atLeast] = Exact ? ["", ""] : ["before ", "at least "];
+  return (
+    Since &&
+    h(
+      "div.soft.small",
+      `since ${before}`,
+      h("time", { datetime: Since }, dateAndClock(at, now())),
+      ` (${atLeast}${duration(now() - at)})`,
+    )
+  );
+}
+
+function sessionRow(session, keysHidden, data) {
+  const { ID, Name, TTL, locks } = session;
+  const host = hostOf(session);
   return row(
     ID,
-    keys.length ? keys.map((key) => h("div", link(href.key(key), key))) : h("span.soft", "no lock"),
+    locks.length
+      ? locks.map((lock) => h("div", link(href.key(lock.Key), lock.Key), heldSince(lock)))
+      : h("span.soft", keysHidden ? "none visible to you" : "no lock"),
     [h("b", word(Name || "unnamed")), h("div", h("code.word.soft", ID))],
-    [Node && nodeLink(Node), h("div.soft.small", TTL && `TTL of ${TTL}`)],
-    button("End", () => end(session, data), { class: "danger", "aria-label": `End session ${Name || ID}` }),
+    [host ? nodeLink(host) : locks.length > 0 && h("span.soft", "unknown"), h("div.soft.small", TTL && `TTL of ${TTL}`)],
+    button("End", () => end(session, keysHidden, data), { class: "danger", "aria-label": `End session ${Name || ID}` }),
+  );
+}
+
+function facts({ sessions, hidden }) {
+  if (hidden.session && !sessions.length) {
+    return null;
+  }
+  const locks = sessions.flatMap((it) => it.locks).length;
+  return dotted(
+    (locks > 0 || !hidden.key) && count(locks, "lock"),
+    count(sessions.length, "session"),
+    (hidden.session || hidden.key) && h("b", hiddenText(mostHidden(hidden.session, hidden.key), "locks")),
   );
 }
 
@@ -47,31 +80,35 @@ function sessionRow(session, data) {
 export function locksView(id, signal) {
   const data = follow(["/v1/session/list", changesBelow("")], listSessions, signal);
   const paged = pager(signal);
-  const content = (all) => {
+  const content = ({ sessions, hidden }) => {
     const matches = matcher(filterValue("q"));
-    const found = all.filter((it) => (id ? it.ID === id : matches(it.Name, it.ID, it.Node, it.keys)));
+    const keysOf = (session) => session.locks.map((lock) => lock.Key);
+    const found = sessions.filter((it) => (id ? it.ID === id : matches(it.Name, it.ID, hostOf(it), keysOf(it))));
+    const sortKey = (session) => session.locks[0]?.Key ?? session.ID;
     const { shown, more } = paged(
-      found.sort((a, b) => !a.keys.length - !b.keys.length || byName(a.keys[0] ?? a.ID, b.keys[0] ?? b.ID)),
+      found.sort((a, b) => !a.locks.length - !b.locks.length || byName(sortKey(a), sortKey(b))),
     );
     const none = id
-      ? empty("This session has ended.")
-      : all.length
+      ? emptyUnlessHidden(hidden.session, "sessions", "This session has ended.")
+      : sessions.length
         ? noMatch("session")
-        : [empty("No session is open, so no lock is held."), lockStep()];
+        : [
+            emptyUnlessHidden(hidden.session, "locks", "No session is open, so no lock is held."),
+            !hidden.session && lockStep(),
+          ];
     return h(
       "section.card",
-      !id && all.length > 0 && h("div.filters", textFilter("Filter locks", "Key, session or node")),
+      !id && sessions.length > 0 && h("div.filters", textFilter("Filter locks", "Key, session or host")),
       shown.length
         ? table(
             ".locks",
-            ["lock", "held by session", "node", h("span.unseen", "action")],
-            shown.map((it) => sessionRow(it, data)),
+            ["lock", "held by session", "host", h("span.unseen", "action")],
+            shown.map((it) => sessionRow(it, hidden.key, data)),
           )
         : none,
       more,
     );
   };
-  const facts = (all) => dotted(count(all.flatMap((it) => it.keys).length, "lock"), count(all.length, "session"));
   return () => [
     id
       ? heading("Session", word(id), link(href.view("locks"), "Locks"))

@@ -1,6 +1,6 @@
 // The list of nodes, and the page of one.
 
-import { cluster, countStates, nodeNamed, rank, worst, worstFirst } from "../cluster.js";
+import { cluster, countStates, hiddenHistory, nodeNamed, rank, worst, worstFirst } from "../cluster.js";
 import { h, memo } from "../dom.js";
 import { byName, count, matcher, number } from "../format.js";
 import { memberSince, record } from "../history.js";
@@ -16,8 +16,10 @@ import {
   chooser,
   dotted,
   empty,
+  emptyUnlessHidden,
   heading,
   healthBar,
+  hiddenText,
   lasting,
   link,
   noMatch,
@@ -28,6 +30,7 @@ import {
   tagFilter,
   tagList,
   textFilter,
+  visibleOnly,
 } from "../widgets.js";
 import { checkItem, instanceTable } from "./instances.js";
 import { memberExplanation } from "./verdict.js";
@@ -77,6 +80,9 @@ export function nodesView(_, signal) {
   const paged = pager(signal);
   return () => {
     const all = sortedNodes();
+    if (!all.length) {
+      return [heading("Nodes"), h("section.card", emptyUnlessHidden(cluster.hidden.node, "nodes", "No node is known."))];
+    }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
     const found = all.filter((it) => hasTag(it.node.labels) && matches(it.node.name, it.node.address, it.node.labels));
     const { shown, more } = paged(found.filter((it) => hasState(it.state)));
@@ -84,7 +90,7 @@ export function nodesView(_, signal) {
       memo(it.node.name, [it.node, it.state, roundTripText(it.node.name)], () => nodeRow(it)),
     );
     return [
-      heading("Nodes", dotted(count(all.length, "node"), "worst first")),
+      heading("Nodes", dotted(count(all.length, "node"), visibleOnly(cluster.hidden.node), "worst first")),
       h(
         "div.cards",
         memberTimeline(".c7", "Nodes over time"),
@@ -132,7 +138,9 @@ function journalCard(name) {
     ".c5",
     "Latest",
     entries.length > 0 && link(href.view("events", { q: name }), "all"),
-    entries.length ? journal(entries, ".brief") : empty("This agent's record has nothing about it."),
+    entries.length
+      ? journal(entries, ".brief")
+      : emptyUnlessHidden(hiddenHistory(), "activity", "This agent's record has nothing about it."),
   );
 }
 
@@ -141,6 +149,9 @@ export function nodeView(name, signal) {
   const parent = link(href.view("nodes"), "Nodes");
   return ({ wrong }) => {
     const node = nodeNamed(name);
+    if (!node && cluster.hidden.node) {
+      return heading(name, `No node of this name is visible to you. ${hiddenText(cluster.hidden.node, "nodes")}`, parent);
+    }
     if (!node) {
       return [
         heading(name, "This node is neither a member nor in the catalog.", parent),
@@ -170,7 +181,9 @@ export function nodeView(name, signal) {
           "",
           "Instances",
           null,
-          shown.length ? instanceTable(shown, true) : empty("No service is registered on this node."),
+          shown.length
+            ? instanceTable(shown, true)
+            : emptyUnlessHidden(cluster.hidden.service, "services", "No service is registered on this node."),
           more,
         ),
       ),

@@ -1,7 +1,7 @@
 // The first page: problems, figures, the last hour, the worst services and the network.
 
 import { elsewhere } from "../api.js";
-import { cluster, countStates, sortedServices } from "../cluster.js";
+import { cluster, countStates, hiddenHistory, sortedServices } from "../cluster.js";
 import { h } from "../dom.js";
 import { count, duration, milliseconds, number, share, shareOf } from "../format.js";
 import { completeSince, now, record } from "../history.js";
@@ -9,7 +9,7 @@ import { journal } from "../journal.js";
 import { networkCard, roundTrip } from "../network.js";
 import { href } from "../routes.js";
 import { memberTimeline } from "../timeline.js";
-import { card, empty, link, word } from "../widgets.js";
+import { card, emptyUnlessHidden, hiddenText, link, word } from "../widgets.js";
 import { nextSteps } from "./commands.js";
 import { doctorButton, doctorCard } from "./doctor.js";
 import { serviceTable } from "./services.js";
@@ -20,6 +20,12 @@ const [LATEST_ENTRIES, SERVICE_ROWS] = [6, 6];
 const tile = (view, label, value, note) =>
   h("a.tile", { href: href.view(view) }, h("span", label), " ", h("b", value), " ", h("small", note));
 
+/** Stands in for a count that the ACLs make meaningless. */
+const hiddenTile = (view, label, hidden, things = label) => tile(view, label, "unknown", hiddenText(hidden, things));
+
+/** Marks a count that may leave out hidden things. */
+const visible = (hidden, label) => (hidden ? `visible ${label}` : label);
+
 /** The counts of all states but these, as a text. */
 const exceptions = (counts, ...normal) =>
   [...counts]
@@ -28,11 +34,14 @@ const exceptions = (counts, ...normal) =>
     .join(", ");
 
 function nodesTile() {
+  if (cluster.hidden.node && !cluster.nodes.size) {
+    return hiddenTile("nodes", "members", cluster.hidden.node);
+  }
   const counts = countStates(Array.from(cluster.nodes.values(), (node) => ({ state: node.membership })));
   const members = cluster.nodes.size - (counts.get("left") ?? 0) - (counts.get("external") ?? 0);
   return tile(
     "nodes",
-    "members alive",
+    visible(cluster.hidden.node, "members alive"),
     share(counts.get("alive") ?? 0, members),
     exceptions(counts, "alive") || "none suspected or failed",
   );
@@ -42,12 +51,14 @@ function servicesTile(services) {
   const instances = services.flatMap((it) => it.instances);
   const passing = instances.filter((it) => it.state === "passing").length;
   if (!services.length) {
-    return tile("services", "services", "none", "nothing is registered");
+    return cluster.hidden.service
+      ? hiddenTile("services", "services", cluster.hidden.service)
+      : tile("services", "services", "none", "nothing is registered");
   }
   const healthy = services.filter((it) => it.state === "passing").length;
   return tile(
     "services",
-    "services fully passing",
+    visible(cluster.hidden.service, "services fully passing"),
     share(healthy, services.length),
     shareOf(passing, instances.length, "instance"),
   );
@@ -57,6 +68,9 @@ function roundTripTile() {
   const times = Array.from(cluster.nodes.keys(), roundTrip)
     .filter((it) => it !== null)
     .sort((a, b) => a - b);
+  if (cluster.hidden.node && !times.length) {
+    return hiddenTile("nodes", "round trip", cluster.hidden.node, "nodes");
+  }
   return times.length
     ? tile(
         "nodes",
@@ -70,9 +84,12 @@ function roundTripTile() {
 function eventsTile() {
   const events = record.entries.filter((it) => it.Kind === "event");
   const last = events.at(-1);
+  if (cluster.hidden.event && !last) {
+    return hiddenTile("events", "events", cluster.hidden.event);
+  }
   return tile(
     "events",
-    `events in ${duration(now() - completeSince("event"))}`,
+    visible(cluster.hidden.event, `events in ${duration(now() - completeSince("event"))}`),
     number(events.length),
     last ? ["last: ", word(last.Name), `, ${duration(now() - last.Time)}\u00a0ago`] : "none received",
   );
@@ -83,6 +100,9 @@ function storeTile() {
   const own = { memory: ["in memory", "for this agent only"], etcd: ["in etcd", "keys, sessions and locks"] }[
     cluster.agent.Store
   ];
+  if (!own && !hosts.length && cluster.hidden.node) {
+    return hiddenTile("kv", "store", cluster.hidden.node, "nodes");
+  }
   if (own || hosts.length !== 1) {
     return tile(
       "kv",
@@ -112,7 +132,9 @@ function latestCard() {
     ".c5",
     "Latest of each kind",
     link(href.view("events"), "all"),
-    entries.length ? journal(entries, ".brief") : empty("Nothing has happened since this agent's record began."),
+    entries.length
+      ? journal(entries, ".brief")
+      : emptyUnlessHidden(hiddenHistory(), "activity", "Nothing has happened since this agent's record began."),
   );
 }
 
@@ -123,7 +145,9 @@ function servicesCard(services) {
     ".c7",
     "Services",
     "worst first",
-    services.length ? serviceTable(services.slice(0, SERVICE_ROWS)) : empty("No service is registered."),
+    services.length
+      ? serviceTable(services.slice(0, SERVICE_ROWS))
+      : emptyUnlessHidden(cluster.hidden.service, "services", "No service is registered."),
     rest.length > 0 && h("p.rest", link(href.view("services"), `${number(rest.length)} more${allPassing}`)),
   );
 }

@@ -1,6 +1,6 @@
 // The list of services, and the page of one.
 
-import { countStates, serviceNamed, sortedServices } from "../cluster.js";
+import { cluster, countStates, serviceNamed, sortedServices } from "../cluster.js";
 import { h, memo } from "../dom.js";
 import { byName, count, matcher, number, share, shareOf } from "../format.js";
 import { filterValue, href } from "../routes.js";
@@ -10,7 +10,7 @@ import {
   choiceFilter,
   chooser,
   dotted,
-  empty,
+  emptyUnlessHidden,
   heading,
   healthBar,
   link,
@@ -22,6 +22,7 @@ import {
   tagFilter,
   tagList,
   textFilter,
+  visibleOnly,
 } from "../widgets.js";
 import { lookUpCard, registerStep } from "./commands.js";
 import { instanceTable } from "./instances.js";
@@ -61,7 +62,8 @@ export function servicesView(_, signal) {
   return () => {
     const all = sortedServices();
     if (!all.length) {
-      return [heading("Services"), h("section.card", empty("No service is registered."), registerStep())];
+      const none = emptyUnlessHidden(cluster.hidden.service, "services", "No service is registered.");
+      return [heading("Services"), h("section.card", none, !cluster.hidden.service && registerStep())];
     }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
     const found = all.filter((it) => hasTag(it.tags) && matches(it.name, it.tags));
@@ -73,6 +75,7 @@ export function servicesView(_, signal) {
         dotted(
           count(all.length, "service"),
           count(instances, "instance"),
+          visibleOnly(cluster.hidden.service),
           "worst first; a node's checks count for its instances",
         ),
       ),
@@ -97,10 +100,9 @@ export function serviceView(name, signal) {
   return () => {
     const service = serviceNamed(name);
     if (!service) {
-      return [
-        heading(name, null, parent),
-        h("section.card", empty("No instance of this service is registered. It appears here as soon as one is.")),
-      ];
+      const claim = "No instance of this service is registered. It appears here as soon as one is.";
+      const none = emptyUnlessHidden(cluster.hidden.service, "services", claim);
+      return [heading(name, null, parent), h("section.card", none)];
     }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
     const found = service.instances.filter(
@@ -110,6 +112,7 @@ export function serviceView(name, signal) {
     const facts = dotted(
       `${shareOf(service.passing, service.instances.length, "instance")} passing`,
       ...troubles(service.counts),
+      visibleOnly(cluster.hidden.node),
     );
     const list = card(
       "",

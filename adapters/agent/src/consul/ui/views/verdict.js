@@ -1,18 +1,25 @@
 // What is wrong, worst first; one green line if nothing is.
 
-import { serviceNamed } from "../cluster.js";
+import { cluster, serviceNamed } from "../cluster.js";
 import { h } from "../dom.js";
 import { connection } from "../feed.js";
 import { count, duration, listed, number, shareOf } from "../format.js";
 import { accusers } from "../journal.js";
 import { UNSTEADY } from "../problems.js";
 import { href } from "../routes.js";
-import { badge, button, lasting, link, nodeLink, serviceLink } from "../widgets.js";
+import { badge, button, hiddenText, lasting, link, nodeLink, serviceLink } from "../widgets.js";
 
 /** Problems that are shown before the user expands the list, and then with each press. */
 const [FIRST_PROBLEMS, MORE_PROBLEMS] = [6, 50];
 
 export function verdictText(wrong) {
+  if (!wrong && cluster.hidden.node === "all") {
+    return `The cluster's health is unknown. ${hiddenText("all", "nodes")}`;
+  }
+  // This is also set if nodes are hidden.
+  if (!wrong && cluster.hidden.service) {
+    return `No problems ${connection.error ? "were" : "are"} visible to you`;
+  }
   if (connection.error) {
     return wrong ? `${count(wrong, "thing was", "things were")} wrong` : "Nothing was wrong";
   }
@@ -91,7 +98,7 @@ export function verdictSection() {
     );
     return h(
       "section.verdict",
-      { key: "verdict", class: isSevere ? "bad" : wrong.length > 0 && "warn", "aria-label": "Problems" },
+      { key: "verdict", class: isSevere ? "bad" : wrong.length ? "warn" : cluster.hidden.service && "limited", "aria-label": "Problems" },
       h(
         "header",
         h("h1", { tabindex: -1 }, verdictText(wrong.length)),
