@@ -48,6 +48,14 @@ pub(super) fn find_faulty(mut pairs: Vec<Pair>, small: impl Fn(u32, u32) -> bool
     (faulty, pairs)
 }
 
+/// As [`find_faulty`] for trials that either work or do not, but returns a second list: members that fail with several
+/// others, though not with most. One finding about such a member is easier to read than one for each of its links.
+pub(super) fn find_blocked(pairs: Vec<Pair>) -> (Vec<usize>, Vec<usize>, Vec<Pair>) {
+    let (faulty, links) = find_faulty(pairs, minority);
+    let (partly_blocked, links) = find_faulty(links, |_, _| false);
+    (faulty, partly_blocked, links)
+}
+
 /// Less than half: for trials that either work or do not.
 pub(super) const fn minority(failed: u32, tried: u32) -> bool {
     2 * failed <= tried

@@ -16,6 +16,7 @@ mod address;
 mod analysis;
 mod blame;
 mod finding;
+mod groups;
 mod mismatch;
 mod overload;
 mod reachability;

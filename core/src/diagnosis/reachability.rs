@@ -6,7 +6,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::analysis::Analysis;
-use super::blame::{Pair, find_faulty, minority};
+use super::blame::{Pair, find_blocked, find_faulty};
+use super::groups::{Groups, tcp_between};
 use super::{KnownMember, Peer, ProblemKind, StreamTrial};
 use crate::wire::member::Status;
 
@@ -43,7 +44,10 @@ fn unreached(analysis: &mut Analysis<'_>) {
         }
         let by = |stream| analysis.reporters_of(index, |peer| peer.stream == stream);
         if !by(StreamTrial::Refused).is_empty() {
-            down.push(index);
+            // A member that still sends pings is running: a firewall refuses the connections.
+            if analysis.reporters_of(index, |peer| peer.heard).is_empty() {
+                down.push(index);
+            }
         } else if !by(StreamTrial::Unanswered).is_empty() {
             hanging.push(index);
         } else {
@@ -53,8 +57,9 @@ fn unreached(analysis: &mut Analysis<'_>) {
     for index in down {
         let by = analysis.reporters_of(index, is_unacked);
         let addr = analysis.member(index).addr;
-        let seen = format!("Its host answers, but no process listens at {addr}.");
-        let advice = "Start its agent. If it runs, it listens at another address or port than it advertises.";
+        let seen = format!("Connections to {addr} are refused, and UDP gets no response.");
+        let advice = "Start its agent. If the agent is running, look for a firewall that rejects this port, and check \
+                      that it listens on the address that it advertises.";
         analysis.find(ProblemKind::Down, &[index], &by, seen, advice.to_owned());
     }
     if isolated(analysis, &hanging, &silent) {
@@ -103,8 +108,8 @@ fn isolated(analysis: &mut Analysis<'_>, hanging: &[usize], silent: &[usize]) ->
     let (seen, advice) = if hanging.len() > silent.len() {
         (
             format!("{} others accept its connections, and none answers it.", hanging.len()),
-            "Compare its key (-encrypt, -keyring-file) and label with theirs: their logs show why they refuse it. Then \
-             see whether their agents hang.",
+            "Compare its key (-encrypt, -keyring-file) and `cluster_name` with theirs: their logs show why they refuse \
+             it. Then see whether their agents hang.",
         )
     } else {
         (
@@ -119,46 +124,54 @@ fn isolated(analysis: &mut Analysis<'_>, hanging: &[usize], silent: &[usize]) ->
 
 /// Small datagrams that are never answered.
 fn datagrams(analysis: &mut Analysis<'_>) {
-    let (faulty, links) = find_faulty(analysis.pairs_where(is_unacked), minority);
+    let (faulty, partly_blocked, links) = find_blocked(analysis.pairs_where(is_unacked));
     for who in faulty {
-        let addr = analysis.member(who).addr;
-        let port = addr.port();
         let by = analysis.reporters_of(who, is_unacked);
-        let sends = !analysis.reporters_of(who, |peer| is_unacked(peer) && peer.heard).is_empty();
-        let receives =
-            analysis.reports.iter().any(|it| it.from == who && it.peer.heard && is_unacked(it.peer));
-        let tcp = if analysis.reporters_of(who, |peer| peer.stream == StreamTrial::Answered).is_empty() {
-            ""
-        } else {
-            " TCP passes."
-        };
-        let (seen, advice) = if sends && !receives {
-            (
-                format!("It sends datagrams, and gets none.{tcp}"),
-                format!(
-                    "Let UDP port {port} in at {addr}: firewall, security group, published port of a container."
-                ),
-            )
-        } else if receives && !sends {
-            (
-                format!("It gets datagrams, and what it sends by UDP does not arrive.{tcp}"),
-                format!("Let UDP out from there to port {port} of the others."),
-            )
-        } else {
-            (
-                format!("No datagram to it is answered.{tcp}"),
-                format!(
-                    "Let UDP port {port} in and out at {addr}: firewall, security group, published port of a container."
-                ),
-            )
-        };
+        let (seen, advice) = describe_blocked(analysis, who);
         analysis.find(ProblemKind::Udp, &[who], &by, seen, advice);
         if who == analysis.originator && analysis.by_member.len() == 1 {
             analysis.discredit(who);
         }
     }
+    for who in partly_blocked {
+        let by = analysis.reporters_of(who, is_unacked);
+        let (seen, advice) = describe_blocked(analysis, who);
+        analysis.note(ProblemKind::Udp, &[who], &by, seen, advice, false);
+    }
     for Pair { a, b, .. } in links {
         link(analysis, a, b);
+    }
+}
+
+/// The observation and the advice for a member that exchanges no datagrams with several peers.
+fn describe_blocked(analysis: &Analysis<'_>, who: usize) -> (String, String) {
+    const PLACES: &str = "firewall, security group, published port of a container";
+    let addr = analysis.member(who).addr;
+    let groups = Groups::around(analysis, who);
+    let (port, results, protocols) = (addr.port(), groups.describe(analysis), groups.protocols());
+    let sends = !analysis.reporters_of(who, |peer| is_unacked(peer) && peer.heard).is_empty();
+    let receives = analysis.reports.iter().any(|it| it.from == who && it.peer.heard && is_unacked(it.peer));
+    if groups.is_partial() {
+        let peers = analysis.listed(&groups.blocked());
+        (
+            format!("Only some members reach it. {results}"),
+            format!("Allow {protocols} between {addr} and {peers}, in both directions: {PLACES}."),
+        )
+    } else if sends && !receives {
+        (
+            format!("It sends datagrams, and gets none. {results}"),
+            format!("Let {protocols} port {port} in at {addr}: {PLACES}."),
+        )
+    } else if receives && !sends {
+        (
+            format!("It gets datagrams, and what it sends by UDP does not arrive. {results}"),
+            format!("Let {protocols} out from there to port {port} of the others."),
+        )
+    } else {
+        (
+            format!("No datagram to it is answered. {results}"),
+            format!("Let {protocols} port {port} in and out at {addr}: {PLACES}."),
+        )
     }
 }
 
@@ -168,6 +181,7 @@ fn link(analysis: &mut Analysis<'_>, a: usize, b: usize) {
         analysis.reports.iter().any(|it| it.from == one && it.about == other && it.peer.heard)
     };
     let by: Vec<usize> = [a, b].into_iter().filter(|one| analysis.by_member.contains_key(one)).collect();
+    let (tcp, protocols) = tcp_between(analysis, a, b);
     // A member whose pings arrive but that does not ack has not received the ping.
     let one_way = match (receives(a, b), receives(b, a)) {
         (true, false) => Some((a, b)),
@@ -177,19 +191,21 @@ fn link(analysis: &mut Analysis<'_>, a: usize, b: usize) {
     if let Some((from, to)) = one_way {
         let (from_name, to_name, addr) = (analysis.name(from), analysis.name(to), analysis.member(from).addr);
         let seen =
-            format!("What {from_name} sends by UDP does not get to {to_name}; the other way it passes.");
+            format!("What {from_name} sends by UDP does not get to {to_name}; the other way it passes.{tcp}");
         let advice = format!(
             "Look at what stands between them, and at the firewall of {to_name}: it has to let {addr} in."
         );
         return analysis.note(ProblemKind::OneWay, &[from, to], &by, seen, advice, false);
     }
-    let seen = format!("No datagram passes between {} and {}.", analysis.name(a), analysis.name(b));
+    let seen = format!("No datagram passes between {} and {}.{tcp}", analysis.name(a), analysis.name(b));
     let advice = if analysis.present().count() > 2 {
-        "Both reach other members: look at the routes and firewalls between the two."
+        "Both reach other members: look at the routes and firewalls between the two.".to_owned()
     } else {
-        "Let UDP pass between the two: firewalls, security groups, published ports of containers."
+        format!(
+            "Let {protocols} pass between the two: firewalls, security groups, published ports of containers."
+        )
     };
-    analysis.note(ProblemKind::Udp, &[a, b], &by, seen, advice.to_owned(), false);
+    analysis.note(ProblemKind::Udp, &[a, b], &by, seen, advice, false);
 }
 
 /// Connections that fail while datagrams pass.
@@ -207,9 +223,9 @@ fn streams(analysis: &mut Analysis<'_>) {
             "None of its connections to others is answered. UDP passes.".to_owned(),
             format!("Let TCP out from there to port {} of the others.", member.addr.port()),
         ),
-        Direction::Between(from, to) => (
-            format!("No connection from {} to {} is answered. UDP passes.", from.name, to.name),
-            format!("Let TCP port {} of {} in from there.", to.addr.port(), to.name),
+        Direction::Between { from, to, port } => (
+            format!("No connection from {from} to {to} is answered. UDP passes."),
+            format!("Allow TCP from {from} to port {port} of {to}."),
         ),
     });
 }
@@ -223,18 +239,21 @@ fn full_datagrams(analysis: &mut Analysis<'_>) {
         let path = match direction {
             Direction::To(_) => "to it".to_owned(),
             Direction::From(_) => "from it".to_owned(),
-            Direction::Between(from, to) => format!("from {} to {}", from.name, to.name),
+            Direction::Between { from, to, .. } => format!("from {from} to {to}"),
         };
         (format!("Full datagrams {path} are lost, small ones pass."), advice.to_owned())
     });
 }
 
 /// The direction in which traffic is blocked.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 enum Direction<'e> {
+    /// From every peer that probed this member.
     To(&'e KnownMember),
+    /// To every peer that this member probed.
     From(&'e KnownMember),
-    Between(&'e KnownMember, &'e KnownMember),
+    /// Between these members only. Either side may be a list of names.
+    Between { from: String, to: String, port: u16 },
 }
 
 /// Notes a finding for each direction that fails. `failed` is `None` for a peer that was not tried; `describe`
@@ -245,20 +264,35 @@ fn note_directions(
     failed: impl Fn(&Peer) -> Option<bool>,
     describe: impl Fn(Direction<'_>) -> (String, String),
 ) {
-    let (faulty, links) = find_faulty(analysis.directed_pairs(&failed), minority);
-    for end in faulty {
-        let who = end / 2;
-        let member = analysis.member(who);
-        let (direction, by) = if end.is_multiple_of(2) {
-            (Direction::From(member), Vec::from([who]))
-        } else {
-            (Direction::To(member), analysis.reporters_of(who, |peer| failed(peer) == Some(true)))
+    let pairs = analysis.directed_pairs(&failed);
+    let (faulty, partly_blocked, links) = find_blocked(pairs.clone());
+    let between = |analysis: &Analysis<'_>, from: &[usize], to: &[usize]| Direction::Between {
+        from: analysis.listed(from),
+        to: analysis.listed(to),
+        port: analysis.member(to[0]).addr.port(),
+    };
+    for end in faulty.into_iter().chain(partly_blocked) {
+        let (who, is_source) = (end / 2, end.is_multiple_of(2));
+        let peers = |has_failed: bool| -> Vec<usize> {
+            let own = pairs.iter().filter(|it| [it.a, it.b].contains(&end) && (it.failed > 0) == has_failed);
+            own.map(|it| if is_source { it.b / 2 } else { it.a / 2 }).collect()
         };
-        let (seen, advice) = describe(direction);
+        let (failing, working) = (peers(true), peers(false));
+        let (mut seen, advice) = describe(match (is_source, working.is_empty()) {
+            (true, true) => Direction::From(analysis.member(who)),
+            (false, true) => Direction::To(analysis.member(who)),
+            (true, false) => between(analysis, &[who], &failing),
+            (false, false) => between(analysis, &failing, &[who]),
+        });
+        if !working.is_empty() {
+            let direction = if is_source { "to" } else { "from" };
+            seen += &format!(" Traffic {direction} {} is not affected.", analysis.listed(&working));
+        }
+        let by = if is_source { Vec::from([who]) } else { failing };
         analysis.note(kind, &[who], &by, seen, advice, false);
     }
     for (from, to) in links.into_iter().map(|pair| (pair.a / 2, pair.b / 2)) {
-        let (seen, advice) = describe(Direction::Between(analysis.member(from), analysis.member(to)));
+        let (seen, advice) = describe(between(analysis, &[from], &[to]));
         analysis.note(kind, &[from, to], &[from], seen, advice, false);
     }
 }

@@ -82,7 +82,9 @@ fn describe_outvoted(why: Mismatch) -> Option<(ProblemKind, &'static str, &'stat
             "it has no key, and they seem to encrypt",
             "start it with their key (-encrypt, -keyring-file)",
         ),
-        Mismatch::Label => (ProblemKind::Refused, "its label is not theirs", "give it their label"),
+        Mismatch::Label => {
+            (ProblemKind::Refused, "its cluster name differs from theirs", "give it the same `cluster_name`")
+        }
         Mismatch::Version => {
             (ProblemKind::Refused, "its protocol version is not theirs", "start it with their -protocol")
         }
@@ -180,9 +182,9 @@ fn describe_mismatch(
         ),
         Mismatch::Label => (
             ProblemKind::Refused,
-            format!("{who} sends with another label than that of {by}."),
+            format!("{who} has a different cluster name than {by}."),
             format!(
-                "Give {who} the same label if it belongs here; else take this cluster's addresses from it."
+                "If {who} belongs here, give it the same `cluster_name`. Otherwise remove this cluster's addresses from its seeds."
             ),
         ),
         Mismatch::Version => (

@@ -8,6 +8,8 @@ use quickcheck_macros::quickcheck;
 use super::*;
 use crate::{Status, Time};
 
+mod groups;
+
 /// Evidence of a cluster in which all is well but for what a test changes.
 struct Scenario {
     evidence: Evidence,
