@@ -30,7 +30,7 @@ impl Node {
         self.registry.as_ref()?.decided_by(&self.swim, command)
     }
 
-    /// Whether this node has completed anti-entropy with a member that it joined, if any has a registry. Until then, as
+    /// Whether this node has completed anti-entropy with another member, if any has a registry. Until then, as
     /// after a restart, its catalog may be incomplete, and clients would treat missing services as removed.
     #[must_use]
     pub fn has_compared_registry(&self) -> bool {

@@ -43,7 +43,7 @@ impl Registry {
         self.table.digest().to_be_bytes()
     }
 
-    /// Whether this node has compared its records with those of a member it joined, if others have a registry.
+    /// Whether this node has compared its records with those of another member, if others have a registry.
     pub(crate) const fn has_compared(&self) -> bool {
         self.sync.compared
     }
@@ -204,7 +204,9 @@ impl Registry {
     }
 
     fn on_session_ended(&mut self, cx: &mut Context, swim: &mut Swim, id: StreamId, complete: bool) {
-        self.sync.sessions.remove(&id);
+        let session = self.sync.sessions.remove(&id);
+        // Records flow both ways, so it does not matter which side opened the session.
+        self.sync.compared |= complete && session.is_some_and(|it| it.has_accepted_comparison);
         if self.sync.current == Some(id) {
             self.sync.current = None;
             self.sync.failed = !complete;

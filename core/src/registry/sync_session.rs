@@ -61,6 +61,8 @@ pub(crate) struct SyncSession {
     awaited: bool,
     /// The other side has sent some of its updates, and not yet the last.
     halfway: bool,
+    /// The peer opened this session to compare all records, not to fetch some.
+    pub(crate) has_accepted_comparison: bool,
     /// The first message, until the stream is connected.
     opening: Option<Vec<u8>>,
 }
@@ -168,6 +170,7 @@ impl SyncSession {
             until: None,
             awaited: false,
             halfway: false,
+            has_accepted_comparison: false,
             opening: None,
         }
     }
@@ -292,6 +295,7 @@ impl SyncSession {
                 Ok(())
             }
             (Frame::Hello { key, records, symbols }, Role::Accepter { decoder: None, .. }) => {
+                self.has_accepted_comparison = true;
                 self.baseline = Baseline::new(table, key);
                 let (here, there) = (self.baseline.len(), records as usize);
                 if UNEVEN * here.min(there) <= here.max(there) {

@@ -175,6 +175,15 @@ fn who_joins_itself_has_compared_nothing_and_a_member_without_a_registry_leads_t
 }
 
 #[test]
+fn a_member_that_is_joined_by_another_has_compared_its_registry() {
+    let mut cluster = Cluster::lan(2).configure(|_, config| config.registry.enabled = true).alone().start();
+    register(&mut cluster, 1, "web-1", web("a"));
+    cluster.join(1, &[0]);
+    cluster.run(ms(100));
+    assert!(node(&cluster, 0).has_compared_registry() && knows(&cluster, 0, "n1", "web-1", "a"));
+}
+
+#[test]
 fn what_is_too_large_for_a_datagram_is_fetched() {
     let mut cluster = cluster(12);
     cluster.run(secs(120));
