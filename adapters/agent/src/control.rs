@@ -1,5 +1,7 @@
 //! Commands to a running agent's node, used by the servers and at start-up. Each logs the same lines as Serf.
 
+pub(crate) mod join_state;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -8,6 +10,7 @@ use bytes::Bytes;
 use tidings_core::{Command, CommandError, KeyCommand, KeyReport, QueryParams, RemovalReport};
 use tidings_tokio::{Error, Handle, Joined, QueryStream};
 
+use self::join_state::{JoinMethod, JoinState};
 use crate::access::Gate;
 use crate::config::render_tags;
 use crate::files;
@@ -22,6 +25,7 @@ struct Inner {
     node: Handle,
     log: Log,
     gate: Gate,
+    join_state: JoinState,
     tags_file: Option<PathBuf>,
     /// The current tags. The protocol version determines which of them other members see.
     tags: Mutex<BTreeMap<String, String>>,
@@ -40,12 +44,18 @@ impl Control {
     ) -> Control {
         let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
         let gate = Gate::new(&node.config().name, log.clone());
-        Control(Arc::new(Inner { node, log, gate, tags_file, tags, tags_lock }))
+        let join_state = JoinState::default();
+        Control(Arc::new(Inner { node, log, gate, join_state, tags_file, tags, tags_lock }))
     }
 
     /// The agent's access control. Its servers judge their clients; these commands do not.
     pub(crate) fn gate(&self) -> &Gate {
         &self.0.gate
+    }
+
+    /// Whether the agent has found its cluster.
+    pub(crate) fn join_state(&self) -> &JoinState {
+        &self.0.join_state
     }
 
     /// The underlying node.
@@ -70,11 +80,22 @@ impl Control {
     /// # Errors
     /// The join failed at every address.
     pub async fn join(&self, addresses: Vec<String>, replay: bool) -> Result<Joined, Error> {
+        self.join_by(JoinMethod::Command, addresses, replay).await
+    }
+
+    /// As [`join`](Self::join), and records the attempt under this method.
+    pub(crate) async fn join_by(
+        &self,
+        method: JoinMethod,
+        addresses: Vec<String>,
+        replay: bool,
+    ) -> Result<Joined, Error> {
         let log = &self.0.log;
         log.info("agent", format_args!("joining: [{}] replay: {replay}", addresses.join(" ")));
         if addresses.is_empty() {
             return Ok(Joined::default());
         }
+        self.0.join_state.begin(method, addresses.iter().cloned());
         let mut result = self.0.node.join(addresses, replay).await;
         if let Err(Error::Command(CommandError::NameTaken { contacted, .. })) = &result {
             // As in Serf, the members vote on the name conflict, and the outcome is logged.
@@ -82,6 +103,7 @@ impl Control {
             joined.contacted = *contacted;
             result = Ok(joined);
         }
+        self.0.join_state.finish(method, &result);
         match &result {
             Ok(joined) => {
                 for failure in &joined.failures {

@@ -10,6 +10,7 @@ mod containers;
 mod control;
 mod datacenters;
 mod dns;
+mod doctor;
 mod filter;
 mod first_steps;
 mod from_files;

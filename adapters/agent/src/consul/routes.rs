@@ -132,6 +132,7 @@ const ROUTES: &[Endpoint] = &[
     route!(GET "/v1/event/list", Sees(&[Event]), events::list),
     route!(GET "/v1/status/leader", Nothing, status::leader).crossing(Crossing::Passed),
     route!(GET "/v1/status/peers", Nothing, status::peers).crossing(Crossing::Passed),
+    route!(ANY "/v1/status/ready", Nothing, status::ready),
     route!(GET "/v1/coordinate/nodes", Sees(&[Node]), coordinates::nodes).crossing(SELDOM),
     route!(GET "/v1/coordinate/node/*", ReadNamed(Node), coordinates::node).crossing(SELDOM),
     route!(GET "/v1/coordinate/datacenters", Nothing, coordinates::datacenters),

@@ -2,11 +2,14 @@
 
 use std::net::SocketAddr;
 
+use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use tidings_core::Status;
 
 use super::ConsulApi;
+use crate::control::join_state::Readiness;
 use crate::web::answer::Answer;
+use crate::web::paths::not_allowed;
 use crate::web::request::Request;
 
 /// The addresses of all live members, sorted.
@@ -26,4 +29,18 @@ pub(super) async fn leader(api: &ConsulApi, _: &Request) -> Answer {
 
 pub(super) async fn peers(api: &ConsulApi, _: &Request) -> Answer {
     Answer::json(alive(api).iter().map(|addr| Value::from(addr.to_string())).collect())
+}
+
+/// The readiness probe. Load balancers send no token, so the response names no member or address.
+pub(super) async fn ready(api: &ConsulApi, request: &Request) -> Answer {
+    if !matches!(request.method, Method::GET | Method::HEAD) {
+        return not_allowed(request, "OPTIONS,GET,HEAD");
+    }
+    let (status, state) = match api.control.join_state().readiness(api.control.node()).await {
+        Readiness::Ready => (StatusCode::OK, "ready"),
+        Readiness::Joining => (StatusCode::SERVICE_UNAVAILABLE, "joining"),
+        Readiness::Syncing => (StatusCode::SERVICE_UNAVAILABLE, "syncing"),
+        Readiness::Leaving => (StatusCode::SERVICE_UNAVAILABLE, "leaving"),
+    };
+    Answer { status, ..Answer::json(json!({"State": state})) }
 }

@@ -6,11 +6,12 @@ use std::time::Duration;
 use tidings_core::config::Coalesce;
 use tidings_core::serf::coalesce::MemberCoalescer;
 use tidings_core::{Event, Time};
-use tidings_tokio::{Events, Handle, Notice};
+use tidings_tokio::{Events, Notice};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::blued::RPC_ADDR;
+use crate::control::Control;
 use crate::event_hub::Hub;
 use crate::handlers::{Handlers, Job};
 use crate::log::{Log, Renderer};
@@ -19,7 +20,7 @@ use crate::log::{Log, Renderer};
 const FIRST_EVENT: Duration = Duration::from_millis(200);
 
 pub(super) struct Dispatcher {
-    node: Handle,
+    control: Control,
     log: Log,
     renderer: Renderer,
     handlers: Arc<Handlers>,
@@ -34,22 +35,21 @@ pub(super) struct Dispatcher {
 
 impl Dispatcher {
     pub(super) fn new(
-        node: Handle,
-        log: Log,
+        control: Control,
         handlers: Arc<Handlers>,
         hub: Hub,
         rule: Coalesce,
         name_lost: watch::Sender<bool>,
         is_embedded: bool,
     ) -> Self {
-        let config = node.config();
+        let (config, log) = (control.node().config(), control.log().clone());
         let renderer = Renderer::new(log.clone(), config.name.clone(), config.members.resolve_conflicts);
         let members = MemberCoalescer::new(rule, config.members.max);
         Dispatcher {
             renderer,
             members,
             start: Instant::now(),
-            node,
+            control,
             log,
             handlers,
             hub,
@@ -109,6 +109,7 @@ impl Dispatcher {
 
     fn on_event(&mut self, event: Arc<Event>) {
         self.renderer.event(&event);
+        self.control.join_state().on_event(&event, self.control.node());
         match &*event {
             Event::Members(members) => {
                 let now = Time::ZERO + self.start.elapsed();
@@ -131,7 +132,8 @@ impl Dispatcher {
     /// Hands an event to handlers and streams, and logs it.
     fn deliver(&self, event: Arc<Event>) {
         self.renderer.received(&event);
-        if let Some(own) = self.node.view().get(&self.node.config().name) {
+        let node = self.control.node();
+        if let Some(own) = node.view().get(&node.config().name) {
             let job = Job { event: Arc::clone(&event), own: own.clone() };
             self.handlers.offer_with(job, self.is_for_handlers_only(&event));
         }

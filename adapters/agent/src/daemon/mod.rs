@@ -35,6 +35,7 @@ use crate::blued::Rest;
 use crate::config::AgentConfig;
 use crate::consul;
 use crate::control::Control;
+use crate::control::join_state::{JoinMethod, JoinState};
 use crate::dns;
 use crate::event_hub::Hub;
 use crate::federation::Federation;
@@ -122,6 +123,7 @@ impl Agent {
         }
         let (tags, tags_file) = (config.live.tags.clone(), config.tags_file.clone());
         let control = Control::new(node.clone(), log.clone(), tags, tags_file);
+        expect_joins(control.join_state(), config, &members, is_embedded);
         access::install(control.gate(), &config.registry.access);
         let security = &config.core.security;
         control.gate().set_gossip_encrypted(!security.keys.is_empty() && security.verify_outgoing);
@@ -149,7 +151,7 @@ impl Agent {
         // Member events are coalesced like user events.
         let coalesce = config.core.events.coalesce.unwrap_or_default();
         let mut dispatcher =
-            Dispatcher::new(node, log, Arc::clone(&handlers), hub.clone(), coalesce, lost, is_embedded);
+            Dispatcher::new(control.clone(), Arc::clone(&handlers), hub.clone(), coalesce, lost, is_embedded);
         dispatcher.begin(&mut events).await;
         let dispatcher = tokio::spawn(dispatcher.run(events));
         let setup = rpc::Setup {
@@ -230,5 +232,25 @@ impl Agent {
         parts.close().await;
         drop(server);
         log.info("agent", format_args!("shutdown complete"));
+    }
+}
+
+/// Records how the agent is going to join, so that it is not ready in the meantime.
+fn expect_joins(state: &JoinState, config: &AgentConfig, members: &SnapshotMembers, is_embedded: bool) {
+    // Only the `agent` command acts on these settings.
+    if !is_embedded {
+        for (method, seeds) in
+            [(JoinMethod::RetryJoin, &config.retry_join), (JoinMethod::StartJoin, &config.start_join)]
+        {
+            if !seeds.is_empty() {
+                state.begin(method, seeds.iter().cloned());
+            }
+        }
+        if config.mdns.is_some() {
+            state.begin(JoinMethod::Mdns, []);
+        }
+    }
+    if !members.known.is_empty() {
+        state.begin(JoinMethod::Snapshot, members.known.iter().map(|(name, addr)| format!("{name}/{addr}")));
     }
 }

@@ -11,7 +11,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use socket2::{Domain, Protocol, Socket, Type};
-use tidings_core::Status;
+use tidings_core::{JoinFailure, Status};
 use tidings_tokio::{Error, Joined};
 use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::config::{AgentConfig, MdnsConfig};
 use crate::control::Control;
+use crate::control::join_state::JoinMethod;
 use crate::dns::multicast::{Announced, Cluster, PORT};
 use crate::errors::reason;
 use crate::rng::SharedRng;
@@ -43,6 +44,8 @@ const ADDRS_MAX: usize = 1024;
 const JOIN_MAX: usize = 32;
 /// Maximum back-off for an address that could not be joined.
 const BACKOFF_MAX: Duration = Duration::from_secs(3600);
+/// Consecutive queries without a response after which there is no other agent to join. One response may be lost.
+const UNANSWERED_QUERIES: u32 = 2;
 /// Bytes of a message (RFC 6762, section 17).
 const MESSAGE_MAX: usize = 9000;
 
@@ -64,6 +67,7 @@ pub(crate) async fn discover(control: &Control, config: &AgentConfig) {
         responders: Responders::default(),
         failed: BTreeMap::new(),
         joining: JoinSet::new(),
+        unanswered_queries: 0,
     };
     search.run().await;
 }
@@ -80,6 +84,8 @@ struct Search<'a> {
     /// Addresses that could not be joined: the failure count, and the time of the next attempt.
     failed: BTreeMap<SocketAddr, (u32, Instant)>,
     joining: JoinSet<Result<Joined, Error>>,
+    /// Queries sent since another agent last responded.
+    unanswered_queries: u32,
 }
 
 /// The batch of responders for the next join.
@@ -121,16 +127,23 @@ impl Search<'_> {
                         log.info("agent.mdns", format_args!("Looking for members again"));
                         interval = FIRST_INTERVAL;
                     }
+                    self.unanswered_queries = self.unanswered_queries.saturating_add(1);
+                    if self.unanswered_queries > UNANSWERED_QUERIES && self.joining.is_empty() {
+                        self.control.join_state().set_failures(JoinMethod::Mdns, &[]);
+                    }
                     let wait = interval;
                     interval = (interval * 2).min(INTERVAL);
                     wait
                 }
                 Err(problem) => {
                     network = Network::default();
+                    let reason = format!("Cannot look for members on the local network: {problem}");
                     if !std::mem::replace(&mut is_unavailable, true) {
-                        let text = "Cannot look for members on the local network";
-                        log.warn("agent.mdns", format_args!("{text}: {problem}; trying again every 5s"));
+                        log.warn("agent.mdns", format_args!("{reason}; trying again every 5s"));
                     }
+                    self.unanswered_queries = 0;
+                    let failure = JoinFailure { address: self.mdns.cluster.clone(), reason };
+                    self.control.join_state().set_failures(JoinMethod::Mdns, &[failure]);
                     RETRY
                 }
             };
@@ -228,11 +241,15 @@ impl Search<'_> {
         let members: HashSet<SocketAddr> = members.collect();
         self.failed.retain(|addr, (_, again)| !members.contains(addr) && now < *again + BACKOFF_MAX);
         let mut candidates: Vec<SocketAddr> = self.responders.take().into_iter().collect();
+        // Another host's loopback address is unreachable.
+        candidates
+            .retain(|addr| *addr != self.addr && (self.addr.ip().is_loopback() || !addr.ip().is_loopback()));
+        if !candidates.is_empty() {
+            self.unanswered_queries = 0;
+        }
         candidates.retain(|addr| {
             let is_put_off = self.failed.get(addr).is_some_and(|(_, again)| now < *again);
-            // Another host's loopback address is unreachable.
-            let is_near = self.addr.ip().is_loopback() || !addr.ip().is_loopback();
-            *addr != self.addr && !members.contains(addr) && !is_put_off && is_near
+            !members.contains(addr) && !is_put_off
         });
         // A flood of responses must not starve the other candidates.
         self.rng.shuffle(&mut candidates);
@@ -250,7 +267,7 @@ impl Search<'_> {
         }
         let (control, replay) = (self.control.clone(), self.replay);
         let addresses = candidates.iter().map(SocketAddr::to_string).collect();
-        self.joining.spawn(async move { control.join(addresses, replay).await });
+        self.joining.spawn(async move { control.join_by(JoinMethod::Mdns, addresses, replay).await });
     }
 
     fn log_join(&self, joined: Result<Joined, Error>) {

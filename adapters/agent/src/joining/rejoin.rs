@@ -43,6 +43,7 @@ async fn run(control: Control, mut known: Vec<(String, SocketAddr)>, seeds: Opti
     if node.command(Command::ReportMissing).await.is_err() {
         return;
     }
+    control.join_state().end_rejoin();
     let after = node.view();
     known.retain(|(name, _)| before.get(name).is_none() && after.get(name).is_some());
     if !known.is_empty() {

@@ -1,5 +1,7 @@
 //! `examine`: diagnoses the cluster from the observations of all members (`adapters/agent/docs/doctor.md`).
 
+mod join;
+
 use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::{self, Diagnosis, diagnose};
 use tidings_core::{Command, Reply};
@@ -41,12 +43,26 @@ pub(crate) struct Finding {
     pub(crate) past: bool,
 }
 
+impl Finding {
+    /// A current problem that no other member has reported.
+    pub(super) fn new(
+        trouble: &str,
+        members: Vec<String>,
+        seen: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Finding {
+        let (seen, advice) = (seen.into(), advice.into());
+        Finding { trouble: trouble.to_owned(), members, seen, by: Vec::new(), advice, past: false }
+    }
+}
+
 pub(crate) async fn run(operator: Operator, _request: Request) -> Result<Answer, String> {
     let home = operator.control.node().command(Command::Examine);
     let (home, border) = tokio::join!(home, datacenters::findings(&operator));
     match home {
         Ok(Reply::Examined(evidence)) => {
             let mut answer = Answer::from(diagnose(&evidence));
+            answer.findings.splice(..0, join::finding(&operator.control));
             answer.findings.extend(border);
             answer.findings.sort_by_key(|finding| finding.past);
             Ok(answer)

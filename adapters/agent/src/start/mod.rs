@@ -14,6 +14,7 @@ use tidings_tokio::Error;
 
 use crate::child_process;
 use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, hint_of, resolve};
+use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
 use crate::daemon::main_loop::{MainLoop, Outputs};
@@ -145,7 +146,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
         let replay = config.replay_on_join;
         console.headline(&format!("Joining cluster...(replay: {replay})"));
         let joined = tokio::select! {
-            joined = agent.control().join(config.start_join.clone(), replay) => joined,
+            joined = agent.control().join_by(JoinMethod::StartJoin, config.start_join.clone(), replay) => joined,
             () = termination(&mut signals) => {
                 agent.shutdown(false).await;
                 return Ok(1);

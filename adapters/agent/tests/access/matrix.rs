@@ -64,6 +64,7 @@ const ROUTES: &str = r#"
 /v1/event/list | GET /v1/event/list | event:read | deploy
 /v1/status/leader | GET /v1/status/leader | - | 200
 /v1/status/peers | GET /v1/status/peers | - | 200
+/v1/status/ready | GET /v1/status/ready | - | 200
 /v1/coordinate/nodes | GET /v1/coordinate/nodes | node:read | accessbox
 /v1/coordinate/node/* | GET /v1/coordinate/node/accessbox | node:read | 200
 /v1/coordinate/datacenters | GET /v1/coordinate/datacenters | - | 200

@@ -1,0 +1,93 @@
+//! What `doctor`, `/v1/agent/problems` and the readiness endpoint say about agents that are real processes.
+
+mod join;
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::support::web::request;
+use crate::support::{Process, own_ip};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A loopback address with the agent's default ports, so that a test knows them before the agent starts.
+#[derive(Clone, Copy)]
+struct Host {
+    gossip: SocketAddr,
+    rpc: SocketAddr,
+    http: SocketAddr,
+}
+
+impl Host {
+    fn new() -> Host {
+        let ip = own_ip();
+        Host { gossip: (ip, 7946).into(), rpc: (ip, 7373).into(), http: (ip, 8500).into() }
+    }
+
+    /// Starts an agent, and waits until its servers are listening. It may still be joining.
+    fn start(self, dir: &Path, name: &str, flags: &[&str]) -> Process {
+        let Host { gossip, rpc, http } = self;
+        let own =
+            format!("agent -node={name} -bind={gossip} -rpc-addr={rpc} -http-addr={http} -profile=local");
+        let words: Vec<String> = own.split(' ').chain(flags.iter().copied()).map(str::to_owned).collect();
+        let process = Process::start(dir, &words);
+        process.wait_for("Serf agent running!", 1);
+        process
+    }
+
+    /// Runs a command against the agent, and returns its exit status and stdout.
+    fn run(self, words: &[&str]) -> (i32, String) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
+        command.args(words).env_clear().env("TIDINGS_RPC_ADDR", self.rpc.to_string());
+        let output = command.output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    }
+
+    /// Waits until `doctor` exits with status 1, and lists a finding with this text first. Returns that finding.
+    #[track_caller]
+    fn first_finding(self, text: &str) -> String {
+        until(|| {
+            let (status, printed) = self.run(&["doctor"]);
+            let first = printed.split("\n\n").next().unwrap();
+            if status == 1 && first.contains(text) { Ok(first.to_owned()) } else { Err(printed) }
+        })
+    }
+
+    #[track_caller]
+    fn wait_until_healthy(self) {
+        until(|| match self.run(&["doctor"]) {
+            (0, _) => Ok(()),
+            (_, printed) => Err(printed),
+        });
+    }
+
+    /// The status and the state that the readiness endpoint returns.
+    fn readiness(self) -> (u16, Value) {
+        let answer = request(self.http, "GET", "/v1/status/ready", "");
+        (answer.status, answer.json()["State"].clone())
+    }
+
+    #[track_caller]
+    fn wait_until_ready(self) {
+        until(|| match self.readiness() {
+            (200, _) => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+    }
+}
+
+#[track_caller]
+fn until<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
+    let start = Instant::now();
+    loop {
+        match look() {
+            Ok(found) => return found,
+            Err(seen) => assert!(start.elapsed() < TIMEOUT, "still: {seen}"),
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
