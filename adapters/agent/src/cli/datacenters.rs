@@ -11,7 +11,8 @@ use crate::operations::datacenters::{Answer, Datacenter};
 #[derive(Debug, Parser)]
 #[command(
     about = "Lists the datacenters, this one first and then by distance: name, state (local, up, down or\n  \
-             disputed), estimated round trip (200 ms until it is measured), and the live gateways that this agent asks.",
+             disputed), estimated round trip (200 ms until it is measured), and the live gateways that this agent asks.\n  \
+             Each datacenter gets a test request, so this takes a few seconds if one is down.",
     override_usage = "tidings datacenters [options]"
 )]
 pub(crate) struct Flags {

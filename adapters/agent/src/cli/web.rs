@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use http::header::AGE;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidings_client::socket_path;
@@ -187,6 +188,8 @@ pub(crate) struct HttpClient {
     datacenter: Option<String>,
     /// Prints the agent's first warning only.
     warned: Once,
+    /// Warns only once of cached responses from an unreachable datacenter.
+    warned_of_age: Once,
 }
 
 /// A raw response with any status.
@@ -281,7 +284,7 @@ pub(crate) fn part(name: &str) -> String {
 
 impl HttpClient {
     const fn new(client: Client) -> HttpClient {
-        HttpClient { client, datacenter: None, warned: Once::new() }
+        HttpClient { client, datacenter: None, warned: Once::new(), warned_of_age: Once::new() }
     }
 
     /// Directs all requests to the datacentre of the flag.
@@ -353,6 +356,15 @@ impl HttpClient {
         // It is printed at once, since the command may go on for ever.
         if let Some(warning) = warning.filter(|_| reads) {
             self.warned.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {}", EscapedText(&warning)));
+        }
+        let age = reply.headers.get(AGE).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+        if let Some((datacenter, age)) = self.datacenter.as_deref().zip(age) {
+            let datacenter = percent_decode_str(datacenter).decode_utf8_lossy();
+            let warning = format!(
+                "datacenter {} is not responding; this is a cached response, last confirmed {age} s ago",
+                EscapedText(&datacenter)
+            );
+            self.warned_of_age.call_once(|| _ = writeln!(std::io::stderr(), "Warning: {warning}"));
         }
         let index = reply.headers.get("x-consul-index").and_then(|value| value.to_str().ok()?.parse().ok());
         let next_page =

@@ -1,12 +1,14 @@
 //! Other datacentres: their list, and what `doctor` finds wrong with the border
 //! (`adapters/agent/docs/datacenters.md#when-something-is-wrong`).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
 use tidings_core::diagnosis::diagnose;
-use tidings_core::federation::strangers;
+use tidings_core::federation::{BorderError, Fetch, Mode, Routes, strangers};
+use tidings_core::registry::service::Text;
 use tidings_core::{Command, Reply};
 use tidings_tokio::Handle;
 use tokio::task::JoinSet;
@@ -26,6 +28,12 @@ pub(crate) const FINDINGS: &str = "/member/gateway/findings";
 /// Time for a gateway to accept that request, and to answer it.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(2);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for another datacenter to respond to a test request, in addition to [`PROBE_ROUND_TRIPS`].
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A request takes three round trips, and may have to be repeated at another gateway.
+const PROBE_ROUND_TRIPS: u32 = 6;
+/// Bounds the delay that a wrong estimate of the round trip can cause.
+const PROBE_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -61,13 +69,48 @@ pub(super) async fn list(operator: Operator, _: Nothing) -> Result<Answer, Strin
         gateways: home.map(|gateway| gateway.name.to_string()).filter(sees).collect(),
     };
     let routes = federation.routes();
-    let others = routes.by_distance().into_iter().map(|(name, route)| Datacenter {
-        name: name.to_string(),
-        state: route.state().to_owned(),
-        round_trip: route.round_trip.as_millis().try_into().unwrap_or(u64::MAX),
-        gateways: route.gateways.iter().map(ToString::to_string).filter(sees_route).collect(),
+    let unresponsive = unresponsive(federation, &routes).await;
+    let others = routes.by_distance().into_iter().map(|(name, route)| {
+        let (state, gateways) = if unresponsive.contains(name) {
+            ("down", &[][..])
+        } else {
+            (route.state(), &route.gateways[..])
+        };
+        Datacenter {
+            name: name.to_string(),
+            state: state.to_owned(),
+            round_trip: route.round_trip.as_millis().try_into().unwrap_or(u64::MAX),
+            gateways: gateways.iter().map(ToString::to_string).filter(sees_route).collect(),
+        }
     });
     Ok(Answer { datacenters: [own].into_iter().chain(others).collect() })
+}
+
+/// The datacenters that have a route, but do not respond to a request now. Gossip alone would not show a cut link until
+/// the WAN pool has declared the remote gateways failed, which takes half a minute or more.
+async fn unresponsive(federation: &Federation, routes: &Routes) -> BTreeSet<Text> {
+    // Gateways of every version answer this path, without a token.
+    let request = Request::of_agent(Method::GET, "/v1/status/leader".to_owned());
+    let question = write_request(&request, &Params::default());
+    let mut probes = JoinSet::new();
+    for (name, route) in routes.by_distance().into_iter().filter(|(_, route)| !route.gateways.is_empty()) {
+        let limit = PROBE_TIMEOUT.saturating_add(route.round_trip.saturating_mul(PROBE_ROUND_TRIPS));
+        let fetch = Fetch {
+            datacenter: name.clone(),
+            question: question.clone(),
+            mode: Mode::Read,
+            is_urgent: false,
+        };
+        let (federation, name) = (federation.clone(), name.clone());
+        probes.spawn(async move {
+            match tokio::time::timeout(limit.min(PROBE_TIMEOUT_MAX), federation.pass(fetch)).await {
+                // `Busy` is a limit of this agent, and says nothing about the link.
+                Ok(Ok(_) | Err(BorderError::Busy(..))) => None,
+                Ok(Err(_)) | Err(_) => Some(name),
+            }
+        });
+    }
+    probes.join_all().await.into_iter().flatten().collect()
 }
 
 /// What this cluster's gateways find wrong. Each has its own view of the pool; the first also examines it.
@@ -78,10 +121,10 @@ pub(super) async fn findings(operator: &Operator) -> Vec<Finding> {
     if alive.is_empty() && !home.is_empty() {
         let members = home.iter().map(|gateway| gateway.name.to_string()).collect();
         let seen = "All gateways of this datacenter have failed: other datacenters cannot be asked.";
-        return vec![finding(
+        return vec![Finding::new(
             "gateway",
             members,
-            seen.into(),
+            seen,
             "Start one of them, or another agent with -wan-bind.",
         )];
     }
@@ -130,7 +173,7 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
             member.addr()
         );
         let advice = "Give its cluster another -datacenter; or, if it belongs here, join it to this cluster.";
-        found.push(finding("datacenter-name", vec![member.name().to_owned()], seen, advice));
+        found.push(Finding::new("datacenter-name", vec![member.name().to_owned()], seen, advice));
     }
     for (name, route) in
         federation.routes().by_distance().into_iter().filter(|(_, it)| it.gateways.is_empty())
@@ -138,18 +181,18 @@ pub(crate) async fn own_findings(federation: &Federation, lan: &Handle, examines
         let members = vec![name.to_string()];
         found.push(if route.is_disputed {
             let seen = "The gateways of several clusters claim this name, so none is asked.";
-            finding("datacenter-name", members, seen.into(), "Give each cluster its own -datacenter.")
+            Finding::new("datacenter-name", members, seen, "Give each cluster its own -datacenter.")
         } else {
             let advice = "Check its gateways and the link, by UDP and TCP. If it is closed for good, remove each \
                           gateway with `tidings force-leave -prune NODE.DATACENTER` at a gateway.";
-            finding("datacenter", members, "No gateway of this datacenter is alive.".into(), advice)
+            Finding::new("datacenter", members, "No gateway of this datacenter is alive.", advice)
         });
     }
     for failure in gateway.join_failures() {
         let advice = "Check that it is a gateway's -wan-bind, open for UDP and TCP, and that both have the same \
                       -wan-encrypt.";
         let seen = format!("{failure}.");
-        found.push(finding("wan-join", vec![failure.address], seen, advice));
+        found.push(Finding::new("wan-join", vec![failure.address], seen, advice));
     }
     found.iter_mut().for_each(|finding| finding.by = vec![wan.config().name.clone()]);
     if let Some(Reply::Examined(evidence)) = examined {
@@ -172,15 +215,4 @@ fn for_wan(advice: &str) -> String {
             .replace(&format!("({flag}"), &format!("(-wan{flag}"))
     };
     ["-bind", "-advertise", "-encrypt", "-join"].iter().fold(advice, rename)
-}
-
-fn finding(trouble: &str, members: Vec<String>, seen: String, advice: &str) -> Finding {
-    Finding {
-        trouble: trouble.to_owned(),
-        members,
-        seen,
-        by: Vec::new(),
-        advice: advice.to_owned(),
-        past: false,
-    }
 }

@@ -1,6 +1,7 @@
 //! Several datacentres within the test's process. Links that are slow or cut are in `peers/datacenters.rs`.
 
 mod border;
+mod cut;
 mod queries;
 mod wrong;
 
