@@ -17,7 +17,7 @@ fn the_page_explains_empty_lists_and_takes_a_token() {
     let (_agent, addr) = agent(dir.path(), "alpha", &["-config-file=a.json"]);
 
     browser.load(&format!("http://{addr}/ui/#/services"));
-    browser.wait_for(".hidden-by-rules", "anonymous may see no service");
+    browser.wait_for(".hidden-by-rules", "you are not signed in");
     assert!(!browser.texts("main").concat().contains("billing"));
     browser.press("Sign in");
     browser.write("[name=token]", &secret("operator"));
@@ -82,16 +82,19 @@ fn the_page_makes_no_claim_about_what_is_hidden() {
     expect("#/locks", "None are visible to you. Sign in to see all locks.", &["no lock is held"]);
     expect("#/overview", "No problems are visible to you", &["Nothing is wrong"]);
 
-    let sign_in = |button: &str, token: &str| {
-        browser.press(button);
+    let sign_in = |token: &str| {
+        browser.press("Sign in");
         browser.write("[name=token]", &secret(token));
         browser.press("Continue");
     };
     expect("#/locks", "Sign in to see all locks.", &[]);
-    sign_in("Sign in", "sessions");
+    sign_in("sessions");
+    browser.wait_for(".hidden-by-rules", "token \"sessions\" may see no key");
     browser.wait_for(".heading", "1 session · Your token cannot see any locks.");
     browser.wait_for("tbody td", "none visible to you");
-    sign_in("Change token", "operator");
+    browser.press("Sign out");
+    browser.wait_for("main", "Sign in to see all locks.");
+    sign_in("operator");
     browser.wait_for("tbody td", "jobsince ");
     browser.wait_for("tbody td", "alphaTTL of 1h");
     expect("#/overview", "Nothing is wrong", &["visible", "unknown Sign in"]);

@@ -165,7 +165,7 @@ export const nodeNamed = (name) =>
 /** 0: no instance gets traffic. 1: only instances with a warning do. 2: some are passing. */
 const availability = (service) => (service.passing ? 2 : service.counts.has("warning") ? 1 : 0);
 
-/** The services, worst first: those without a healthy instance, then by state, then by the share of passing instances. */
+/** The services, worst first: by availability, then by state, then by the share of passing instances. */
 export function sortedServices() {
   const share = (it) => it.passing / it.instances.length;
   const order = (a, b) =>

@@ -49,12 +49,12 @@ function openView() {
 
 const focusHeading = () => document.querySelector("h1")?.focus({ preventScroll: true });
 
-function account() {
+function signInOrOut() {
   if (token.get() !== null) {
-    return h("div.account", button("Change token", offerToken), button("Sign out", token.forget));
+    return button("Sign out", token.forget);
   }
   const isUseful = connection.rights !== null || token.wouldHelp;
-  return isUseful && h("div.account", button("Sign in", offerToken, { class: "primary" }));
+  return isUseful && button("Sign in", offerToken, { class: "primary" });
 }
 
 function topBar(wrong) {
@@ -74,7 +74,7 @@ function topBar(wrong) {
       datacenterChooser(),
       h("nav", { "aria-label": "Main" }, TABS.map(tab)),
       cluster.agent && searchBox(),
-      account(),
+      signInOrOut(),
     ),
   );
 }
@@ -134,7 +134,7 @@ function hidden() {
     "p.outage.hidden-by-rules",
     { role: "status" },
     h("b", "Not everything is shown: "),
-    `${[...warnings].join("; ")}.`,
+    token.get() === null ? "you are not signed in. Use “Sign in” in the top bar." : `${[...warnings].join("; ")}.`,
   );
 }
 

@@ -7,7 +7,16 @@ import { clock, matcher } from "../format.js";
 import { completeSince, record } from "../history.js";
 import { journal } from "../journal.js";
 import { filterValue } from "../routes.js";
-import { choiceFilter, chooser, emptyUnlessHidden, heading, hiddenText, noMatch, pager, textFilter } from "../widgets.js";
+import {
+  choiceFilter,
+  chooser,
+  emptyUnlessHidden,
+  heading,
+  hiddenText,
+  noMatch,
+  pager,
+  textFilter,
+} from "../widgets.js";
 import { eventForm, queryForm } from "./send.js";
 
 /** The choices of the filter, and the kinds of entries in each. */
@@ -37,9 +46,8 @@ export function eventsView(_, signal) {
     const known = Object.keys(CHOICES).filter((choice) => groups.has(choice) || !hidden[choice]);
     const counts = new Map(known.map((choice) => [choice, groups.get(choice)?.length ?? 0]));
     const { shown, more } = paged(found.filter((it) => hasKind(choiceOf(it))).reverse());
-    const none = record.entries.length
-      ? noMatch("entry")
-      : emptyUnlessHidden(hiddenHistory(), "activity", "Nothing yet. Events, queries and changes appear here as they pass.");
+    const claim = "Nothing yet. Events, queries and changes appear here as they pass.";
+    const none = record.entries.length ? noMatch("entry") : emptyUnlessHidden(hiddenHistory(), "activity", claim);
     return [
       heading("Events", [coverage(), event && [". ", h("b", hiddenText(event, "events and queries"))]]),
       h(

@@ -59,7 +59,10 @@ function sessionRow(session, keysHidden, data) {
       ? locks.map((lock) => h("div", link(href.key(lock.Key), lock.Key), heldSince(lock)))
       : h("span.soft", keysHidden ? "none visible to you" : "no lock"),
     [h("b", word(Name || "unnamed")), h("div", h("code.word.soft", ID))],
-    [host ? nodeLink(host) : locks.length > 0 && h("span.soft", "unknown"), h("div.soft.small", TTL && `TTL of ${TTL}`)],
+    [
+      host ? nodeLink(host) : locks.length > 0 && h("span.soft", "unknown"),
+      h("div.soft.small", TTL && `TTL of ${TTL}`),
+    ],
     button("End", () => end(session, keysHidden, data), { class: "danger", "aria-label": `End session ${Name || ID}` }),
   );
 }

@@ -81,7 +81,8 @@ export function nodesView(_, signal) {
   return () => {
     const all = sortedNodes();
     if (!all.length) {
-      return [heading("Nodes"), h("section.card", emptyUnlessHidden(cluster.hidden.node, "nodes", "No node is known."))];
+      const none = emptyUnlessHidden(cluster.hidden.node, "nodes", "No node is known.");
+      return [heading("Nodes"), h("section.card", none)];
     }
     const [matches, hasTag, hasState] = [matcher(filterValue("q")), chooser("tag"), chooser("state")];
     const found = all.filter((it) => hasTag(it.node.labels) && matches(it.node.name, it.node.address, it.node.labels));
@@ -150,7 +151,8 @@ export function nodeView(name, signal) {
   return ({ wrong }) => {
     const node = nodeNamed(name);
     if (!node && cluster.hidden.node) {
-      return heading(name, `No node of this name is visible to you. ${hiddenText(cluster.hidden.node, "nodes")}`, parent);
+      const reason = hiddenText(cluster.hidden.node, "nodes");
+      return heading(name, `No node of this name is visible to you. ${reason}`, parent);
     }
     if (!node) {
       return [

@@ -89,6 +89,7 @@ export function verdictSection() {
     // Planned work comes first when it is requested, so that the limit does not hide it.
     const all = showsMaintenance ? [...maintenance, ...wrong] : wrong;
     const isSevere = wrong.some((it) => it.state === "failed" || it.state === "critical");
+    const tone = isSevere ? "bad" : wrong.length ? "warn" : cluster.hidden.service && "limited";
     const toggle = button(
       `${number(maintenance.length)} in maintenance`,
       () => {
@@ -98,7 +99,7 @@ export function verdictSection() {
     );
     return h(
       "section.verdict",
-      { key: "verdict", class: isSevere ? "bad" : wrong.length ? "warn" : cluster.hidden.service && "limited", "aria-label": "Problems" },
+      { key: "verdict", class: tone, "aria-label": "Problems" },
       h(
         "header",
         h("h1", { tabindex: -1 }, verdictText(wrong.length)),
