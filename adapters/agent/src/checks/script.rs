@@ -1,6 +1,7 @@
 //! Script checks: the result is a program's exit status and the tail of its output.
 
 use std::io;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -39,7 +40,13 @@ impl Drop for Group {
 
 pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize) -> Outcome {
     let Some(program) = args.first() else { return Outcome::critical("there is no program to run") };
-    match tokio::time::timeout(timeout, run(program, &args[1..], output_max)).await {
+    let attempt = || tokio::time::timeout(timeout, run(program, &args[1..], output_max));
+    let mut result = attempt().await;
+    // Some supervisors signal all processes of the agent when they stop it. That says nothing about the service.
+    if matches!(&result, Ok(Ok((status, _))) if was_told_to_stop(*status)) {
+        result = attempt().await;
+    }
+    match result {
         Ok(Ok((status, output))) => {
             let health = match status.code() {
                 Some(0) => Health::Passing,
@@ -59,6 +66,10 @@ pub(super) async fn probe(args: &[String], timeout: Duration, output_max: usize)
             Outcome::critical(format!("Timed out ({}) running check", crate::duration::format(timeout)))
         }
     }
+}
+
+fn was_told_to_stop(status: ExitStatus) -> bool {
+    matches!(status.signal().map(Signal::try_from), Some(Ok(Signal::SIGTERM | Signal::SIGINT)))
 }
 
 /// Runs a program until it exits, without waiting for its background processes.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tidings_core::Command;
 
 use super::error::ReloadError;
-use super::signals::{AgentSignal, Signals};
+use super::signals::{self, AgentSignal, Signals};
 use super::{Agent, telemetry};
 use crate::config::{
     AccessConfig, AgentConfig, ConfigError, EncryptionConfig, Flags, RegistryConfig, ReloadableConfig,
@@ -23,6 +23,9 @@ const LEAVE_TIME: Duration = Duration::from_secs(3);
 const LEAVE_DELAY: Duration = Duration::from_secs(1);
 /// Time for the announcement of a restart to be sent.
 const ANNOUNCE_TIME: Duration = Duration::from_secs(1);
+
+/// Time for running event handlers to finish before the agent exits. Scripts that take longer continue without it.
+const HANDLER_TIME: Duration = Duration::from_secs(5);
 
 /// Stdout and stderr. A slow reader or a closed pipe must neither block nor stop the node.
 pub(crate) struct Outputs {
@@ -40,6 +43,7 @@ fn report_error(outputs: &Outputs, error: &dyn Display, hint: Option<String>) {
 
 struct Exit {
     status: u8,
+    /// The agent has left, or must not leave any more.
     left: bool,
 }
 
@@ -111,9 +115,11 @@ impl MainLoop<'_> {
             _ => self.live.leave_on_terminate,
         };
         if !graceful {
+            // Before the announcement, so that the wait does not count against the time for the restart.
+            self.wait_for_handlers(agent, signals).await;
             // Best effort: without the announcement, the members treat the restart as a crash.
             let _ = tokio::time::timeout(ANNOUNCE_TIME, agent.control().node().announce_restart()).await;
-            return Exit { status: 1, left: false };
+            return Exit { status: signals::exit_status(), left: false };
         }
         self.outputs.out.headline("Gracefully shutting down agent...");
         let leave = async {
@@ -123,13 +129,27 @@ impl MainLoop<'_> {
                 agent.process.left().await;
             }
         };
-        let again = async { while signals.next().await == AgentSignal::Metrics {} };
         // A longer propagation delay extends the time-out.
         let timeout = LEAVE_TIME + self.config.core.leave.propagate_delay.saturating_sub(LEAVE_DELAY);
         tokio::select! {
-            () = leave => Exit { status: 0, left: true },
-            () = again => Exit { status: 1, left: false },
-            () = tokio::time::sleep(timeout) => Exit { status: 1, left: false },
+            () = leave => {}
+            () = another_signal(signals) => return Exit { status: 1, left: false },
+            () = tokio::time::sleep(timeout) => return Exit { status: 1, left: false },
+        }
+        self.wait_for_handlers(agent, signals).await;
+        Exit { status: 0, left: true }
+    }
+
+    /// Gives running event handlers time to finish. The agent keeps working meanwhile; another signal ends the wait.
+    async fn wait_for_handlers(&self, agent: &Agent, signals: &mut Signals) {
+        tokio::select! {
+            biased;
+            () = agent.handlers.idle() => {}
+            () = another_signal(signals) => {}
+            () = tokio::time::sleep(HANDLER_TIME) => {
+                let text = "Event handlers are still running: scripts continue after the agent exits";
+                self.log.warn("agent", format_args!("{text}"));
+            }
         }
     }
 
@@ -181,6 +201,10 @@ impl MainLoop<'_> {
         self.live = live;
         Ok(())
     }
+}
+
+async fn another_signal(signals: &mut Signals) {
+    while signals.next().await == AgentSignal::Metrics {}
 }
 
 /// Takes over how gossip is encrypted (`adapters/agent/docs/control.md#enabling-encryption-in-a-running-cluster`).

@@ -23,6 +23,12 @@ impl AgentSignal {
     }
 }
 
+/// The exit status after a signal has stopped the agent without a leave. It is 1 by default, as in Serf. A failure has that
+/// status too, so a supervisor can choose another to tell the two apart.
+pub(crate) fn exit_status() -> u8 {
+    std::env::var("TIDINGS_SIGNAL_EXIT_STATUS").ok().and_then(|status| status.parse().ok()).unwrap_or(1)
+}
+
 /// The signals that the agent handles. Rust's runtime ignores SIGPIPE.
 pub(crate) struct Signals {
     interrupt: Signal,

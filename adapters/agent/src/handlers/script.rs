@@ -93,7 +93,7 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
         // The command holds our copies of the writing end; they close with it.
         child_process::spawn(&mut command)?
     };
-    let mut reader = pipe::Receiver::from_owned_fd(reader.into())?;
+    let mut pipe = OutputPipe(Some(pipe::Receiver::from_owned_fd(reader.into())?));
     let stdin = child.stdin.take();
     let mut feed = pin!(async {
         if let Some(mut stdin) = stdin {
@@ -104,7 +104,7 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
     });
     let group = child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
     let mut time = pin!(tokio::time::sleep(task.timeout.unwrap_or_default()));
-    let (mut is_fed, mut is_open, mut is_late) = (false, true, false);
+    let (mut is_fed, mut is_late) = (false, false);
     let mut output = OutputTail::new(task.output_max);
     let mut chunk = [0; CHUNK];
     let status = loop {
@@ -116,34 +116,72 @@ async fn execute(task: Task<'_>) -> io::Result<(Option<ExitStatus>, OutputTail)>
                 let _ = group.map(|group| killpg(group, Signal::SIGKILL));
             }
             () = &mut feed, if !is_fed => is_fed = true,
-            read = reader.read(&mut chunk), if is_open => match read? {
-                0 => is_open = false,
-                n => output.push(&chunk[..n]),
-            },
+            n = pipe.read(&mut chunk), if pipe.is_open() => output.push(&chunk[..n?]),
         }
     };
     // Its last output is still in the pipe, and perhaps more of what it left running.
     for _ in 0..PIPE / CHUNK {
-        match reader.try_read(&mut chunk) {
-            Ok(0) => is_open = false,
-            Ok(n) => output.push(&chunk[..n]),
-            Err(_) => break,
-        }
+        let Ok(n @ 1..) = pipe.try_read(&mut chunk) else { break };
+        output.push(&chunk[..n]);
     }
-    if is_open {
-        read_on(reader);
+    if pipe.is_open() {
+        read_on(pipe);
     }
     Ok((Some(status).filter(|_| !is_late), output))
 }
 
 /// Drains the output of background processes, which a closed pipe would kill.
-fn read_on(mut reader: pipe::Receiver) {
-    let Ok(permit) = BACKGROUND.try_acquire() else { return };
+fn read_on(mut pipe: OutputPipe) {
+    let Ok(permit) = BACKGROUND.try_acquire() else {
+        pipe.0 = None;
+        return;
+    };
     tokio::spawn(async move {
         let _permit = permit;
         let mut chunk = [0; CHUNK];
-        while let Ok(1..) = reader.read(&mut chunk).await {}
+        while let Ok(1..) = pipe.read(&mut chunk).await {}
     });
+}
+
+/// The reading end of a script's output; `None` once all writers have closed it.
+///
+/// If the agent exits before that, the script would die of SIGPIPE at its next write. So dropping an open pipe hands it to
+/// a `cat` process, which discards the rest and exits with the script.
+struct OutputPipe(Option<pipe::Receiver>);
+
+impl OutputPipe {
+    const fn is_open(&self) -> bool {
+        self.0.is_some()
+    }
+
+    async fn read(&mut self, chunk: &mut [u8]) -> io::Result<usize> {
+        let Some(reader) = &mut self.0 else { return Ok(0) };
+        let len = reader.read(chunk).await?;
+        self.0.take_if(|_| len == 0);
+        Ok(len)
+    }
+
+    fn try_read(&mut self, chunk: &mut [u8]) -> io::Result<usize> {
+        let Some(reader) = &self.0 else { return Ok(0) };
+        let len = reader.try_read(chunk)?;
+        self.0.take_if(|_| len == 0);
+        Ok(len)
+    }
+}
+
+impl Drop for OutputPipe {
+    fn drop(&mut self) {
+        let Some(Ok(reader)) = self.0.take().map(pipe::Receiver::into_blocking_fd) else { return };
+        // The shell exits at once, so no zombie remains. It gives a background process no stdin, hence descriptor 3.
+        let mut command = std::process::Command::new(SHELL);
+        command
+            .args(["-c", "exec 3<&0; cat <&3 &"])
+            .stdin(reader)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        // On failure the script only loses its output pipe.
+        let _ = command.status();
+    }
 }
 
 fn status_text(status: ExitStatus) -> String {

@@ -25,6 +25,9 @@ use crate::mutex::lock;
 /// Handlers that clients may add.
 const ADDED_MAX: usize = 256;
 
+/// Interval at which [`Handlers::idle`] checks the queues.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Why an agent cannot run handlers on changes of services.
 const NO_CATALOG: &str = "handlers for services need the catalog, which this agent does not have: start it with -http-addr or -data-dir";
 
@@ -166,6 +169,14 @@ impl Handlers {
     /// The number of queued events.
     pub(crate) fn waiting(&self) -> usize {
         lock(&self.state).listed.iter().map(|it| it.queue.counts().waiting).sum()
+    }
+
+    /// Waits until no handler is running and no event is queued.
+    pub(crate) async fn idle(&self) {
+        let is_busy = || lock(&self.state).listed.iter().any(|it| it.queue.counts().running > 0);
+        while is_busy() {
+            tokio::time::sleep(IDLE_POLL_INTERVAL).await;
+        }
     }
 
     /// The run count and total duration of each handler.

@@ -18,7 +18,7 @@ use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
 use crate::daemon::main_loop::{MainLoop, Outputs};
-use crate::daemon::signals::{AgentSignal, Signals};
+use crate::daemon::signals::{self, AgentSignal, Signals};
 use crate::log::{Console, Level, Log, Syslog};
 pub use crate::persist::DataError;
 use crate::quote::EscapedText;
@@ -127,7 +127,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     tokio::select! {
         biased;
         () = address::wait_for_network(&config, console) => {}
-        () = termination(&mut signals) => return Ok(1),
+        () = termination(&mut signals) => return Ok(signals::exit_status()),
     }
     let agent =
         match Agent::start_on(address::followed_interface(&settings), false, &config, log.clone()).await {
@@ -149,7 +149,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
             joined = agent.control().join_by(JoinMethod::StartJoin, config.start_join.clone(), replay) => joined,
             () = termination(&mut signals) => {
                 agent.shutdown(false).await;
-                return Ok(1);
+                return Ok(signals::exit_status());
             }
         };
         match joined {

@@ -11,5 +11,6 @@ mod etcd;
 mod kills;
 mod leading;
 mod moved;
+mod restarts;
 #[path = "../support/mod.rs"]
 mod support;
