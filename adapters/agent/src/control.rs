@@ -16,6 +16,7 @@ use crate::config::render_tags;
 use crate::files;
 use crate::log::Log;
 use crate::mutex::lock;
+use crate::store::tracker::StoreTracker;
 
 /// A shared handle that sends commands to the agent's node, and logs them.
 #[derive(Clone)]
@@ -26,6 +27,7 @@ struct Inner {
     log: Log,
     gate: Gate,
     join_state: JoinState,
+    store: StoreTracker,
     tags_file: Option<PathBuf>,
     /// The current tags. The protocol version determines which of them other members see.
     tags: Mutex<BTreeMap<String, String>>,
@@ -44,8 +46,8 @@ impl Control {
     ) -> Control {
         let (tags, tags_lock) = (Mutex::new(tags), tokio::sync::Mutex::new(()));
         let gate = Gate::new(&node.config().name, log.clone());
-        let join_state = JoinState::default();
-        Control(Arc::new(Inner { node, log, gate, join_state, tags_file, tags, tags_lock }))
+        let (join_state, store) = (JoinState::default(), StoreTracker::default());
+        Control(Arc::new(Inner { node, log, gate, join_state, store, tags_file, tags, tags_lock }))
     }
 
     /// The agent's access control. Its servers judge their clients; these commands do not.
@@ -56,6 +58,11 @@ impl Control {
     /// Whether the agent has found its cluster.
     pub(crate) fn join_state(&self) -> &JoinState {
         &self.0.join_state
+    }
+
+    /// The state of the cluster's store.
+    pub(crate) fn store(&self) -> &StoreTracker {
+        &self.0.store
     }
 
     /// The underlying node.
@@ -122,6 +129,7 @@ impl Control {
     /// A leave is already in progress.
     pub async fn leave(&self) -> Result<(), Error> {
         self.0.log.info("agent", format_args!("requesting graceful leave from Serf"));
+        self.0.store.leave();
         self.0.node.leave().await
     }
 
@@ -132,6 +140,7 @@ impl Control {
     pub async fn force_leave(&self, node: String, prune: bool) -> Result<(), Error> {
         let how = if prune { " (prune)" } else { "" };
         self.0.log.info("agent", format_args!("Force leaving node{how}: {node}"));
+        self.0.store.force_leave(&node);
         let result = self.0.node.force_leave(node, prune).await;
         if let Err(error) = &result {
             self.0.log.warn("agent", format_args!("failed to remove node: {error}"));
@@ -149,6 +158,7 @@ impl Control {
     pub async fn remove(&self, node: String, prune: bool) -> Result<RemovalReport, Error> {
         let how = if prune { " (prune)" } else { "" };
         self.0.log.info("agent", format_args!("Force leaving node{how}: {node}"));
+        self.0.store.force_leave(&node);
         let result = self.0.node.remove(node, prune).await;
         match &result {
             Ok(report) if report.is_settled() => {}

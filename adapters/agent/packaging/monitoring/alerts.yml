@@ -39,8 +39,8 @@ groups:
         annotations:
           summary: "Keys, sessions and locks of {{ $labels.job }} are unavailable"
           description: >-
-            The agent with the store has failed or left, or several agents have one. Start it again, or move the store
-            to another host; `tidings kv list` prints the reason.
+            The store host is down or has left, a new store has taken its place, or several agents have one.
+            `tidings kv list` prints the reason and what to do.
 
       - alert: TidingsServiceUnavailable
         expr: min by (job) (tidings_catalog_services_unavailable) > 0

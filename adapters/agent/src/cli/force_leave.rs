@@ -19,7 +19,9 @@ const FAILED: &str = "Error force leaving";
 #[command(
     about = "Forces a failed member into the state \"left\", so that no member tries to reconnect to it. A\n  \
              live member refutes this and stays. Waits until all members agree, and prints the result on\n  \
-             stderr. Exits with status 1 after a refutation, or if members still disagree after 40 s.",
+             stderr. Exits with status 1 after a refutation, or if members still disagree after 40 s.\n\n  \
+             If the member was the store host and no longer serves that store, this also removes the store, so\n  \
+             that agents accept a new one. That succeeds even if the member is alive or was reaped.",
     override_usage = "tidings force-leave [options] name"
 )]
 pub(crate) struct Flags {
@@ -85,13 +87,13 @@ async fn force_leave_unverified(client: &Client, node: &str, prune: bool) -> Res
 impl Answer {
     /// The command's exit status.
     fn status(&self) -> u8 {
-        u8::from(self.objected || self.agree != self.asked)
+        u8::from(self.objected && !self.store_removed || self.agree != self.asked)
     }
 }
 
 /// What has happened, in one line.
 fn summary(answer: &Answer, prune: bool) -> String {
-    let Answer { name, status, objected, asked, agree, differ, silent } = answer;
+    let Answer { name, status, objected, asked, agree, differ, silent, store_removed } = answer;
     let state = match status.as_str() {
         _ if *objected => "is alive and has objected: it stays a member",
         "none" if prune => "is forgotten",
@@ -100,7 +102,13 @@ fn summary(answer: &Answer, prune: bool) -> String {
         "failed" => "has failed",
         _ => "is still held alive",
     };
-    let mut text = format!("{} {state}; {agree} of {asked} members agree", EscapedText(name));
+    let mut text = format!("{} {state}", EscapedText(name));
+    if *store_removed {
+        text.push_str("; its old store was removed, so agents accept a new one");
+    }
+    if *asked > 0 || !store_removed {
+        text.push_str(&format!("; {agree} of {asked} members agree"));
+    }
     let list = |text: &mut String, what: &str, names: Vec<String>| {
         if !names.is_empty() {
             text.push_str(&format!("; {what} {}", names.join(", ")));

@@ -226,7 +226,8 @@ impl Reply {
 
     /// The body, the status and advice, as an error message.
     pub(crate) fn error_text(&self) -> String {
-        let advice = if self.finds_no_leader() {
+        // A longer message has its own advice.
+        let advice = if self.finds_no_leader() && self.body.trim_ascii_end() == b"No cluster leader" {
             "; the store is back once its agent, or the etcd behind it, is started again"
         } else {
             ""

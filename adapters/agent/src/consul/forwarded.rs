@@ -12,7 +12,7 @@ use super::{ConsulApi, dispatch, query_sync, routes};
 use crate::log::ConditionLog;
 use crate::operations::datacenters;
 use crate::store::StoreError;
-use crate::store::forward::{read_request, waiting_max, write_answer};
+use crate::store::forward::{STORE_ID, read_request, waiting_max, write_answer};
 use crate::web::answer::{self, Answer};
 use crate::web::request::Request;
 use crate::{federation, listen};
@@ -104,7 +104,12 @@ async fn for_other_datacenter(api: &ConsulApi, fetch: Fetch, mut reply: MemberRe
 }
 
 /// Clients' requests are judged like those of this agent's own. The queries are there for every member, like the catalog.
-async fn for_store(api: &ConsulApi, limits: &WaitLimits, request: Request, mut reply: MemberReply) {
+async fn for_store(api: &ConsulApi, limits: &WaitLimits, mut request: Request, mut reply: MemberReply) {
+    if request.params.get(STORE_ID).zip(api.control.store().own_id()).is_some_and(|(meant, own)| meant != own)
+    {
+        return reply.refuse("it has a new store, not the one that the cluster has been using");
+    }
+    request.params = std::mem::take(&mut request.params).without(&[STORE_ID]);
     if api.announces() && request.path == query_sync::PATH {
         return reply.answer(write_answer(query_sync::serve(api, &request).await.into()));
     }

@@ -12,7 +12,7 @@ use super::ConsulApi;
 use super::catalog::is_shown;
 use crate::counters;
 use crate::counters::table::{self, Kind};
-use crate::store::announce::holders;
+use crate::store::tracker::StoreState;
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
 
@@ -81,9 +81,17 @@ fn service_gauges(api: &ConsulApi) -> [(&'static str, u64); 3] {
 }
 
 fn store_gauges(api: &ConsulApi) -> [(&'static str, u64); 2] {
-    let (hosts, view) = (holders(&api.catalog, api.announces()), api.control.node().view());
-    let failed = hosts.iter().filter(|name| view.get(name).is_some_and(|it| it.status() == Status::Failed));
-    [("store.hosts", hosts.len() as u64), ("store.hosts.failed", failed.count() as u64)]
+    let view = api.control.node().view();
+    let has_failed = |name: &&String| view.get(name).is_some_and(|it| it.status() == Status::Failed);
+    let (hosts, failed) = match api.control.store().state() {
+        StoreState::Starting | StoreState::None | StoreState::Private => (0, 0),
+        StoreState::Here { .. } | StoreState::At { .. } => (1, 0),
+        StoreState::Away(_) => (1, 1),
+        // The unknown store, and the missing one.
+        StoreState::Replaced(_) => (2, 1),
+        StoreState::Several(hosts) => (hosts.len(), hosts.iter().filter(has_failed).count()),
+    };
+    [("store.hosts", hosts as u64), ("store.hosts.failed", failed as u64)]
 }
 
 pub(super) async fn metrics(api: &ConsulApi, request: &Request) -> Answer {

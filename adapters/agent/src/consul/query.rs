@@ -141,11 +141,12 @@ async fn change(
     change: impl Fn(&mut QuerySet, u64) -> Result<(), String>,
 ) -> Result<Answer, Answer> {
     api.catalog.synced().await;
+    api.control.store().synced().await;
     // This agent's own queries are not those of the agent that has forwarded the request.
     let is_own = request.forwarded_by.is_none() && id.is_some_and(|id| api.queries.own().contains_key(id));
     match query_sync::place(api) {
         Place::Here(backend) if !is_own => query_sync::change(api, backend, change).await?,
-        Place::Elsewhere(_) if !is_own => {
+        Place::Elsewhere(_) | Place::Unavailable if !is_own => {
             let ForwardResult::Forwarded(answer) = api.forwarder.answer(false, request).await else {
                 return Err(unsupported::store());
             };

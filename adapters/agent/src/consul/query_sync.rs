@@ -12,15 +12,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
-use tidings_core::store::{Condition, Failed, Failure, Operation, RESERVED};
+use tidings_core::store::{Condition, Failed, Failure, Operation};
 use tokio::time::{Instant, sleep};
 
 use super::ConsulApi;
 use super::query_store::{QuerySet, by_id, name_of, put};
-use crate::catalog::Watch;
-use crate::store::announce::{SERVICE, holders};
-use crate::store::backup::{Backup, RestoreReport};
+use crate::store::backup::QUERIES_VERSION;
 use crate::store::forward::ForwardResult;
+use crate::store::tracker::StoreState;
 use crate::store::{ReadTarget, StoreBackend, WaitOptions, first_index};
 use crate::web::answer::{self, Answer, Body};
 use crate::web::request::Request;
@@ -28,8 +27,7 @@ use crate::web::request::Request;
 /// The path at which the store's agent gives the queries to other members, and takes theirs. HTTP does not serve it.
 pub(super) const PATH: &str = "/member/store/queries";
 /// The key of the version. The key of a query is this, a slash and its ID.
-const VERSION: &[u8] = b"\0tidings/queries";
-const _: () = assert!(VERSION.len() > RESERVED.len());
+const VERSION: &[u8] = QUERIES_VERSION;
 /// The property with the version. An agent of an earlier release lacks it, and cannot store queries.
 const PROPERTY: &str = "tidings.queries";
 /// The version of a store that never had a query.
@@ -49,6 +47,8 @@ pub(super) enum Place<'a> {
     Here(&'a StoreBackend),
     /// Another agent has it, at this version.
     Elsewhere(String),
+    /// The cluster has a store, but it cannot be used now.
+    Unavailable,
     Nowhere,
 }
 
@@ -56,9 +56,13 @@ pub(super) fn place(api: &ConsulApi) -> Place<'_> {
     if let Some(backend) = &api.store_backend {
         return Place::Here(backend);
     }
-    let version =
-        holders(&api.catalog, false).first().and_then(|it| api.catalog.node().property(it, PROPERTY));
-    version.map_or(Place::Nowhere, Place::Elsewhere)
+    match api.control.store().state() {
+        StoreState::At { host } => {
+            api.catalog.node().property(&host, PROPERTY).map_or(Place::Nowhere, Place::Elsewhere)
+        }
+        StoreState::Away(_) | StoreState::Several(_) | StoreState::Replaced(_) => Place::Unavailable,
+        _ => Place::Nowhere,
+    }
 }
 
 /// Whether a request creates, replaces or deletes a query.
@@ -126,29 +130,6 @@ fn hide_token(query: &mut Value) {
     if let Some(token) = query.get_mut("Token").filter(|token| **token != "") {
         *token = "<hidden>".into();
     }
-}
-
-/// Restores a backup. The version changes last, since etcd takes several transactions, and it is never deleted, since
-/// agents give their queries back to a store without one.
-pub(super) async fn restore(
-    api: &ConsulApi,
-    backend: &StoreBackend,
-    mut backup: Backup,
-) -> Result<RestoreReport, Answer> {
-    let _guard = api.queries.load_lock.lock().await;
-    let current = backend.read(ReadTarget::Key(VERSION.into()), None, false).await?.entries.pop();
-    let position = backup.entries.binary_search_by(|entry| entry.key[..].cmp(VERSION));
-    let has_version = current.is_some() || position.is_ok();
-    match (current, position) {
-        (Some(current), Ok(at)) => backup.entries[at] = current,
-        (Some(current), Err(at)) => backup.entries.insert(at, current),
-        (None, _) => {}
-    }
-    let report = backend.restore(backup).await;
-    if has_version {
-        let _ = backend.transact(vec![new_version(Condition::Always)?]).await?;
-    }
-    Ok(report?)
 }
 
 fn writes(before: &QuerySet, after: &QuerySet) -> Result<Vec<Operation>, Answer> {
@@ -295,8 +276,7 @@ async fn offer(api: &ConsulApi, batch: &QuerySet) -> Result<(), Answer> {
 /// Keeps this agent's copy up to date, until aborted.
 pub(super) async fn follow(api: Arc<ConsulApi>) {
     let (mut known, mut offered) = (None::<String>, HashSet::new());
-    let (mut properties, mut holder) =
-        (api.catalog.node().changes(), api.catalog.watch(Watch::Service(SERVICE.into())));
+    let (mut properties, mut holder) = (api.catalog.node().changes(), api.control.store().changes());
     loop {
         let result = match place(&api) {
             Place::Here(backend) => follow_backend(&api, backend, &mut offered).await,
@@ -311,7 +291,7 @@ pub(super) async fn follow(api: Arc<ConsulApi>) {
             }
             place => {
                 let handed = match place {
-                    Place::Nowhere => Ok(()),
+                    Place::Nowhere | Place::Unavailable => Ok(()),
                     _ => hand_over(&api, &mut offered).await,
                 };
                 if handed.is_ok() {

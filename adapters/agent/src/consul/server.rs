@@ -163,7 +163,12 @@ impl Server {
         let setup: Setup = setup.into();
         let bounds = setup.directory.node().config().requests.clone();
         let members = MemberRequests { home: None, across: None, bounds };
-        Server::start_with(Some(Listener::Tcp(listener)), setup, members, None, None)
+        // There is no agent that would track the store.
+        let (catalog, log) = (setup.directory.clone(), setup.control.log().clone());
+        let tracking = setup.control.store().start(catalog, setup.store.0.as_ref(), None, None, log);
+        let mut server = Server::start_with(Some(Listener::Tcp(listener)), setup, members, None, None)?;
+        server.tasks.push(tokio::spawn(tracking));
+        Ok(server)
     }
 
     /// Like [`start`](Self::start), with an optional listener, other members' requests, and the agent's other parts.
@@ -197,8 +202,13 @@ impl Server {
             tasks.push(tokio::spawn(history::record(history.clone(), directory.node().clone())));
         }
         let (limits, style) = (registry.limits, Style { pretty: config.pretty });
-        let forwarder =
-            Forwarder::new(directory.clone(), &members.bounds, control.log().clone(), control.gate().clone());
+        let forwarder = Forwarder::new(
+            directory.clone(),
+            control.store().clone(),
+            &members.bounds,
+            control.log().clone(),
+            control.gate().clone(),
+        );
         let alone = || Federation::new(directory.node(), None, &registry.datacenter, false);
         let federation = operator.as_ref().map_or_else(alone, |it| it.federation.clone());
         let api = Arc::new(ConsulApi {

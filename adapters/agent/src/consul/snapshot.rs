@@ -7,10 +7,12 @@ use http::{Method, StatusCode};
 use serde_json::json;
 use tokio::sync::{Mutex, Semaphore};
 
-use super::{ConsulApi, catalog_read, query_sync};
+use super::{ConsulApi, catalog_read, unsupported};
+use crate::log::Log;
 use crate::store::backup::archive::{self, ArchiveError};
 use crate::store::backup::{FILE_BYTES_MAX, RestoreReport, offload};
 use crate::store::forward::upload::{SNAPSHOT, UploadSlot, busy};
+use crate::store::{StoreBackend, StoreError};
 use crate::web::answer::{Answer, Body, GZIP};
 use crate::web::paths::not_allowed;
 use crate::web::request::{Head, LargeBody, Request};
@@ -21,7 +23,7 @@ pub(super) struct Snapshots {
     receiving: Arc<Semaphore>,
     /// A file that another agent forwards.
     upload: UploadSlot,
-    /// Held during a backup or a restore. Its work on another thread continues if the client hangs up, and holds it too.
+    /// Held during a backup or a restore. Their work continues if the client hangs up, and holds it too.
     working: Arc<Mutex<()>>,
 }
 
@@ -58,23 +60,45 @@ async fn save(api: &ConsulApi) -> Result<Answer, Answer> {
     let store = api.store_backend()?;
     let working = Arc::clone(&api.snapshots.working).lock_owned().await;
     let backup = store.backup().await?;
-    let index = backup.index;
-    let (file, _working) = offload(move || (archive::write(&backup, Utc::now()), working)).await?;
+    let (index, datacenter) = (backup.index, api.registry.datacenter.clone());
+    let (file, _working) =
+        offload(move || (archive::write(&backup, &datacenter, Utc::now()), working)).await?;
     Ok(catalog_read::state(index, Body::Other(GZIP, file?.into())))
 }
 
 async fn restore(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
-    let store = api.store_backend()?;
+    let store = api.store_backend.clone().ok_or_else(unsupported::store)?;
     let file = api.snapshots.upload.body(request)?;
+    let is_forced = matches!(request.params.get("force"), Some("" | "true" | "1"));
+    let (datacenter, log) = (api.registry.datacenter.clone(), api.control.log().clone());
     let working = Arc::clone(&api.snapshots.working).lock_owned().await;
-    let (read, _working) = offload(move || (archive::read(&file), working)).await?;
-    let (backup, _) = read.map_err(|error| {
+    // A separate task, because this one is cancelled when the client or the forwarding agent goes away.
+    let task = tokio::spawn(async move {
+        let _working = working;
+        let result = restore_file(&store, file, is_forced, &datacenter, &log).await;
+        if let Err(Answer { body: Body::Text(why), .. }) = &result {
+            log.error("store", format_args!("Failed to restore a backup: {}", why.trim_end()));
+        }
+        result
+    });
+    task.await.map_err(|error| StoreError::Unknown(error.to_string()))?
+}
+
+async fn restore_file(
+    store: &StoreBackend,
+    file: Vec<u8>,
+    is_forced: bool,
+    datacenter: &str,
+    log: &Log,
+) -> Result<Answer, Answer> {
+    log.info("store", format_args!("Restoring a backup of {} bytes", file.len()));
+    let (backup, origin) = offload(move || archive::read(&file)).await?.map_err(|error| {
         let is_large = matches!(error, ArchiveError::TooLarge(..));
         let status = if is_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
         Answer::error(status, error.to_string())
     })?;
     let (index, reached) = (backup.index, store.raise(backup.index).await?);
-    if reached < index && !matches!(request.params.get("force"), Some("" | "true" | "1")) {
+    if reached < index && !is_forced {
         let message = format!(
             "etcd is at revision {reached} and the backup at index {index}, so fencing tokens would be smaller than \
              before; nothing has changed. Raise etcd's revision (--bump-revision of its snapshot restore), or reset the \
@@ -82,13 +106,18 @@ async fn restore(api: &ConsulApi, request: &Request) -> Result<Answer, Answer> {
         );
         return Err(Answer::error(StatusCode::CONFLICT, message));
     }
-    let report = query_sync::restore(api, store, backup).await?;
+    let report = store.restore(backup).await?;
     let RestoreReport { written, deleted, locked } = report;
-    api.control.log().info(
+    log.info(
         "store",
         format_args!(
             "Restored the backup of index {index}: {written} written, {deleted} deleted, {locked} locked"
         ),
     );
-    Ok(Answer::json(json!(report)))
+    let mut response = json!(report);
+    if let Some(warning) = origin.datacenter_warning(datacenter) {
+        log.warn("store", format_args!("Datacenter mismatch: {warning}"));
+        response["RestoredInto"] = datacenter.into();
+    }
+    Ok(Answer::json(response))
 }

@@ -123,6 +123,9 @@ impl MainLoop<'_> {
         }
         self.outputs.out.headline("Gracefully shutting down agent...");
         let leave = async {
+            if agent.control().store().hosts_needed_store() {
+                return self.stop_store(agent).await;
+            }
             if let Err(error) = agent.control().leave().await {
                 self.outputs.out.headline(&format!("Error: {error}"));
                 // Another leave may be in progress: wait for it, or for the time-out.
@@ -138,6 +141,16 @@ impl MainLoop<'_> {
         }
         self.wait_for_handlers(agent, signals).await;
         Exit { status: 0, left: true }
+    }
+
+    /// Takes the place of a leave on the store host. A leave would remove the store, but a signal usually means a reboot.
+    async fn stop_store(&self, agent: &Agent) {
+        let text = "This agent hosts the store, so it stays a member while it is down. `tidings leave` removes the store";
+        self.log.info("agent", format_args!("{text}"));
+        agent.parts.announce_store_stop(agent.control()).await;
+        if agent.control().node().view().len() > 1 {
+            tokio::time::sleep(self.config.core.leave.propagate_delay).await;
+        }
     }
 
     /// Gives running event handlers time to finish. The agent keeps working meanwhile; another signal ends the wait.

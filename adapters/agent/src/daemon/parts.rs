@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use chrono::{DateTime, Utc};
 use tidings_core::Config;
 use tidings_tokio::Options;
 use tokio::sync::mpsc;
@@ -25,7 +26,7 @@ use crate::persist::data_dir::DataDir;
 use crate::persist::{self, DataError, SnapshotMembers};
 use crate::store::etcd::Etcd;
 use crate::store::local::Local;
-use crate::store::{StoreBackend, StoreHandle, announce, session_invalidation};
+use crate::store::{StoreBackend, StoreHandle, announce, backup, session_invalidation, tracker};
 use crate::{blued, consul, dns, version};
 
 /// Capacity of the queue of requests that other agents forward; further ones are refused.
@@ -66,6 +67,7 @@ impl BoundParts {
         let dns = registry.dns.as_ref().map(dns::Bound::build).transpose();
         let dns = dns.map_err(StartError::listen(Interface::Dns))?;
         let (writer, members) = persist::restore(config, data.as_ref(), core, options, log)?;
+        data.iter().for_each(|data| data.record_datacenter(&registry.datacenter, log));
         let store = OpenStore::build(config, data.as_ref(), log)?;
         let gateway =
             registry.wan.gateway.as_ref().map(|it| Gateway::start(it, core, &registry.datacenter, log));
@@ -95,7 +97,7 @@ impl BoundParts {
             parts.define(&config.live.defined, log).await?;
             return Ok(parts);
         };
-        announce(control, self.store.id.as_deref()).await;
+        announce(control, self.store.id.as_deref(), None).await;
         parts.store_id = self.store.id;
         if let Err(error) = version::publish(control.node()).await {
             log.warn("agent", format_args!("Failed to announce the version to other agents: {error}"));
@@ -105,9 +107,13 @@ impl BoundParts {
         if self.joins {
             catalog.delay_until_synced();
         }
+        let known_store = registry.data_dir.as_ref().map(|dir| dir.join(tracker::FILE));
+        let (store, store_id) = (parts.store.as_ref(), parts.store_id.clone());
+        parts.tasks.spawn(control.store().start(catalog.clone(), store, store_id, known_store, log.clone()));
         parts.tasks.spawn(operator.federation.follow(catalog.clone(), log.clone()));
         parts.services = Some(ConfigServices::new(catalog.clone(), registry.data_dir.as_deref()));
         if let Some(store) = parts.store.clone() {
+            parts.tasks.spawn(backup::report_unfinished_restore(Arc::clone(&store), log.clone()));
             parts.tasks.spawn(session_invalidation::run(catalog.clone(), store, log.clone()));
         }
         checks.serve(config, &catalog, control).await;
@@ -137,8 +143,8 @@ impl BoundParts {
     }
 }
 
-async fn announce(control: &Control, store_id: Option<&str>) {
-    if let Err(error) = announce::publish(control.node(), store_id, control.gate().mode()).await {
+async fn announce(control: &Control, store_id: Option<&str>, stopped: Option<DateTime<Utc>>) {
+    if let Err(error) = announce::publish(control.node(), store_id, control.gate().mode(), stopped).await {
         control.log().error("store", format_args!("Failed to announce the store to other agents: {error}"));
     }
 }
@@ -213,8 +219,13 @@ impl Parts {
     /// Announces the store again, with whether this agent judges the requests for it.
     pub(super) async fn announce_store(&self, control: &Control) {
         if self.store_id.is_some() {
-            announce(control, self.store_id.as_deref()).await;
+            announce(control, self.store_id.as_deref(), None).await;
         }
+    }
+
+    /// Tells the other agents that the store is about to stop, and will be back.
+    pub(super) async fn announce_store_stop(&self, control: &Control) {
+        announce(control, self.store_id.as_deref(), Some(Utc::now())).await;
     }
 
     /// Replaces the services and checks from configuration files: all of them or none.

@@ -1,7 +1,8 @@
 //! `remove`: removes a member, and reports its status at the other members.
 
 use serde::{Deserialize, Serialize};
-use tidings_core::RemovalReport;
+use tidings_core::{CommandError, RemovalReport, Status};
+use tidings_tokio::Error;
 
 use super::Operator;
 
@@ -30,6 +31,9 @@ pub(crate) struct Answer {
     pub(crate) differ: Vec<MemberView>,
     /// Those that have not answered, 16 at most.
     pub(crate) silent: Vec<String>,
+    /// The member was the store host, and the cluster no longer waits for its store.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) store_removed: bool,
 }
 
 /// The status that one member reports.
@@ -42,8 +46,7 @@ pub(crate) struct MemberView {
 
 impl From<RemovalReport> for Answer {
     fn from(report: RemovalReport) -> Answer {
-        let held =
-            |(by, status): (String, tidings_core::Status)| MemberView { by, status: status.to_string() };
+        let held = |(by, status): (String, Status)| MemberView { by, status: status.to_string() };
         Answer {
             name: report.node,
             status: report.status.to_string(),
@@ -52,6 +55,7 @@ impl From<RemovalReport> for Answer {
             agree: report.agree,
             differ: report.differ.into_iter().map(held).collect(),
             silent: report.silent,
+            store_removed: false,
         }
     }
 }
@@ -61,6 +65,16 @@ pub(crate) async fn run(operator: Operator, request: Request) -> Result<Answer, 
         return Err("\"name\" is missing: the member to remove".to_owned());
     }
     let control = operator.federation.control_of(&operator.control, &request.name);
-    let report = control.remove(request.name, request.prune).await;
-    report.map(Answer::from).map_err(|error| error.to_string())
+    let store_removed = control.store().force_leave(&request.name);
+    match control.remove(request.name.clone(), request.prune).await {
+        Ok(report) => Ok(Answer { store_removed, ..report.into() }),
+        // Agents remember a store after its host was reaped.
+        Err(Error::Command(CommandError::UnknownMember(_))) if store_removed => Ok(Answer {
+            name: request.name,
+            status: Status::None.to_string(),
+            store_removed,
+            ..Answer::default()
+        }),
+        Err(error) => Err(error.to_string()),
+    }
 }

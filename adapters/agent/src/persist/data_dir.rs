@@ -27,6 +27,13 @@ pub(crate) const SHARED_QUERIES: &str = "shared-queries.json";
 /// The file of Blued apps.
 pub(crate) const APPS: &str = "apps.json";
 
+/// The file that an agent locks.
+pub(super) const LOCK: &str = "lock";
+/// The file with the ID of the store in the directory.
+pub(super) const STORE_ID: &str = "store-id";
+/// The file with the name of the datacenter that the directory's contents come from.
+pub(super) const DATACENTER: &str = "datacenter";
+
 /// An exclusively locked data directory.
 #[derive(Debug)]
 pub(crate) struct DataDir {
@@ -45,7 +52,7 @@ impl DataDir {
             .mode(0o700)
             .create(path)
             .map_err(|error| FileError::new("mkdir", path, error))?;
-        let lock_path = path.join("lock");
+        let lock_path = path.join(LOCK);
         let lock = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&lock_path);
         let lock = lock.map_err(|error| FileError::new("open", &lock_path, error))?;
         match Flock::lock(lock, FlockArg::LockExclusiveNonblock) {
@@ -61,6 +68,30 @@ impl DataDir {
     /// It can be neither read nor written.
     pub(crate) fn node_id(&self) -> Result<String, DataError> {
         self.id("node-id", false)
+    }
+
+    /// The datacenter of the agent that last used the directory, or of the backup that was restored into a new one.
+    pub(super) fn datacenter(&self) -> Option<String> {
+        let text = fs::read_to_string(self.path.join(DATACENTER)).ok()?;
+        Some(text.trim().to_owned()).filter(|name| !name.is_empty())
+    }
+
+    /// Records this agent's datacenter for offline restores, and warns if the directory holds a store from another one.
+    pub(crate) fn record_datacenter(&self, datacenter: &str, log: &Log) {
+        let before = self.datacenter();
+        if before.as_deref() == Some(datacenter) {
+            return;
+        }
+        if let Some(before) = before.filter(|_| self.path.join(disk::LOG).exists()) {
+            let path = self.path.display();
+            let text = format_args!(
+                "The store in {path} is from datacenter {before:?}, but this agent is in {datacenter:?}"
+            );
+            log.warn("store", text);
+        }
+        if let Err(error) = files::replace_now(&self.path.join(DATACENTER), datacenter.as_bytes()) {
+            log.warn("agent", format_args!("Failed to record the datacenter: {error}"));
+        }
     }
 
     /// Reads an ID from a file. Generates a new one if there is none, or with `regenerate`.
@@ -136,11 +167,11 @@ impl DataDir {
     pub(crate) fn store(&self, log: &Log) -> Result<(Local, String), DataError> {
         let path = self.path.join(disk::LOG);
         let has_content = fs::metadata(&path).is_ok_and(|log| log.len() > 0);
-        if !has_content && self.path.join("store-id").exists() {
+        if !has_content && self.path.join(STORE_ID).exists() {
             let path = path.display();
             log.warn("store", format_args!("{path} is missing or empty: the store starts without keys"));
         }
-        let id = self.id("store-id", !path.exists())?;
+        let id = self.id(STORE_ID, !has_content)?;
         Ok((Local::open(&self.path, Arc::clone(&self.lock), log.clone())?, id))
     }
 

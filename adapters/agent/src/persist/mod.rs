@@ -1,6 +1,7 @@
 //! The node's state on disk: [`restore`] reads what the previous run left, and the [`Writer`] updates it.
 
 pub(crate) mod data_dir;
+pub(crate) mod offline_restore;
 pub(crate) mod snapshot;
 mod writer;
 

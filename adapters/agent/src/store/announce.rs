@@ -1,10 +1,12 @@
 //! The agent that hosts the store announces it as an instance in the catalog.
 //!
 //! The instance is reserved (`registry.reserved`), and counts only as an agent's record about itself. A failed agent still
-//! counts as the host; one that has left does not.
+//! announces its store; one that has left does not. `tracker` decides which announced store is used.
 
 use std::collections::BTreeSet;
 
+use chrono::{DateTime, SecondsFormat, Utc};
+use tidings_core::Status;
 use tidings_core::federation::GATEWAY_SERVICE;
 use tidings_core::registry::command::RegistryCommand;
 use tidings_core::registry::service::{Service, Text};
@@ -17,6 +19,12 @@ use crate::catalog::LiveCatalog;
 pub(crate) const SERVICE: &str = "tidings-store";
 /// The metadata key of the store's ID.
 const ID: &str = "store";
+/// Characters of an ID, which is a UUID.
+const ID_LEN: usize = 36;
+/// The metadata by which a host announces that it stays a member when a signal stops it. Release 0.2.0 leaves instead.
+const STAYS: (&str, &str) = ("on_stop", "stay");
+/// The metadata key of the time at which a signal stopped the host.
+const STOPPED: &str = "stopped";
 /// The metadata key by which an agent with rules announces that it judges forwarded requests, and its values.
 const ACCESS: &str = "access";
 const MODES: [(Mode, &str); 2] = [(Mode::Trial, "trial"), (Mode::Enforced, "enforced")];
@@ -28,18 +36,61 @@ pub(crate) fn is_reserved(name: &str) -> bool {
     RESERVED.contains(&name)
 }
 
-/// Announces that this agent hosts the store with this ID, or none.
+/// A store as its host announces it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Announcement {
+    pub(crate) id: String,
+    pub(crate) host: String,
+    /// The host's status as a member.
+    pub(crate) status: Status,
+    /// When a signal stopped the host, if it has not started since.
+    pub(crate) stopped: Option<DateTime<Utc>>,
+    /// The host leaves the cluster only on request.
+    pub(crate) stays: bool,
+}
+
+/// Announces that this agent hosts the store with this ID, or none. `stopped`: the agent is about to exit.
 ///
 /// # Errors
 /// It could not be registered.
-pub(crate) async fn publish(node: &Handle, store: Option<&str>, mode: Mode) -> Result<(), Error> {
-    let access = MODES.iter().filter(|it| it.0 == mode).map(|(_, word)| (ACCESS.into(), (*word).into()));
-    let service = store.map(|id| Service {
-        name: SERVICE.into(),
-        meta: access.chain([(ID.into(), id.into())]).collect(),
-        ..Service::default()
+pub(crate) async fn publish(
+    node: &Handle,
+    store: Option<&str>,
+    mode: Mode,
+    stopped: Option<DateTime<Utc>>,
+) -> Result<(), Error> {
+    let access = MODES.iter().filter(|it| it.0 == mode).map(|(_, word)| (ACCESS, *word));
+    let stopped = stopped.map(|time| time.to_rfc3339_opts(SecondsFormat::Secs, true));
+    let service = store.map(|id| {
+        let meta =
+            access.chain([STAYS]).chain(stopped.as_deref().map(|time| (STOPPED, time))).chain([(ID, id)]);
+        let meta = meta.map(|(key, value)| (key.into(), value.into())).collect();
+        Service { name: SERVICE.into(), meta, ..Service::default() }
     });
     node.register(RegistryCommand::Announce { id: SERVICE.into(), service }).await
+}
+
+/// All announced stores, sorted by host. `own_id`: the ID of the store that this agent hosts.
+pub(super) fn all(catalog: &LiveCatalog, own_id: Option<&str>) -> Vec<Announcement> {
+    let (hosts, view) = (holders(catalog, own_id.is_some()), catalog.node().view());
+    let catalog = catalog.catalog();
+    let read = |host: &Text| {
+        if let Some(id) = own_id.filter(|_| **host == *view.local_name()) {
+            let (id, host) = (id.to_owned(), host.to_string());
+            return Some(Announcement { id, host, status: Status::Alive, stopped: None, stays: true });
+        }
+        let service = catalog.node(host)?.service(SERVICE)?.record().service()?;
+        let meta =
+            |name: &str| service.meta.iter().find(|(key, _)| **key == *name).map(|(_, value)| &**value);
+        Some(Announcement {
+            id: meta(ID).unwrap_or_default().chars().take(ID_LEN).collect(),
+            host: host.to_string(),
+            status: view.get(host).map(|member| member.status()).filter(|it| *it != Status::Left)?,
+            stopped: meta(STOPPED).and_then(|time| time.parse().ok()),
+            stays: meta(STAYS.0) == Some(STAYS.1),
+        })
+    };
+    hosts.iter().filter_map(read).collect()
 }
 
 /// How far the agent with the store judges forwarded requests.

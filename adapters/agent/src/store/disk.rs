@@ -24,7 +24,7 @@ const GROWTH_MIN: u64 = 4 << 20;
 /// The overhead of an entry besides its key and value.
 const ENTRY_BYTES: usize = 50;
 /// Changes per record in a compacted log.
-const PIECE: usize = 64;
+pub(super) const PIECE: usize = 64;
 
 /// Why a log cannot be opened.
 #[derive(Debug, Error)]

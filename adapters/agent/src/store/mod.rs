@@ -9,7 +9,8 @@
 //! | `holders` | which host holds each lock, and since when |
 //! | `backup` | backups of any backend, and their file |
 //! | `session_invalidation`, `nodes` | invalidates sessions whose checks or nodes fail |
-//! | `announce`, `forward` | finds the agent that hosts the store, and forwards requests to it |
+//! | `announce`, `tracker` | find the agent that hosts the store, and remember which store the cluster uses |
+//! | `forward` | forwards requests to that agent |
 
 pub(crate) mod announce;
 pub(crate) mod backup;
@@ -20,6 +21,7 @@ pub(crate) mod holders;
 pub(crate) mod local;
 mod nodes;
 pub(crate) mod session_invalidation;
+pub(crate) mod tracker;
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -123,11 +125,11 @@ pub(crate) enum StoreError {
     Refused(Failure),
     /// Several agents host a store, and none is authoritative.
     #[error(
-        "several agents have a store: {0}. Stop those whose keys are not needed with a leave (a failed one is removed \
-         by force-leave), or start them without -store"
+        "several agents have a store: {0}. Run `tidings leave` on those whose keys are not needed, or `tidings \
+         force-leave` if they have failed"
     )]
     MultipleStores(String),
-    /// The agent that hosts the store refused the request.
+    /// The store host is unavailable, or has rejected the request. Nothing has changed.
     #[error("No cluster leader: {0}")]
     NotTaken(String),
     /// The request cannot be forwarded without passing by the rules, or exposing a token. Nothing has changed.
@@ -220,6 +222,14 @@ impl StoreBackend {
         match self {
             StoreBackend::Local(it) => it.end(id).await,
             StoreBackend::Etcd(it) => it.end(id).await,
+        }
+    }
+
+    /// Why the last write to this host's disk failed, if it did.
+    pub(crate) fn write_error(&self) -> Option<String> {
+        match self {
+            StoreBackend::Local(it) => it.write_error(),
+            StoreBackend::Etcd(_) => None,
         }
     }
 

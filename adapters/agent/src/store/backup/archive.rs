@@ -58,6 +58,29 @@ struct OwnMeta {
     version: String,
     created: String,
     keys: usize,
+    /// Release 0.2.0 neither writes nor reads it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    datacenter: Option<String>,
+}
+
+/// When and where a backup was taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Origin {
+    pub(crate) created: String,
+    /// `None` in a backup of release 0.2.0.
+    pub(crate) datacenter: Option<String>,
+}
+
+impl Origin {
+    /// The warning for a restore into this datacenter, if the backup is from another one.
+    pub(crate) fn datacenter_warning(&self, target: &str) -> Option<String> {
+        let source = self.datacenter.as_deref().filter(|source| !source.eq_ignore_ascii_case(target))?;
+        Some(format!(
+            "the backup is from datacenter {}, but was restored into {}",
+            Quoted(source),
+            Quoted(target)
+        ))
+    }
 }
 
 /// Why a file cannot be restored.
@@ -87,11 +110,11 @@ impl From<io::Error> for ArchiveError {
     }
 }
 
-/// Encodes a backup that was taken at the time `now`.
+/// Encodes a backup that was taken in this datacenter at the time `now`.
 ///
 /// # Errors
 /// It is too large.
-pub(crate) fn write(backup: &Backup, now: DateTime<Utc>) -> Result<Vec<u8>, StoreError> {
+pub(crate) fn write(backup: &Backup, datacenter: &str, now: DateTime<Utc>) -> Result<Vec<u8>, StoreError> {
     let (index, mut state) = (backup.index, Vec::new());
     log::start(&mut state, &Commit { index, changes: Vec::new() });
     for piece in backup.entries.chunks(PIECE) {
@@ -100,13 +123,15 @@ pub(crate) fn write(backup: &Backup, now: DateTime<Utc>) -> Result<Vec<u8>, Stor
             return Err(too_large());
         }
     }
-    Ok(wrap(&state, index, backup.entries.len(), now))
+    Ok(wrap(&state, index, backup.entries.len(), datacenter, now))
 }
 
 /// The archive around a log that has this index and this number of keys.
-fn wrap(state: &[u8], index: u64, keys: usize, now: DateTime<Utc>) -> Vec<u8> {
+fn wrap(state: &[u8], index: u64, keys: usize, datacenter: &str, now: DateTime<Utc>) -> Vec<u8> {
     let created = now.to_rfc3339_opts(SecondsFormat::Secs, true);
-    let tidings = Some(OwnMeta { format: FORMAT, version: version::with_commit(), created, keys });
+    let datacenter = Some(datacenter.to_owned());
+    let tidings =
+        Some(OwnMeta { format: FORMAT, version: version::with_commit(), created, keys, datacenter });
     let id = format!("1-{index}-{}", now.timestamp_millis());
     // Without a line end: older releases of Consul hash only the bytes that their parser has consumed.
     let meta = serde_json::to_vec(&Meta { version: 1, id, index, term: 1, size: state.len(), tidings });
@@ -134,11 +159,11 @@ fn sha256(bytes: &[u8]) -> String {
     digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Checks a file completely, and returns its backup and the time at which that was taken.
+/// Checks a file completely, and returns its contents.
 ///
 /// # Errors
 /// It is no complete backup that this version can read.
-pub(crate) fn read(file: &[u8]) -> Result<(Backup, String), ArchiveError> {
+pub(crate) fn read(file: &[u8]) -> Result<(Backup, Origin), ArchiveError> {
     let [meta, state, sums] = unpack(file)?;
     let sums = String::from_utf8_lossy(&sums);
     for (name, content) in [(META, &meta), (STATE, &state)] {
@@ -157,7 +182,7 @@ pub(crate) fn read(file: &[u8]) -> Result<(Backup, String), ArchiveError> {
     if (meta.size, meta.index, own.keys) != (state.len(), backup.index, backup.entries.len()) {
         return Err(ArchiveError::Damaged(format!("{META} does not describe {STATE}")));
     }
-    Ok((backup, own.created))
+    Ok((backup, Origin { created: own.created, datacenter: own.datacenter }))
 }
 
 /// The contents of [`FILES`].
@@ -228,11 +253,11 @@ pub fn fuzz(bytes: &[u8]) {
         }
         _ => {
             let store = log::read(bytes, Time::ZERO).store;
-            wrap(bytes, store.index(), store.len(), DateTime::UNIX_EPOCH)
+            wrap(bytes, store.index(), store.len(), "dc1", DateTime::UNIX_EPOCH)
         }
     };
     let Ok((backup, _)) = read(&file) else { return };
-    let again = write(&backup, DateTime::UNIX_EPOCH).expect("it was read");
+    let again = write(&backup, "dc1", DateTime::UNIX_EPOCH).expect("it was read");
     assert_eq!(read(&again).expect("it was written").0, backup);
     let (changes, _) = backup.clone().changes(backup.entries.iter(), backup.index + 1);
     assert!(changes.is_empty(), "a store does not differ from its backup");

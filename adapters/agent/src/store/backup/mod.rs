@@ -4,14 +4,19 @@
 //! released a lock, a second holder could start before the first one has noticed.
 
 pub(crate) mod archive;
+pub(crate) mod offline;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use tidings_core::store::{Behavior, Change, Entry, SessionId};
+use tidings_core::store::{Behavior, Change, Commit, Entry, RESERVED, SessionId, Store};
 
 use super::{StoreBackend, StoreError};
+use crate::log::Log;
+use crate::uuid;
 
 /// Bytes of a backup's contents before compression.
 pub(crate) const STATE_BYTES_MAX: usize = 512 << 20;
@@ -19,6 +24,11 @@ pub(crate) const STATE_BYTES_MAX: usize = 512 << 20;
 pub(crate) const FILE_BYTES_MAX: usize = STATE_BYTES_MAX + (32 << 20);
 /// The last part of the key in which a lock with several holders lists them.
 const HOLDERS: &[u8] = b".lock";
+/// The key that gets a new value whenever prepared queries change. Agents reload them only then.
+pub(crate) const QUERIES_VERSION: &[u8] = b"\0tidings/queries";
+const _: () = assert!(QUERIES_VERSION.len() > RESERVED.len());
+/// Pause between attempts to read etcd after the start.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// All entries of a store at one index, whatever their keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +60,29 @@ impl Backup {
     ) -> Backup {
         let lasting = entries.filter(|entry| entry.session.and_then(&behavior) != Some(Behavior::Delete));
         Backup { index, entries: lasting.map(|entry| Entry { session: None, ..entry }).collect() }
+    }
+
+    /// Keeps the `current` version of the prepared queries, because agents give their own queries back to a store that has
+    /// none. Returns the entry that the restore must replace last, if either side has one.
+    pub(super) fn keep_queries_version(&mut self, current: Option<&Entry>) -> Option<Entry> {
+        let position = self.entries.binary_search_by(|entry| entry.key[..].cmp(QUERIES_VERSION));
+        match (current, position) {
+            (Some(current), Ok(at)) => self.entries[at] = current.clone(),
+            (Some(current), Err(at)) => self.entries.insert(at, current.clone()),
+            (None, _) => {}
+        }
+        current.or(position.ok().map(|at| &self.entries[at])).cloned()
+    }
+
+    /// The one commit that restores keys and prepared queries in a local store, unless there is nothing to do. `version`
+    /// becomes the version of the queries.
+    pub(super) fn commit(mut self, store: &Store, version: Bytes) -> (Option<Commit>, RestoreReport) {
+        let index = store.index() + 1;
+        let old_version = self.keep_queries_version(store.get(QUERIES_VERSION));
+        let (mut changes, report) = self.changes(store.with_prefix(b""), index);
+        changes
+            .extend(old_version.map(|old| Change::Put(Entry { value: version, modify_index: index, ..old })));
+        ((!changes.is_empty()).then_some(Commit { index, changes }), report)
     }
 
     /// The changes that turn a store's entries into those of the backup: writes first, then deletes. They have this
@@ -122,9 +155,28 @@ impl StoreBackend {
     /// # Errors
     /// The store is unavailable or read-only. Only etcd can be left with a part of the changes.
     pub(crate) async fn restore(&self, backup: Backup) -> Result<RestoreReport, StoreError> {
+        let version = uuid::random().map_err(|error| StoreError::NotTaken(error.to_string()))?.into();
         match self {
-            StoreBackend::Local(it) => it.restore(backup).await,
-            StoreBackend::Etcd(it) => it.restore(backup).await,
+            StoreBackend::Local(it) => it.restore(backup, version).await,
+            StoreBackend::Etcd(it) => it.restore(backup, version).await,
+        }
+    }
+
+    /// Describes a restore into etcd that has started but not finished. `None` also if etcd is unavailable.
+    pub(crate) async fn unfinished_restore(&self) -> Option<String> {
+        let StoreBackend::Etcd(etcd) = self else { return None };
+        etcd.unfinished_restore().await.ok().flatten()
+    }
+}
+
+/// Logs a restore into etcd that was interrupted, for example by the end of this agent's previous run.
+pub(crate) async fn report_unfinished_restore(backend: Arc<StoreBackend>, log: Log) {
+    let StoreBackend::Etcd(etcd) = &*backend else { return };
+    loop {
+        match etcd.unfinished_restore().await {
+            Ok(Some(text)) => return log.error("store", format_args!("Incomplete restore: {text}")),
+            Ok(None) => return,
+            Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
         }
     }
 }

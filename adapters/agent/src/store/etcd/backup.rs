@@ -1,19 +1,26 @@
 //! Backup and restore of the keys in etcd.
 //!
 //! A backup is read at one revision. A restore exceeds what one transaction of etcd may hold, so it is a series of them.
+//! A marker key exists while it runs, so that an interrupted restore is noticed even if its agent has died.
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
+use chrono::{SecondsFormat, Utc};
 use prost::Message as _;
-use tidings_core::store::{Change, Entry};
+use tidings_core::store::{Change, Condition, Entry, Operation};
 use tidings_net::etcd::calls::{REQUEST_BYTES, TXN_MAX, delete, prefix, put, txn, unchanged};
 use tidings_net::etcd::messages::{Compare, RangeRequest, Request};
 use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::records::{read_hold, write_entry};
 use super::{Backend, Etcd};
-use crate::store::backup::{Backup, RestoreReport, STATE_BYTES_MAX, offload, too_large};
-use crate::store::{PAGE_BYTES, StoreError, page_size};
+use crate::quote::EscapedText;
+use crate::store::backup::{Backup, QUERIES_VERSION, RestoreReport, STATE_BYTES_MAX, offload, too_large};
+use crate::store::{PAGE_BYTES, ReadTarget, StoreError, page_size};
+
+/// The marker. Its value is the time at which the restore started.
+const RESTORING: &[u8] = b"\0tidings/restoring";
 
 /// A write, and the condition that its key is as the restore has read it.
 type Write = (Compare, Request);
@@ -32,32 +39,79 @@ impl Etcd {
         Ok(Backup::new(revision.unsigned_abs(), entries.into_iter(), |id| behaviors.get(&id).copied()))
     }
 
-    pub(in crate::store) async fn restore(&self, backup: Backup) -> Result<RestoreReport, StoreError> {
+    /// `version` becomes the version of the prepared queries, after all else has been written.
+    pub(in crate::store) async fn restore(
+        &self,
+        mut backup: Backup,
+        version: Bytes,
+    ) -> Result<RestoreReport, StoreError> {
         let (revision, current) = self.backend.read_all().await?;
         let backend = self.backend.clone();
-        let (writes, report) = offload(move || {
+        let (writes, report, has_version) = offload(move || {
+            // Release 0.2.0 includes the marker in its backups.
+            backup.entries.retain(|entry| entry.key != RESTORING);
+            let old_version =
+                backup.keep_queries_version(current.iter().find(|entry| entry.key == QUERIES_VERSION));
             let (changes, report) = backup.changes(current.iter(), 0);
             let writes = changes.into_iter().filter_map(|it| backend.write_of(it, &current, revision));
-            (writes.collect::<Vec<_>>(), report)
+            (writes.collect::<Vec<_>>(), report, old_version.is_some())
         })
         .await?;
+        let set = |key: &'static [u8], value| Operation::Put {
+            key: key.into(),
+            value,
+            flags: 0,
+            condition: Condition::Always,
+        };
+        if !writes.is_empty() {
+            let now = Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true);
+            self.apply(vec![set(RESTORING, now.into())]).await?;
+        }
+        let mut last: Vec<Operation> =
+            has_version.then(|| set(QUERIES_VERSION, version)).into_iter().collect();
+        let stopped = |done: usize, error: &dyn std::fmt::Display| {
+            let all = writes.len();
+            StoreError::Etcd(format!(
+                "the restore has stopped after {done} of {all} changes, run it again: {error}"
+            ))
+        };
         let mut done = 0;
         while done < writes.len() {
             let batch = first_batch(&writes[done..]);
-            self.backend.write_batch(batch).await.map_err(|error| {
-                let all = writes.len();
-                StoreError::Etcd(format!(
-                    "the restore has stopped after {done} of {all} changes, run it again: {error}"
-                ))
-            })?;
+            if let Err(error) = self.backend.write_batch(batch).await {
+                if has_version {
+                    // Best effort, so that all agents use the same queries until the restore is repeated.
+                    let _ = self.apply(last).await;
+                }
+                return Err(stopped(done, &error));
+            }
             done += batch.len();
         }
+        last.push(Operation::Delete { key: RESTORING.into(), index: None });
+        self.apply(last).await.map_err(|error| stopped(done, &error))?;
         Ok(report)
+    }
+
+    /// Applies operations that have no conditions.
+    async fn apply(&self, operations: Vec<Operation>) -> Result<(), StoreError> {
+        let failed = self.transact(operations).await?.err().and_then(|failed| failed.into_iter().next());
+        failed.map_or(Ok(()), |failed| Err(StoreError::Refused(failed.failure)))
+    }
+
+    pub(in crate::store) async fn unfinished_restore(&self) -> Result<Option<String>, StoreError> {
+        let marker = self.read(ReadTarget::Key(RESTORING.into()), None, false).await?.entries.pop();
+        Ok(marker.map(|marker| {
+            format!(
+                "a restore into etcd started at {} and has not finished, so the keys may be a mix of old and new. Unless it \
+                 is still running, run `tidings restore` again",
+                EscapedText(&String::from_utf8_lossy(&marker.value))
+            )
+        }))
     }
 }
 
 impl Backend {
-    /// All entries, sorted by key, and the revision at which they were read.
+    /// All entries but the marker, sorted by key, and the revision at which they were read.
     async fn read_all(&self) -> Result<(i64, Vec<Entry>), StoreError> {
         let (mut rest, mut entries, mut bytes) = (prefix(self.layout.key(b"")), Vec::new(), 0);
         loop {
@@ -72,7 +126,10 @@ impl Backend {
             entries.extend(page);
             match entries.last() {
                 Some(last) if is_full => rest.key = self.layout.key(&[&last.key[..], &[0]].concat()),
-                _ => return Ok((rest.revision, entries)),
+                _ => {
+                    entries.retain(|entry| entry.key != RESTORING);
+                    return Ok((rest.revision, entries));
+                }
             }
         }
     }

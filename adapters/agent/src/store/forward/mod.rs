@@ -14,7 +14,6 @@ use bytes::Bytes;
 use http::Method;
 use tidings_core::CommandError;
 use tidings_core::config::Requests;
-use tidings_core::registry::service::Text;
 use tidings_core::requests::RequestError;
 use tidings_tokio::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -24,12 +23,14 @@ use self::message::is_reading;
 pub(crate) use self::message::{read_answer, read_request, write_answer, write_request, write_request_as};
 use self::shared::{JoinWindow, ReadHandle, SharedReads};
 use super::StoreError;
-use super::announce::{SERVICE, holders, mode_of};
+use super::announce::mode_of;
+use super::tracker::{Location, StoreState, StoreTracker};
 use crate::access::{Credentials, Gate, Identity, Mode};
-use crate::catalog::{LiveCatalog, Watch};
+use crate::catalog::LiveCatalog;
 use crate::log::{ConditionLog, Log};
+use crate::quote::Quoted;
 use crate::web::answer::Answer;
-use crate::web::params::{BlockingQuery, Since};
+use crate::web::params::{BlockingQuery, Params, Since};
 use crate::web::request::Request;
 
 /// Time for the store's host to accept a request. It may be restarting.
@@ -38,6 +39,10 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_millis(6500);
 const PAUSE: Duration = Duration::from_millis(200);
 /// The wait time of a shared blocking query: the maximum that a client may request.
 const WAIT: &str = "10m";
+
+/// The parameter that names the store for which a request is meant. A host that restarts with an empty disk accepts requests
+/// before gossip has told the other agents about its new store.
+pub(crate) const STORE_ID: &str = "store-id";
 
 pub(crate) enum ForwardResult {
     /// This agent hosts the store.
@@ -80,6 +85,7 @@ pub(crate) struct Forwarder(Arc<Inner>);
 
 struct Inner {
     catalog: LiveCatalog,
+    tracker: StoreTracker,
     gate: Gate,
     waiting_max: usize,
     waiting_permits: Arc<Semaphore>,
@@ -92,7 +98,13 @@ struct Inner {
 
 impl Forwarder {
     /// `bounds`: the store's share of the node's requests.
-    pub(crate) fn new(catalog: LiveCatalog, bounds: &Requests, log: Log, gate: Gate) -> Self {
+    pub(crate) fn new(
+        catalog: LiveCatalog,
+        tracker: StoreTracker,
+        bounds: &Requests,
+        log: Log,
+        gate: Gate,
+    ) -> Self {
         let requests_max = bounds.per_member_max.min(bounds.open_max);
         let waiting_max = waiting_max(requests_max);
         let others_max = usize::from(requests_max).saturating_sub(waiting_max);
@@ -106,14 +118,18 @@ impl Forwarder {
             reads: SharedReads::default(),
             conditions: ConditionLog::new(log, "store"),
             catalog,
+            tracker,
             gate,
         }))
     }
 
     /// Forwards a request if another agent hosts the store. `announces`: this agent hosts one.
     pub(crate) async fn answer(&self, announces: bool, request: &Request) -> ForwardResult {
-        let reply = match self.holder(announces).await {
-            Ok(holder) => self.forward(&holder, request).await,
+        let reply = match self.holder(announces, Instant::now() + ACCEPT_TIMEOUT).await {
+            Ok((holder, id)) => {
+                let params = request.params.clone().without(&[STORE_ID]).with(STORE_ID, id);
+                self.forward(&holder, request, &params).await
+            }
             Err(error) => Err(error),
         };
         match reply {
@@ -123,71 +139,83 @@ impl Forwarder {
             })),
             Err(ForwardError::Here) => ForwardResult::Here,
             Err(ForwardError::NoStore) => ForwardResult::NoStore,
+            Err(ForwardError::Failed(StoreError::NoLeader)) => {
+                ForwardResult::Forwarded(self.unavailable().into())
+            }
             Err(ForwardError::Failed(error)) => ForwardResult::Forwarded(error.into()),
+        }
+    }
+
+    /// Explains why the store has not responded.
+    fn unavailable(&self) -> StoreError {
+        match self.0.tracker.state() {
+            StoreState::At { host } => {
+                StoreError::NotTaken(format!("the store host {} is not responding", Quoted(&host)))
+            }
+            state => state.error().unwrap_or(StoreError::NoLeader),
         }
     }
 
     /// For the agent that hosts a store.
     ///
     /// # Errors
-    /// Another agent hosts one, too.
+    /// Another agent hosts one, too, or the cluster has been using a different store.
     pub(crate) async fn check_only_holder(&self) -> Result<(), StoreError> {
-        match self.holder(true).await {
+        match self.holder(true, Instant::now()).await {
             Err(ForwardError::Failed(error)) => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// The agent that has the store, if it is another one.
-    async fn holder(&self, announces: bool) -> Result<Text, ForwardError> {
-        let catalog = &self.0.catalog;
-        catalog.synced().await;
-        let mut holders = holders(catalog, announces);
-        if holders.is_empty() {
-            let mut changed = catalog.watch(Watch::Service(SERVICE.into()));
-            while holders.is_empty() {
-                if catalog.is_complete() {
-                    return Err(ForwardError::NoStore);
-                }
-                let _ = timeout(PAUSE, changed.changed()).await;
-                holders = self::holders(catalog, announces);
+    /// The store host, if it is another agent, and the store's ID. Waits until `until` for a host that is away.
+    async fn holder(&self, announces: bool, until: Instant) -> Result<(String, String), ForwardError> {
+        let Inner { catalog, tracker, .. } = &*self.0;
+        let mut changes = tracker.changes();
+        let (holder, id) = loop {
+            let Location { state, id } = tracker.location();
+            if let (Some(host), Some(id)) = (state.host(), id) {
+                break (host.to_owned(), id);
             }
-        }
-        if holders.len() > 1 {
-            let names = holders.iter().map(|name| format!("\"{name}\"")).collect::<Vec<_>>();
-            return Err(ForwardError::Failed(StoreError::MultipleStores(names.join(" and "))));
-        }
-        let holder = holders.into_iter().next().filter(|_| !announces).ok_or(ForwardError::Here)?;
+            match state {
+                StoreState::Starting => {}
+                StoreState::Away(_) if Instant::now() < until => {}
+                StoreState::Here { .. } => return Err(ForwardError::Here),
+                StoreState::Private if announces => return Err(ForwardError::Here),
+                state => return Err(state.error().map_or(ForwardError::NoStore, ForwardError::Failed)),
+            }
+            let _ = timeout(PAUSE, changes.changed()).await;
+        };
         if self.0.gate.mode() == Mode::Enforced && mode_of(catalog, &holder) != Mode::Enforced {
             return Err(ForwardError::Failed(StoreError::Unprotected(format!(
                 "this agent enforces 'access', but \"{holder}\", which has the store, does not: give it the same rules"
             ))));
         }
-        Ok(holder)
+        Ok((holder, id))
     }
 
     /// Sends a request with its credentials only if the other agent judges, since they keep clients from sharing reads.
-    async fn forward(&self, holder: &str, request: &Request) -> Reply {
+    async fn forward(&self, holder: &str, request: &Request, params: &Params) -> Reply {
         let judges = || mode_of(&self.0.catalog, holder) != Mode::Off;
         if judges() {
             self.check_privacy(holder, request)?;
-            return self.read_or_write(request).await;
+            return self.read_or_write(request, params).await;
         }
-        let reply =
-            self.read_or_write(&Request { credentials: Credentials::default(), ..request.clone() }).await;
+        let reply = self
+            .read_or_write(&Request { credentials: Credentials::default(), ..request.clone() }, params)
+            .await;
         if request.method != Method::GET || !judges() {
             return reply;
         }
         // It has got rules while the query waited, and has taken the client for anonymous.
         self.check_privacy(holder, request)?;
-        self.read_now(write_request(request, &request.params.clone().without(&["index", "wait"]))).await
+        self.read_now(write_request(request, &params.clone().without(&["index", "wait"]))).await
     }
 
-    async fn read_or_write(&self, request: &Request) -> Reply {
+    async fn read_or_write(&self, request: &Request, params: &Params) -> Reply {
         match request.method {
-            Method::GET => self.read(request).await,
-            _ if upload::has_parts(request) => self.send_in_parts(request).await,
-            _ => self.send(write_request(request, &request.params), Kind::Write, None).await,
+            Method::GET => self.read(request, params).await,
+            _ if upload::has_parts(request) => self.send_in_parts(request, params).await,
+            _ => self.send(write_request(request, params), Kind::Write, None).await,
         }
     }
 
@@ -203,8 +231,8 @@ impl Forwarder {
         Ok(())
     }
 
-    async fn read(&self, request: &Request) -> Reply {
-        let params = request.params.clone().without(&["pretty"]);
+    async fn read(&self, request: &Request, params: &Params) -> Reply {
+        let params = params.clone().without(&["pretty"]);
         let Ok(Some(waiting @ BlockingQuery { since: Since::Index(index), .. })) = params.waiting() else {
             return self.read_now(write_request(request, &params)).await;
         };
@@ -280,9 +308,9 @@ impl Forwarder {
     /// Sends a request, with retries until the store's host accepts it.
     async fn send_permitted(&self, body: Bytes, kind: Kind, mut until: Instant) -> Reply {
         loop {
-            let holder = self.holder(false).await?;
+            let (holder, _) = self.holder(false, until).await?;
             let left = until.saturating_duration_since(Instant::now());
-            let error = match self.send_once(holder, body.clone(), left).await {
+            let error = match self.send_once(&holder, body.clone(), left).await {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => error,
             };
@@ -301,13 +329,13 @@ impl Forwarder {
         }
     }
 
-    async fn send_once(&self, holder: Text, body: Bytes, within: Duration) -> Result<Bytes, RequestError> {
+    async fn send_once(&self, holder: &str, body: Bytes, within: Duration) -> Result<Bytes, RequestError> {
         let node = self.0.catalog.node();
-        let answer = async { node.ask_member(&*holder, body, within).await?.whole().await };
+        let answer = async { node.ask_member(holder, body, within).await?.whole().await };
         answer.await.map_err(|error| match error {
             Error::Command(CommandError::Request(error)) => error,
             // This node is stopping, and the request may or may not have arrived.
-            other => RequestError::AnswerLost { member: holder.to_string(), reason: other.to_string() },
+            other => RequestError::AnswerLost { member: holder.to_owned(), reason: other.to_string() },
         })
     }
 }

@@ -16,6 +16,7 @@ use crate::store::StoreError;
 use crate::store::backup::FILE_BYTES_MAX;
 use crate::uuid;
 use crate::web::answer::{Answer, Body};
+use crate::web::params::Params;
 use crate::web::request::Request;
 
 /// The only path whose handler takes parts.
@@ -32,11 +33,11 @@ pub(super) fn has_parts(request: &Request) -> bool {
 
 impl Forwarder {
     /// Returns the response to the last part, or to the first that is refused.
-    pub(super) async fn send_in_parts(&self, request: &Request) -> Reply {
+    pub(super) async fn send_in_parts(&self, request: &Request, params: &Params) -> Reply {
         let id =
             uuid::random().map_err(|error| ForwardError::Failed(StoreError::NotTaken(error.to_string())))?;
         let size = request.body.len();
-        let params = request.params.clone().without(&["upload", "offset", "size"]);
+        let params = params.clone().without(&["upload", "offset", "size"]);
         let params = params.with("upload", id).with("size", size);
         let (mut part, mut offset) = (request.clone(), 0);
         loop {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidings_core::store::Commit;
+use bytes::Bytes;
 
 use super::Local;
 use crate::store::StoreError;
@@ -17,13 +17,15 @@ impl Local {
     }
 
     /// Restores in one commit, so that readers, and the log after a crash, have all of it or none.
-    pub(in crate::store) async fn restore(&self, backup: Backup) -> Result<RestoreReport, StoreError> {
+    pub(in crate::store) async fn restore(
+        &self,
+        backup: Backup,
+        version: Bytes,
+    ) -> Result<RestoreReport, StoreError> {
         let shared = Arc::clone(&self.shared);
         let (report, wait) = offload(move || {
             let mut state = shared.lock();
-            let index = state.working.index() + 1;
-            let (changes, report) = backup.changes(state.working.with_prefix(b""), index);
-            let commit = (!changes.is_empty()).then_some(Commit { index, changes });
+            let (commit, report) = backup.commit(&state.working, version);
             if let Some(commit) = &commit {
                 state.working.apply(shared.now(), commit.clone());
             }

@@ -177,6 +177,10 @@ impl Local {
         wait.durable().await
     }
 
+    pub(super) fn write_error(&self) -> Option<String> {
+        self.shared.lock().pending.failure().map(str::to_owned)
+    }
+
     /// The nodes that have sessions.
     pub(super) fn nodes(&self) -> Vec<String> {
         self.shared.lock().nodes.all().cloned().collect()
@@ -245,7 +249,7 @@ impl Shared {
 async fn expire_sessions(shared: Arc<Shared>) {
     loop {
         // Expiries that were rolled back are retried after a pause.
-        if shared.lock().pending.is_failing() {
+        if shared.lock().pending.failure().is_some() {
             tokio::time::sleep(PAUSE).await;
         }
         let next = {

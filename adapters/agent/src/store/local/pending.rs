@@ -27,8 +27,8 @@ impl Batch {
 #[derive(Default)]
 pub(super) struct NextWrite {
     next: Batch,
-    /// The last write failed.
-    failing: bool,
+    /// Why the last write failed, if it did.
+    failure: Option<String>,
     /// Further commits are refused.
     closed: bool,
 }
@@ -62,13 +62,13 @@ impl NextWrite {
         self.closed && self.next.waiting.is_empty()
     }
 
-    pub(super) const fn is_failing(&self) -> bool {
-        self.failing
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
     }
 
-    /// Records whether a write failed. Returns whether that differs from the previous write.
-    pub(super) fn note(&mut self, failing: bool) -> bool {
-        std::mem::replace(&mut self.failing, failing) != failing
+    /// Records why a write failed, if it did. Returns whether writes have just started or stopped failing.
+    pub(super) fn note(&mut self, failure: Option<String>) -> bool {
+        std::mem::replace(&mut self.failure, failure).is_some() != self.failure.is_some()
     }
 }
 

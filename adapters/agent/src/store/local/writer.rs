@@ -106,7 +106,7 @@ fn publish(shared: &Shared, mut batch: Batch, log: &Log) {
     let now = shared.now();
     let mut state = shared.lock();
     let commits = std::mem::take(&mut batch.commits);
-    if !commits.is_empty() && state.pending.note(false) {
+    if !commits.is_empty() && state.pending.note(None) {
         log.info("store", format_args!("The store can be written again"));
     }
     let state = &mut *state;
@@ -132,7 +132,7 @@ fn roll_back(shared: &Shared, batch: Batch, error: WriteError, log: &Log) {
         WriteError::Refused(reason) => (reason.clone(), StoreError::Disk(reason)),
         WriteError::Unknown(reason) => (reason.clone(), StoreError::Unknown(reason)),
     };
-    if state.pending.note(true) {
+    if state.pending.note(Some(reason.clone())) {
         log.error("store", format_args!("The store is read-only, writes fail: {reason}"));
     }
     batch.notify_all(&Err(error.clone()));

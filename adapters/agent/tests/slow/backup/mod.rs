@@ -1,6 +1,7 @@
 //! Backup and restore, with every backend and through an agent that forwards.
 
 mod files;
+mod recovery;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -15,8 +15,7 @@ fn command(http: SocketAddr, words: &[&str]) -> Process {
 }
 
 const NO_STORE: &str = "start one agent of the cluster with -store (501 Not Implemented); trying for 30 s\n";
-const UNAVAILABLE: &str =
-    "Warning: No cluster leader (500 Internal Server Error); the store is back once its agent";
+const UNAVAILABLE: &str = "Warning: No cluster leader: the store host \"holder\" ";
 
 #[tokio::test]
 async fn commands_that_need_the_store_wait_for_it() {

@@ -27,7 +27,8 @@ pub(crate) async fn finds_the_store(agent: &Agent) {
 
 #[track_caller]
 fn assert_unavailable(answer: &Answer) {
-    assert_eq!((answer.status, &*answer.text()), (500, "No cluster leader"));
+    assert_eq!(answer.status, 500, "{}", answer.text());
+    assert!(answer.text().starts_with("No cluster leader: the store host \"holder\" "), "{}", answer.text());
 }
 
 #[tokio::test]
@@ -93,7 +94,7 @@ async fn an_unavailable_store_gives_only_that_error() {
     holder.process().signal("CONT");
     eventually("it goes on", async || get(a.http, "/v1/kv/x?raw").await.text() == "1").await;
     // One that leaves takes its store along.
-    holder.stop("INT");
+    assert_eq!(put(holder.http, "/v1/agent/leave", "").await.status, 200);
     eventually("it has left", async || get(a.http, "/v1/kv/x").await.status == 501).await;
 }
 

@@ -5,5 +5,6 @@ pub(crate) mod agents;
 mod detection;
 mod early;
 mod elsewhere;
+mod reboots;
 mod recorded;
 mod waiting;

@@ -1,0 +1,287 @@
+//! What an agent remembers about the cluster's store, and the rules that decide whether an announced store is that one.
+//!
+//! The catalog alone cannot tell: it forgets a failed host after a day, and everything when the whole cluster restarts.
+//! So each agent remembers the store that it has used, and publishes that memory. The memories of others protect agents
+//! that have none, above all a store host that has lost its disk. They also carry removals to agents that were down.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tidings_core::Status;
+
+use crate::store::announce::Announcement;
+
+/// Removals that an agent remembers. An agent that was down for more of them needs a `force-leave`.
+const REMOVALS_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Memory {
+    pub(super) used: Option<UsedStore>,
+    /// Oldest first.
+    removed: Vec<Removal>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct UsedStore {
+    pub(super) id: String,
+    pub(super) host: String,
+    /// Grows each time the store returns after a removal, so that the old removal no longer applies to it.
+    term: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Removal {
+    id: String,
+    /// The last term that the removal applies to.
+    term: u64,
+}
+
+/// What this agent knows about the cluster at one moment.
+pub(super) struct Cluster {
+    pub(super) me: String,
+    /// Including this agent's own.
+    pub(super) stores: Vec<Announcement>,
+    /// The memories of the other members, by name.
+    pub(super) peers: Vec<(Arc<str>, Arc<Memory>)>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Decision<'a> {
+    NoStore,
+    /// This is the cluster's store. Its host may be down.
+    Use(&'a Announcement),
+    /// The cluster's store was on this host, which no longer announces it.
+    Missing(String),
+    Replaced {
+        by: &'a Announcement,
+        previous_host: String,
+    },
+    Several(Vec<String>),
+}
+
+impl Memory {
+    /// Decides which store to use, and remembers it.
+    pub(super) fn decide<'a>(&mut self, cluster: &'a Cluster) -> Decision<'a> {
+        let removed = self.removals(cluster);
+        if let Some(UsedStore { id, term, .. }) = self.used.clone()
+            && let Some(last) = removed.get(&id).filter(|last| **last >= term)
+        {
+            self.forget(id, *last);
+        }
+        // A stopped host serves nothing, so it does not compete with the agent to which its store was moved.
+        let running: Vec<&Announcement> = cluster.stores.iter().filter(|it| it.stopped.is_none()).collect();
+        let store = match running[..] {
+            [store] => Some(store),
+            [] => cluster.stores.iter().find(|it| self.used.as_ref().is_none_or(|used| used.id == it.id)),
+            _ => return Decision::Several(running.iter().map(|it| it.host.clone()).collect()),
+        };
+        let Some(store) = store else {
+            let used = self.used.as_ref().or_else(|| most_common(cluster.votes(&removed).map(|it| it.1)));
+            return used.map_or(Decision::NoStore, |used| Decision::Missing(used.host.clone()));
+        };
+        // An agent that was restarted without its own store has given that store up.
+        let own = self.used.as_ref().filter(|used| used.host != cluster.me || store.host == cluster.me);
+        let previous = match own {
+            Some(used) if used.id != store.id => Some(used),
+            Some(_) if store.host != cluster.me => None,
+            // A host's memory of its own store proves nothing: it may have started alone, on an empty disk.
+            _ => cluster.outvoted_by(store, &removed),
+        };
+        match previous.map(|used| used.host.clone()) {
+            Some(previous_host) if store.is_live() => Decision::Replaced { by: store, previous_host },
+            Some(previous_host) => Decision::Missing(previous_host),
+            None => {
+                if store.is_live() {
+                    let after_removal = removed.get(&store.id).map_or(1, |last| last.saturating_add(1));
+                    let term = self.last_term(cluster, &store.id).max(after_removal);
+                    self.used = Some(UsedStore { id: store.id.clone(), host: store.host.clone(), term });
+                }
+                Decision::Use(store)
+            }
+        }
+    }
+
+    /// Whether this agent hosts a store, but the cluster uses another one that is announced too.
+    pub(super) fn hosts_extra_store(&self, cluster: &Cluster) -> bool {
+        let Some(own) = cluster.stores.iter().find(|it| it.host == cluster.me) else { return false };
+        let other = self.used.as_ref().filter(|used| used.id != own.id);
+        let used = other.or_else(|| cluster.outvoted_by(own, &self.removals(cluster)));
+        used.is_some_and(|used| cluster.stores.iter().any(|it| it.id == used.id))
+    }
+
+    /// Removes every store that this agent or a peer remembers on `host`, unless a live agent serves it. Returns whether
+    /// there was one.
+    pub(super) fn remove_stores_on(&mut self, host: &str, cluster: &Cluster) -> bool {
+        let removed = self.removals(cluster);
+        let remembered = cluster.votes(&removed).map(|it| it.1).chain(&self.used);
+        let is_served = |id: &str| cluster.stores.iter().any(|it| it.id == id && it.is_live());
+        let mut ids: Vec<String> =
+            remembered.filter(|it| it.host == host && !is_served(&it.id)).map(|it| it.id.clone()).collect();
+        ids.sort();
+        ids.dedup();
+        for id in &ids {
+            self.forget(id.clone(), self.last_term(cluster, id));
+        }
+        !ids.is_empty()
+    }
+
+    /// Removes the store that this agent has used.
+    pub(super) fn remove_used(&mut self, cluster: &Cluster) {
+        if let Some(id) = self.used.as_ref().map(|used| used.id.clone()) {
+            let term = self.last_term(cluster, &id);
+            self.forget(id, term);
+        }
+    }
+
+    fn forget(&mut self, id: String, term: u64) {
+        self.used.take_if(|used| used.id == id);
+        self.removed.retain(|removal| removal.id != id);
+        self.removed.push(Removal { id, term });
+        self.removed.drain(..self.removed.len().saturating_sub(REMOVALS_MAX));
+    }
+
+    /// The last removed term of each store, according to any agent.
+    fn removals(&self, cluster: &Cluster) -> BTreeMap<String, u64> {
+        let mut last = BTreeMap::new();
+        for Removal { id, term } in cluster.peers.iter().flat_map(|it| &it.1.removed).chain(&self.removed) {
+            if last.get(id).is_none_or(|known| known < term) {
+                last.insert(id.clone(), *term);
+            }
+        }
+        last
+    }
+
+    /// The highest term in which any agent has used this store, or 0.
+    fn last_term(&self, cluster: &Cluster, id: &str) -> u64 {
+        let used = cluster.peers.iter().flat_map(|it| &it.1.used).chain(&self.used);
+        used.filter(|used| used.id == id).map(|used| used.term).max().unwrap_or(0)
+    }
+}
+
+impl Cluster {
+    /// The stores that peers remember and that were not removed, each with the peer's name.
+    fn votes<'a>(
+        &'a self,
+        removed: &BTreeMap<String, u64>,
+    ) -> impl Iterator<Item = (&'a str, &'a UsedStore)> {
+        let used = self.peers.iter().filter_map(|(name, memory)| Some((&**name, memory.used.as_ref()?)));
+        used.filter(|(_, used)| removed.get(&used.id).is_none_or(|last| *last < used.term))
+    }
+
+    /// The store that the peers remember instead of this one. It takes a majority, so that one agent with a data directory
+    /// from another cluster cannot shut down a store that others use.
+    fn outvoted_by(&self, store: &Announcement, removed: &BTreeMap<String, u64>) -> Option<&UsedStore> {
+        let votes = self.votes(removed).filter(|(name, _)| *name != store.host).map(|it| it.1);
+        let (same, others): (Vec<_>, Vec<_>) = votes.partition(|used| used.id == store.id);
+        if others.len() > same.len() { most_common(others.into_iter()) } else { None }
+    }
+}
+
+fn most_common<'a>(votes: impl Iterator<Item = &'a UsedStore>) -> Option<&'a UsedStore> {
+    let mut counts = BTreeMap::new();
+    for used in votes {
+        counts.entry((&used.id, &used.host)).or_insert((0_usize, used)).0 += 1;
+    }
+    counts.into_values().max_by_key(|(count, _)| *count).map(|(_, used)| used)
+}
+
+impl Announcement {
+    /// Whether the host is running, as far as this agent knows.
+    pub(super) fn is_live(&self) -> bool {
+        self.status == Status::Alive && self.stopped.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chrono::DateTime;
+
+    use super::*;
+
+    fn live(id: &str, host: &str) -> Announcement {
+        Announcement { id: id.into(), host: host.into(), status: Status::Alive, stopped: None, stays: true }
+    }
+
+    fn stopped(id: &str, host: &str) -> Announcement {
+        Announcement { status: Status::Failed, stopped: Some(DateTime::UNIX_EPOCH), ..live(id, host) }
+    }
+
+    fn using(id: &str, host: &str) -> Memory {
+        Memory { used: Some(UsedStore { id: id.into(), host: host.into(), term: 1 }), removed: Vec::new() }
+    }
+
+    fn cluster(stores: &[Announcement], peers: &[(&str, &Memory)]) -> Cluster {
+        let peers = peers.iter().map(|(name, memory)| ((*name).into(), Arc::new((*memory).clone())));
+        Cluster { me: "me".into(), stores: stores.to_vec(), peers: peers.collect() }
+    }
+
+    fn decide(memory: &mut Memory, stores: &[Announcement], peers: &[(&str, &Memory)]) -> String {
+        match memory.decide(&cluster(stores, peers)) {
+            Decision::NoStore => "none".into(),
+            Decision::Use(store) => format!("use {}", store.host),
+            Decision::Missing(host) => format!("missing {host}"),
+            Decision::Replaced { by, previous_host } => format!("{} replaced {previous_host}", by.host),
+            Decision::Several(hosts) => hosts.join(" and "),
+        }
+    }
+
+    #[test]
+    fn only_the_store_in_use_is_accepted() {
+        let (fresh, old, new, mine) = (Memory::default(), using("1", "h"), using("2", "h"), using("2", "me"));
+        let failed = Announcement { status: Status::Failed, ..live("1", "h") };
+        type Case<'a> = (&'a str, &'a Memory, &'a [Announcement], &'a [(&'a str, &'a Memory)], &'a str);
+        let cases: [Case<'_>; 15] = [
+            ("no store", &fresh, &[], &[], "none"),
+            ("first store", &fresh, &[live("1", "h")], &[], "use h"),
+            ("reaped host", &old, &[], &[], "missing h"),
+            ("reaped host, new agent", &fresh, &[], &[("a", &old)], "missing h"),
+            ("empty disk", &old, &[live("2", "h")], &[("h", &new), ("a", &new)], "h replaced h"),
+            ("empty disk, new agent", &fresh, &[live("2", "h")], &[("h", &new), ("a", &old)], "h replaced h"),
+            ("own empty store, started alone", &mine, &[live("2", "me")], &[("a", &old)], "me replaced h"),
+            ("own empty store, peers are down", &old, &[live("2", "me")], &[], "me replaced h"),
+            ("one stranger", &mine, &[live("2", "me")], &[("a", &mine), ("b", &old)], "use me"),
+            ("gave up its own store", &mine, &[live("1", "h")], &[("a", &old)], "use h"),
+            ("moved", &old, &[stopped("1", "h"), live("1", "n")], &[], "use n"),
+            ("copied from a host that may be running", &old, &[failed, live("1", "n")], &[], "h and n"),
+            (
+                "new store beside a stopped one",
+                &old,
+                &[stopped("1", "h"), live("2", "n")],
+                &[],
+                "n replaced h",
+            ),
+            ("second store was stopped", &old, &[live("1", "h"), stopped("2", "n")], &[], "use h"),
+            ("only another store, stopped", &old, &[stopped("2", "n")], &[], "missing h"),
+        ];
+        for (name, memory, stores, peers, expected) in cases {
+            assert_eq!(decide(&mut memory.clone(), stores, peers), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_removal_reaches_an_agent_that_was_down_but_not_a_store_that_has_returned() {
+        let (mut remover, mut absent) = (using("1", "h"), using("1", "h"));
+        assert!(!remover.remove_stores_on("h", &cluster(&[live("1", "h")], &[])), "it is being served");
+        assert!(!remover.remove_stores_on("other", &cluster(&[], &[])));
+        assert!(remover.remove_stores_on("h", &cluster(&[], &[])));
+        assert_eq!(decide(&mut absent.clone(), &[live("2", "n")], &[("a", &remover)]), "use n");
+        assert_eq!(decide(&mut absent, &[live("1", "h")], &[("a", &remover)]), "use h");
+        assert_eq!(decide(&mut absent, &[], &[("a", &remover)]), "missing h");
+    }
+
+    #[test]
+    fn an_agent_without_a_memory_can_remove_the_store_that_its_peers_remember() {
+        let (mut fresh, mut old) = (Memory::default(), using("1", "h"));
+        assert!(fresh.remove_stores_on("h", &cluster(&[], &[("a", &old)])));
+        assert_eq!(decide(&mut old, &[], &[("b", &fresh)]), "none");
+    }
+
+    #[test]
+    fn removals_are_bounded() {
+        let mut memory = Memory::default();
+        (0..100).for_each(|id| memory.forget(id.to_string(), 1));
+        assert_eq!((memory.removed.len(), &*memory.removed[REMOVALS_MAX - 1].id), (REMOVALS_MAX, "99"));
+    }
+}

@@ -1,0 +1,339 @@
+//! Tracks which agent hosts the cluster's store (`adapters/agent/docs/store.md#when-the-store-host-is-down`).
+//!
+//! A store exists from the moment an agent uses it until `leave` or `force-leave` removes it. In between, requests that
+//! cannot reach it fail with a retryable error, and no other store is accepted in its place.
+
+mod memory;
+mod saved;
+mod state;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use chrono::{DateTime, Utc};
+use tidings_core::{Event, MemberEventKind, Status};
+use tidings_tokio::{Events, Notice};
+use tokio::sync::{Notify, watch};
+
+use self::memory::{Cluster, Decision, Memory};
+pub(crate) use self::saved::FILE;
+use self::saved::{PROPERTY, Saved};
+pub(crate) use self::state::{Away, AwayCause, Replaced, StoreState};
+use super::StoreBackend;
+use super::announce::{self, SERVICE};
+use crate::catalog::{LiveCatalog, Watch};
+use crate::log::Log;
+use crate::mutex::lock;
+
+/// Bytes of a peer's memory; a larger one is ignored.
+const MEMORY_BYTES_MAX: usize = 8 << 10;
+/// An update reads a property of every member. It is followed by a pause this many times as long as it took, which bounds
+/// its share of the CPU in a large cluster.
+const PAUSE_FACTOR: u32 = 20;
+
+/// Interval at which an agent that has not found the store checks whether its catalog is complete.
+const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Clones share the state.
+#[derive(Clone, Default)]
+pub(crate) struct StoreTracker(Arc<Inner>);
+
+#[derive(Default)]
+struct Inner {
+    context: OnceLock<Context>,
+    tracking: Mutex<Tracking>,
+    /// `None` until the agent has synced its catalog.
+    location: watch::Sender<Option<Location>>,
+    saved: watch::Sender<Saved>,
+    /// Requests an update.
+    outdated: Notify,
+}
+
+struct Context {
+    catalog: LiveCatalog,
+    /// Weak, so that a leftover handle of a stopped agent does not keep its data directory locked.
+    backend: Option<Weak<StoreBackend>>,
+    /// The ID of the store that this agent hosts for the cluster.
+    own_id: Option<String>,
+    log: Log,
+}
+
+#[derive(Default)]
+struct Tracking {
+    saved: Saved,
+    /// The host has failed or was named in a `force-leave`, so that its next leave is a forced one.
+    is_leave_forced: bool,
+    /// The host was last seen with the store, and stays a member when it is stopped: it leaves only on request.
+    is_leave_explicit: bool,
+    /// This agent is leaving, and must not adopt its own store again.
+    is_leaving: bool,
+}
+
+/// The state of the store, and what forwarding a request needs besides.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Location {
+    pub(crate) state: StoreState,
+    /// The ID of the store in use, if it is announced. Its host may be reachable even though it is marked as failed.
+    pub(crate) id: Option<String>,
+}
+
+impl StoreTracker {
+    /// Loads the previous run's memory from `file`. The returned future does the tracking, until it is dropped.
+    pub(crate) fn start(
+        &self,
+        catalog: LiveCatalog,
+        backend: Option<&Arc<StoreBackend>>,
+        own_id: Option<String>,
+        file: Option<PathBuf>,
+        log: Log,
+    ) -> impl Future<Output = ()> + use<> {
+        let (events, node) = (catalog.node().subscribe(), catalog.node().clone());
+        let backend = backend.map(Arc::downgrade);
+        let context = self.0.context.get_or_init(|| Context { catalog, backend, own_id, log: log.clone() });
+        let file = file.filter(|_| !context.is_private());
+        let saved = file.as_deref().map(|file| Saved::load(file, &log)).unwrap_or_default();
+        lock(&self.0.tracking).saved = saved.clone();
+        self.0.saved.send_replace(saved.clone());
+        let (tracker, changes) = (self.clone(), self.0.saved.subscribe());
+        async move {
+            // Separate, so that a slow disk delays no request.
+            tokio::join!(tracker.follow(events), saved::write_changes(saved, changes, file, node, log));
+        }
+    }
+
+    /// Never waits.
+    pub(crate) fn state(&self) -> StoreState {
+        self.location().state
+    }
+
+    pub(crate) fn location(&self) -> Location {
+        let location = self.0.location.borrow().clone();
+        let mut location = location.unwrap_or(Location { state: StoreState::Starting, id: None });
+        if let StoreState::Here { write_error } = &mut location.state {
+            *write_error = self.backend().and_then(|it| it.write_error());
+        }
+        location
+    }
+
+    /// Waits until the state reflects the first sync of the catalog.
+    pub(crate) async fn synced(&self) {
+        // Cannot fail: `self` holds the sender.
+        let _ = self.changes().wait_for(Option::is_some).await;
+    }
+
+    /// Notifies of changes of the state, except for those of `write_error`.
+    pub(crate) fn changes(&self) -> watch::Receiver<Option<Location>> {
+        self.0.location.subscribe()
+    }
+
+    /// This agent's own backend, of any kind.
+    pub(crate) fn backend(&self) -> Option<Arc<StoreBackend>> {
+        self.0.context.get()?.backend.as_ref()?.upgrade()
+    }
+
+    /// The ID of the store that this agent hosts for the cluster.
+    pub(crate) fn own_id(&self) -> Option<&str> {
+        self.0.context.get()?.own_id.as_deref()
+    }
+
+    /// Whether this agent hosts a store that the cluster may depend on, as opposed to a second one started by mistake.
+    pub(crate) fn hosts_needed_store(&self) -> bool {
+        self.0.context.get().is_some_and(|context| {
+            context.own_id.is_some()
+                && !lock(&self.0.tracking).saved.memory.hosts_extra_store(&context.cluster())
+        })
+    }
+
+    /// Applies a `force-leave` of `host` to the store. Unlike the removal of a member, this also works if the host was
+    /// reaped, or is alive without the store. Returns whether a store was removed.
+    pub(crate) fn force_leave(&self, host: &str) -> bool {
+        let Some(context) = self.0.context.get() else { return false };
+        let mut tracking = lock(&self.0.tracking);
+        let is_removed = tracking.saved.memory.remove_stores_on(host, &context.cluster());
+        // A host that has just crashed is still alive here. Its store is removed when it has left.
+        tracking.is_leave_forced |= tracking.host() == Some(host);
+        if is_removed {
+            context.log.warn("store", format_args!("The store on {host:?} was removed by force-leave"));
+            self.0.outdated.notify_one();
+        }
+        is_removed
+    }
+
+    /// Forgets this agent's own store, which leaves the cluster with it.
+    pub(crate) fn leave(&self) {
+        let Some(context) = self.0.context.get() else { return };
+        let mut tracking = lock(&self.0.tracking);
+        tracking.is_leaving = true;
+        if tracking.saved.memory.used.as_ref().is_some_and(|used| Some(&used.id) == context.own_id.as_ref()) {
+            tracking.saved.memory.used = None;
+            self.0.saved.send_replace(tracking.saved.clone());
+        }
+    }
+
+    async fn follow(&self, mut events: Events) {
+        let Some(context) = self.0.context.get() else { return };
+        if context.is_private() {
+            self.0.location.send_replace(Some(Location { state: StoreState::Private, id: None }));
+            return;
+        }
+        let mut announcements = context.catalog.watch(Watch::Service(SERVICE.into()));
+        let updates = async {
+            context.catalog.synced().await;
+            loop {
+                let begun = Instant::now();
+                self.update(context);
+                tokio::time::sleep(begun.elapsed() * PAUSE_FACTOR).await;
+                tokio::select! {
+                    () = self.0.outdated.notified() => {}
+                    Ok(()) = announcements.changed() => {}
+                    () = tokio::time::sleep(STARTING_POLL_INTERVAL), if self.state() == StoreState::Starting => {}
+                }
+            }
+        };
+        let notices = async {
+            while let Some(notice) = events.next().await {
+                let is_relevant = match notice {
+                    Notice::Event(event) => self.on_event(context, &event),
+                    Notice::Missed(_) => true,
+                    _ => false,
+                };
+                if is_relevant {
+                    self.0.outdated.notify_one();
+                }
+            }
+        };
+        tokio::select! {
+            () = updates => {}
+            () = notices => {}
+        }
+    }
+
+    /// Returns whether the event may change the state.
+    fn on_event(&self, context: &Context, event: &Event) -> bool {
+        let Event::Members(event) = event else {
+            return matches!(event, Event::Property { key, .. } if **key == *PROPERTY);
+        };
+        let mut tracking = lock(&self.0.tracking);
+        if event.members.iter().any(|member| tracking.host() == Some(member.name())) {
+            match event.kind {
+                MemberEventKind::Join => tracking.is_leave_forced = false,
+                MemberEventKind::Failed => tracking.is_leave_forced = true,
+                MemberEventKind::Leave if tracking.is_leave_forced || tracking.is_leave_explicit => {
+                    tracking.saved.memory.remove_used(&context.cluster());
+                }
+                _ => {}
+            }
+        }
+        true
+    }
+
+    fn update(&self, context: &Context) {
+        let mut tracking = lock(&self.0.tracking);
+        if tracking.is_leaving {
+            return;
+        }
+        let location = tracking.locate(context);
+        self.0.saved.send_if_modified(|saved| std::mem::replace(saved, tracking.saved.clone()) != *saved);
+        self.0.location.send_if_modified(|known| {
+            let before = known.replace(location.clone());
+            let problem = before.as_ref().and_then(|it| it.state.problem());
+            match (location.state.problem(), problem) {
+                (Some(now), before) if Some(&now) != before.as_ref() => {
+                    context.log.warn("store", format_args!("The store is unavailable: {now}"));
+                }
+                (None, Some(_)) if location.id.is_some() => {
+                    context.log.info("store", format_args!("The store is available again"));
+                }
+                _ => {}
+            }
+            before != *known
+        });
+    }
+}
+
+impl Tracking {
+    /// The host of the store that this agent has used.
+    fn host(&self) -> Option<&str> {
+        self.saved.memory.used.as_ref().map(|used| &*used.host)
+    }
+
+    fn locate(&mut self, context: &Context) -> Location {
+        let (cluster, view) = (context.cluster(), context.catalog.node().view());
+        let status = |host: &str| view.get(host).map(|member| member.status());
+        let before = self.host().map(str::to_owned);
+        let decision = self.saved.memory.decide(&cluster);
+        if self.host() != before.as_deref() {
+            (self.is_leave_forced, self.is_leave_explicit) = (false, false);
+        }
+        if self.host().is_some_and(|host| status(host) == Some(Status::Alive)) {
+            let used = self.saved.memory.used.as_ref();
+            let is_used = |it: &&announce::Announcement| {
+                used.is_some_and(|used| (&used.id, &used.host) == (&it.id, &it.host))
+            };
+            self.is_leave_explicit = cluster.stores.iter().find(is_used).is_some_and(|it| it.stays);
+        }
+        let id = if let Decision::Use(store) = decision { Some(store.id.clone()) } else { None };
+        let state = match decision {
+            Decision::NoStore | Decision::Missing(_) if !context.catalog.is_complete() => {
+                StoreState::Starting
+            }
+            Decision::NoStore => StoreState::None,
+            Decision::Several(hosts) => StoreState::Several(hosts),
+            Decision::Replaced { by, previous_host } => {
+                StoreState::Replaced(Replaced { host: by.host.clone(), previous_host })
+            }
+            Decision::Use(store) if store.host == cluster.me => StoreState::Here { write_error: None },
+            Decision::Use(store) => match store.stopped {
+                Some(time) => self.away(store.host.clone(), AwayCause::Stopped, Some(time)),
+                None if store.status == Status::Failed => {
+                    self.away(store.host.clone(), AwayCause::Unreachable, None)
+                }
+                None => StoreState::At { host: store.host.clone() },
+            },
+            Decision::Missing(host) => {
+                let cause = match status(&host) {
+                    Some(Status::Alive) => AwayCause::WithoutStore,
+                    Some(Status::Leaving | Status::Left) => AwayCause::Left,
+                    _ => AwayCause::Unreachable,
+                };
+                self.away(host, cause, None)
+            }
+        };
+        if matches!(state, StoreState::None | StoreState::Here { .. } | StoreState::At { .. }) {
+            self.saved.away_since = None;
+        }
+        Location { state, id }
+    }
+
+    fn away(&mut self, host: String, cause: AwayCause, stopped: Option<DateTime<Utc>>) -> StoreState {
+        let noticed = self.saved.away_since.and_then(|seconds| DateTime::from_timestamp(seconds, 0));
+        let since = stopped.or(noticed).unwrap_or_else(Utc::now);
+        self.saved.away_since = Some(since.timestamp());
+        StoreState::Away(Away { host, since, cause })
+    }
+}
+
+impl Context {
+    fn is_private(&self) -> bool {
+        self.backend.is_some() && self.own_id.is_none()
+    }
+
+    /// Runs in time proportional to the number of members.
+    fn cluster(&self) -> Cluster {
+        let node = self.catalog.node();
+        let (view, registry, me) = (node.view(), node.registry(), node.config().name.clone());
+        // Nearly all members remember the same, so each distinct text is parsed once.
+        let mut parsed: HashMap<&str, Option<Arc<Memory>>> = HashMap::new();
+        let others = view.iter().filter(|member| member.name() != me && member.status() != Status::Left);
+        let peers = others.filter_map(|member| {
+            let text =
+                registry.property(member.name(), PROPERTY).filter(|it| it.len() <= MEMORY_BYTES_MAX)?;
+            let memory = parsed.entry(text).or_insert_with(|| serde_json::from_str(text).ok().map(Arc::new));
+            Some((member.identity().name.clone(), memory.clone()?))
+        });
+        let peers = peers.collect();
+        Cluster { stores: announce::all(&self.catalog, self.own_id.as_deref()), peers, me }
+    }
+}

@@ -1,0 +1,135 @@
+//! The state of the cluster's store as one agent sees it, and what to tell users about it.
+
+use std::fmt;
+
+use chrono::{DateTime, SecondsFormat, Utc};
+
+use crate::quote::{EscapedText, Quoted};
+use crate::store::StoreError;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum StoreState {
+    /// The agent has just started, and may not have heard of the store yet.
+    Starting,
+    /// No agent hosts a store, and none remembers one.
+    None,
+    /// This agent has a store in memory or in etcd, and does not use the cluster's.
+    Private,
+    /// This agent hosts the store.
+    Here {
+        /// Why the last write to the disk failed, if it did.
+        write_error: Option<String>,
+    },
+    /// Another agent hosts the store, and is alive.
+    At { host: String },
+    /// The store is unavailable, but nobody has removed it.
+    Away(Away),
+    /// All these agents host a store.
+    Several(Vec<String>),
+    /// The only store is not the one that the cluster has been using.
+    Replaced(Replaced),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Away {
+    pub(crate) host: String,
+    /// When the host was stopped, or else when this agent noticed that it was gone.
+    pub(crate) since: DateTime<Utc>,
+    pub(crate) cause: AwayCause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AwayCause {
+    /// A signal stopped the host's agent.
+    Stopped,
+    /// The host has failed, was reaped, or has not been seen since this agent started.
+    Unreachable,
+    /// The host left in a way that does not remove the store. Release 0.2.0 also leaves when it is merely stopped.
+    Left,
+    /// The host's agent runs without `-store`.
+    WithoutStore,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Replaced {
+    /// The host of the unknown store.
+    pub(crate) host: String,
+    /// The host of the store that was in use. It equals `host` if that came back with an empty disk.
+    pub(crate) previous_host: String,
+}
+
+impl StoreState {
+    /// The other agent that hosts the store in use, even while it is away.
+    pub(crate) fn host(&self) -> Option<&str> {
+        match self {
+            StoreState::At { host } | StoreState::Away(Away { host, .. }) => Some(host),
+            _ => None,
+        }
+    }
+
+    /// The error that requests get in this state.
+    pub(crate) fn error(&self) -> Option<StoreError> {
+        match self {
+            StoreState::Away(away) => Some(StoreError::NotTaken(away.to_string())),
+            StoreState::Replaced(replaced) => Some(StoreError::NotTaken(replaced.to_string())),
+            StoreState::Several(hosts) => {
+                let names: Vec<String> = hosts.iter().map(|name| Quoted(name).to_string()).collect();
+                Some(StoreError::MultipleStores(names.join(" and ")))
+            }
+            _ => None,
+        }
+    }
+
+    /// What is wrong with the store, and what to do about it.
+    pub(crate) fn problem(&self) -> Option<String> {
+        match self {
+            StoreState::Here { write_error: Some(error) } => Some(format!(
+                "the last write to the store failed: {error}. Free some disk space, or make the data directory writable"
+            )),
+            StoreState::Away(away) => Some(away.to_string()),
+            StoreState::Replaced(replaced) => Some(replaced.to_string()),
+            _ => self.error().map(|error| error.to_string()),
+        }
+    }
+}
+
+impl fmt::Display for Away {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (what, advice) = match self.cause {
+            AwayCause::Stopped => ("was stopped at", "Start its agent again"),
+            AwayCause::Unreachable => ("has been unreachable since", "Bring it back"),
+            AwayCause::Left => ("left the cluster at", "Start its agent again"),
+            AwayCause::WithoutStore => ("has been running without the store since", "Restart it with -store"),
+        };
+        let since = self.since.to_rfc3339_opts(SecondsFormat::Secs, true);
+        write!(
+            f,
+            "the store host {} {what} {since}. {advice}. If the store is gone for good, run `tidings force-leave {}`",
+            Quoted(&self.host),
+            EscapedText(&self.host)
+        )
+    }
+}
+
+impl fmt::Display for Replaced {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (host, previous) = (Quoted(&self.host), Quoted(&self.previous_host));
+        if self.host == self.previous_host {
+            write!(
+                f,
+                "{host} came back with a new store, which may be empty. Restart it with its old data directory"
+            )?;
+        } else {
+            write!(
+                f,
+                "{host} has a new store, which may be empty, but the cluster's store was on {previous}. Bring that host \
+                 back, and restart {host} without -store"
+            )?;
+        }
+        write!(
+            f,
+            ". To use the new store instead, run `tidings force-leave {}`",
+            EscapedText(&self.previous_host)
+        )
+    }
+}
