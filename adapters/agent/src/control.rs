@@ -12,7 +12,7 @@ use tidings_tokio::{Error, Handle, Joined, QueryStream};
 
 use self::join_state::{JoinMethod, JoinState};
 use crate::access::Gate;
-use crate::config::render_tags;
+use crate::config::{SeedList, render_tags};
 use crate::files;
 use crate::log::Log;
 use crate::mutex::lock;
@@ -98,12 +98,13 @@ impl Control {
         replay: bool,
     ) -> Result<Joined, Error> {
         let log = &self.0.log;
-        log.info("agent", format_args!("joining: [{}] replay: {replay}", addresses.join(" ")));
+        let seeds = SeedList::of_command(&addresses);
+        log.info("agent", format_args!("joining: [{}] replay: {replay}", seeds.valid.join(" ")));
         if addresses.is_empty() {
             return Ok(Joined::default());
         }
-        self.0.join_state.begin(method, addresses.iter().cloned());
-        let mut result = self.0.node.join(addresses, replay).await;
+        self.0.join_state.begin(method, seeds.valid.iter().cloned());
+        let mut result = self.join_valid(seeds, replay).await;
         if let Err(Error::Command(CommandError::NameTaken { contacted, .. })) = &result {
             // As in Serf, the members vote on the name conflict, and the outcome is logged.
             let mut joined = Joined::default();
@@ -119,6 +120,18 @@ impl Control {
                 log.info("agent", format_args!("joined: {} nodes", joined.contacted));
             }
             Err(error) => log.warn("agent", format_args!("error joining: {error}")),
+        }
+        result
+    }
+
+    /// Passes only the valid addresses to the node, and adds the others to its failures.
+    async fn join_valid(&self, seeds: SeedList, replay: bool) -> Result<Joined, Error> {
+        if seeds.valid.is_empty() {
+            return Err(CommandError::Join(seeds.invalid).into());
+        }
+        let mut result = self.0.node.join(seeds.valid, replay).await;
+        if let Ok(Joined { failures, .. }) | Err(Error::Command(CommandError::Join(failures))) = &mut result {
+            failures.extend(seeds.invalid);
         }
         result
     }

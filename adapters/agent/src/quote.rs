@@ -59,6 +59,17 @@ impl fmt::Display for LogText<'_> {
     }
 }
 
+/// Whether a value has the shape of a credential: a URL with a user or a query, `key=value` pairs, a padded base64 key,
+/// or the lines of a PEM file. Error messages must not quote such a value.
+pub(crate) fn may_hold_secret(value: &str) -> bool {
+    value.contains(['@', '=', '\n'])
+}
+
+/// The value for an error message, or `...` if it [may hold a secret](may_hold_secret).
+pub(crate) fn redacted(value: &str) -> &str {
+    if may_hold_secret(value) { "..." } else { value }
+}
+
 /// Whether this is a bidirectional control character, which can disguise text.
 pub(crate) const fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -23,7 +23,10 @@ fn the_sample_configuration_is_valid_with_all_its_examples() {
     assert!(text.contains("\nencrypt_key = ") && text.contains("\n    interval = "), "{text}");
     let text = text.replace("WAN KEY", "MDEyMzQ1Njc4OWFiY2RlZg==");
     fs::write(dir.path().join("a.hcl"), text.replace("\"KEY\"", "\"ZWlnaHQgYW5kIGVpZ2h0IQ==\"")).unwrap();
-    let words = ["agent", "-check-config", "-config-file=a.hcl", "-data-dir=data"].map(str::to_owned);
+    // The sample's addresses are not those of this host.
+    let own = ["-bind=127.0.0.1", "-wan-advertise=127.0.0.1"];
+    let words =
+        ["agent", "-check-config", "-config-file=a.hcl", "-data-dir=data", own[0], own[1]].map(str::to_owned);
     let checked = Process::start(dir.path(), &words).end();
     assert_eq!(checked, (Some(0), "==> The configuration is valid\n".to_owned()));
 }

@@ -1,5 +1,11 @@
 //! The program's start and its ways to end, against the recorded output of Serf.
 
+mod check_config;
+mod cluster_name;
+mod host;
+mod ipv6;
+mod secrets;
+
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};

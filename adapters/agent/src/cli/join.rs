@@ -2,10 +2,12 @@
 
 use clap::Parser;
 use serde_json::{Value, json};
+use tidings_core::CommandError;
 
 use super::flags::Switch as _;
 use super::rpc::{self, RpcFlags};
 use super::terminal::{Context as _, Failure, Terminal, require_words};
+use crate::config::SeedList;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -28,14 +30,20 @@ pub(crate) struct Flags {
 
 pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
     require_words(&flags.words, "At least one address to join must be specified.")?;
+    // The agent checks this too, but older versions and Serf would log the address and look it up.
+    let seeds = SeedList::of_command(&flags.words);
+    if seeds.valid.is_empty() {
+        return Err(Failure::because("Error joining the cluster", CommandError::Join(seeds.invalid)));
+    }
+    seeds.invalid.iter().for_each(|failure| terminal.warn(failure));
     let client = flags.rpc.connect(terminal).await?;
     let joined = if flags.wan {
-        let request = json!({ "existing": flags.words, "wan": true });
+        let request = json!({ "existing": seeds.valid, "wan": true });
         let answer: Value =
             rpc::operate(&client, "join", &request).await.context("Error joining the WAN pool")?;
         answer["num"].as_u64().unwrap_or(0)
     } else {
-        client.join(flags.words, flags.replay).await.context("Error joining the cluster")? as u64
+        client.join(seeds.valid, flags.replay).await.context("Error joining the cluster")? as u64
     };
     if joined == 0 {
         let why = "only the agent itself answered there; name another member of the cluster";

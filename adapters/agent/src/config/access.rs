@@ -15,6 +15,7 @@ use crate::access::{
     GLOBAL_MANAGEMENT, HTTP_TOKEN, Hash, Proof, Rule, SECRET_MAX, TokenSpec, Tokens, check_name,
 };
 use crate::listen::is_off;
+use crate::quote::redacted;
 
 /// Bytes of the rules of one policy.
 const POLICY_BYTES_MAX: usize = 64 << 10;
@@ -154,7 +155,10 @@ fn hosts(given: &[String]) -> Result<Vec<String>, ConfigError> {
     match given.iter().find(|host| host.is_empty() || host.contains([':', '/', '*', ' '])) {
         Some(host) => Err(ConfigError::Setting {
             key: "http_hosts",
-            reason: format!("Invalid http_hosts: {host:?}: it must be a host name, without scheme and port"),
+            reason: format!(
+                "Invalid http_hosts: {:?}: it must be a host name, without scheme and port",
+                redacted(host)
+            ),
         }),
         None => Ok(given.to_vec()),
     }

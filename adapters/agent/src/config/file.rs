@@ -11,89 +11,20 @@ use serde_json::Value;
 
 use super::access::Block;
 use super::definitions::{Definition, DefinitionKind};
-use super::error::ConfigError;
 use super::hcl;
-use super::row::Slot;
+use super::row::{Slot, is_secret};
 use super::timings::TimingError;
-use super::unknown::keys_hint;
 use super::values::Settings;
 use crate::duration;
 use crate::errors::FileError;
 use crate::handlers::EventScript;
+use crate::quote::may_hold_secret;
 use crate::text;
 
 /// A larger file is surely not a configuration file.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Where settings come from besides flags.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
-    File(PathBuf),
-    /// All its `*.json` and `*.hcl` files in the order of their names, without those of sub-directories.
-    Dir(PathBuf),
-}
-
-/// Reads and merges the sources in order. Passes each error to `failed`.
-///
-/// # Errors
-/// The first error that `failed` returns.
-pub(super) fn read_sources(
-    sources: &[Source],
-    failed: &mut dyn FnMut(ConfigError) -> Result<(), ConfigError>,
-) -> Result<Settings, ConfigError> {
-    let mut settings = Settings::default();
-    let mut files = Vec::new();
-    for source in sources {
-        match source {
-            Source::File(path) => files.push(path.clone()),
-            Source::Dir(path) => match list(path) {
-                Ok(listed) => {
-                    files.extend(listed.configuration);
-                    settings.unread.extend(listed.others);
-                }
-                Err(reason) => failed(ConfigError::read(path, reason))?,
-            },
-        }
-        for file in files.drain(..) {
-            match read_file(&file) {
-                Ok(read) => settings.merge(read),
-                Err(error) => failed(error)?,
-            }
-        }
-    }
-    Ok(settings)
-}
-
-#[derive(Default)]
-struct ConfigFiles {
-    configuration: Vec<PathBuf>,
-    /// Skipped files that a user may expect to be read.
-    others: Vec<PathBuf>,
-}
-
-fn list(dir: &Path) -> Result<ConfigFiles, String> {
-    let failed = |error: io::Error| FileError::new("open", dir, error).to_string();
-    let mut listed = ConfigFiles::default();
-    for entry in fs::read_dir(dir).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let path = entry.path();
-        // Editors and container runtimes create hidden files of their own.
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        // Archives and shares written by macOS have a binary `._NAME` beside each file.
-        let is_apple_double = entry.file_name().as_encoded_bytes().starts_with(b"._");
-        if (has_extension(&path, "json") || has_extension(&path, "hcl")) && path.is_file() && !is_apple_double
-        {
-            listed.configuration.push(path);
-        } else if !path.is_dir() && !is_hidden {
-            listed.others.push(path);
-        }
-    }
-    listed.configuration.sort();
-    listed.others.sort();
-    Ok(listed)
-}
-
-fn has_extension(path: &Path, extension: &str) -> bool {
+pub(super) fn has_extension(path: &Path, extension: &str) -> bool {
     path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
 }
 
@@ -103,20 +34,6 @@ fn has_extension(path: &Path, extension: &str) -> bool {
 /// The syntax is invalid.
 pub(crate) fn parse_as(path: &Path, text: &str) -> Result<Value, String> {
     if has_extension(path, "hcl") { hcl::parse(text) } else { parse(text) }
-}
-
-fn read_file(path: &Path) -> Result<Settings, ConfigError> {
-    let text = read_text(path).map_err(|reason| ConfigError::read(path, reason))?;
-    let mut settings = parse_as(path, &text).and_then(|value| settings_of(&value)).map_err(|reason| {
-        let empty = || "The file is empty; one without settings holds {}".to_owned();
-        let hint = text.trim().is_empty().then(empty).or_else(|| keys_hint(&reason));
-        ConfigError::Decode { path: path.to_owned(), reason, hint }
-    })?;
-    settings.access.set_source(path, &text);
-    for definition in &mut settings.definitions {
-        definition.file = path.to_owned();
-    }
-    Ok(settings)
 }
 
 /// Reads a file, with Serf's error text: `open nope: no such file or directory`.
@@ -137,15 +54,14 @@ pub(super) fn decode(text: &str) -> Result<Settings, String> {
     settings_of(&parse(text)?)
 }
 
-fn settings_of(value: &Value) -> Result<Settings, String> {
-    let Value::Object(object) = value else {
+pub(super) fn settings_of(value: &Value) -> Result<Settings, String> {
+    if !value.is_object() {
         return Err(problems(vec![format!("'' expected a map, got '{}'", kind(value))]));
-    };
+    }
     let mut settings = Settings::default();
     let mut errors = Vec::new();
     let mut unknown = Vec::new();
-    let mut entries = Vec::new();
-    flatten(&mut settings, "", object, &mut entries);
+    let entries = entries(value);
     let mut seen = BTreeMap::new();
     for (name, value) in &entries {
         let key = name.to_ascii_lowercase();
@@ -179,7 +95,15 @@ fn settings_of(value: &Value) -> Result<Settings, String> {
     Ok(settings)
 }
 
-/// Flattens nested groups into entries with dotted keys.
+/// The entries of a file, with dotted keys for those in nested groups.
+pub(super) fn entries(file: &Value) -> Vec<(String, &Value)> {
+    let mut entries = Vec::new();
+    if let Value::Object(object) = file {
+        flatten(&mut Settings::default(), "", object, &mut entries);
+    }
+    entries
+}
+
 fn flatten<'a>(
     settings: &mut Settings,
     before: &str,
@@ -227,7 +151,7 @@ fn problems(mut errors: Vec<String>) -> String {
 /// Checks a value's type and stores it; `null` counts as absent.
 fn fill(key: &str, slot: Slot<'_>, value: &Value, errors: &mut Vec<String>) {
     let wrong = |expected: &str| {
-        let shown = if is_secret(key) { "...".to_owned() } else { plain(value) };
+        let shown = shown(key, value);
         format!(
             "'{key}' expected type '{expected}', got unconvertible type '{}', value: '{shown}'",
             kind(value)
@@ -322,15 +246,10 @@ fn text_item(path: &str, item: &Value, errors: &mut Vec<String>) -> Option<Strin
         _ => errors.push(format!(
             "'{path}' expected type 'string', got unconvertible type '{}', value: '{}'",
             kind(item),
-            plain(item)
+            shown(path, item)
         )),
     }
     None
-}
-
-/// Whether messages must hide the setting's value.
-fn is_secret(key: &str) -> bool {
-    ["password", "token", "encrypt_key", "rpc_auth", "secret"].iter().any(|word| key.contains(word))
 }
 
 /// Go's names of JSON types, as in Serf's error texts.
@@ -345,18 +264,13 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// Shows a value without quotes, lists as `[a b]`, maps as `map[k:v]`.
-fn plain(value: &Value) -> String {
+/// A value for an error message. Lists and objects are omitted, since any of their items may be a secret.
+fn shown(key: &str, value: &Value) -> String {
     match value {
-        Value::Null => "<nil>".to_owned(),
-        Value::String(text) => text.clone(),
-        Value::Array(items) => format!("[{}]", items.iter().map(plain).collect::<Vec<_>>().join(" ")),
-        Value::Object(items) => {
-            let entries: Vec<_> =
-                items.iter().map(|(name, item)| format!("{name}:{}", plain(item))).collect();
-            format!("map[{}]", entries.join(" "))
-        }
-        other => other.to_string(),
+        _ if is_secret(key) => "...".to_owned(),
+        Value::String(text) if !may_hold_secret(text) => text.clone(),
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+        _ => "...".to_owned(),
     }
 }
 
@@ -453,24 +367,6 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_as_editors_save_it_and_others_are_named() {
-        let dir = tempfile::tempdir().unwrap();
-        let name = |name: &str| dir.path().join(name);
-        fs::write(name("a.json"), b"\xef\xbb\xbf{\"node_name\": \"a\", \"retry_interval\": 5000000000}\r\n")
-            .unwrap();
-        fs::write(name("b.JSON"), b"\xff\xfe{\0\"\0r\0o\0l\0e\0\"\0:\0\"\0\xfc\0\"\0}\0").unwrap();
-        fs::write(name("web.hcl"), "service {\n  name = \"web\"\n}\n").unwrap();
-        for other in ["d.toml", "c.yaml", ".a.json.swp"] {
-            fs::write(name(other), "").unwrap();
-        }
-        let settings = read_sources(&[Source::Dir(dir.path().to_owned())], &mut Err).unwrap();
-        assert_eq!((settings.node_name.as_str(), settings.role.as_str()), ("a", "ü"));
-        assert_eq!(settings.retry_interval.as_secs(), 5);
-        assert_eq!(settings.unread, [name("c.yaml"), name("d.toml")]);
-        assert_eq!(settings.definitions[0].place(), format!("'{}': service", name("web.hcl").display()));
-    }
-
-    #[test]
     fn arbitrary_bytes_are_refused_or_taken_without_panic() {
         fn check(text: String) -> bool {
             let _ = decode(&text);
@@ -478,13 +374,5 @@ mod tests {
             true
         }
         quickcheck::quickcheck(check as fn(String) -> bool);
-    }
-
-    #[test]
-    fn what_macos_puts_beside_a_file_is_no_configuration() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("web.json"), "{}").unwrap();
-        fs::write(dir.path().join("._web.json"), b"\0\x05\x16\x07").unwrap();
-        assert_eq!(list(dir.path()).unwrap().configuration, [dir.path().join("web.json")]);
     }
 }

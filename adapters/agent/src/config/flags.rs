@@ -5,14 +5,14 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::error::ConfigError;
-use super::file::{self, Source};
 use super::row::{self, Setting, Slot};
+use super::sources::{self, Source};
 use super::tags::parse_tag;
 use super::unknown;
 use super::values::Settings;
 use crate::duration;
 use crate::go;
-use crate::quote::Quoted;
+use crate::quote::{Quoted, may_hold_secret, redacted};
 use crate::text;
 
 /// Name, value placeholder and help of the flags that are not settings. All others are in `settings.rs`.
@@ -63,17 +63,35 @@ pub enum FlagError {
     Value(String),
 }
 
-/// The error for a positional argument. Serf silently ignores all flags after one.
-fn surplus(word: &str, switch: Option<&str>) -> FlagError {
-    let what = format!("Error: Unexpected argument {}", Quoted(word));
-    let name = word.trim_start_matches(|c| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}'));
-    if !word.starts_with('-') && name != word {
-        return FlagError::Value(format!("{what}: it begins with a typographic dash; write -{name}"));
-    }
-    FlagError::Value(match switch.filter(|_| go::parse_bool(word).is_some()) {
-        Some(name) => format!("{what}: write -{name}={word}"),
-        None => format!("{what}: the agent takes flags alone"),
+/// The error for a positional argument. Serf silently ignores all flags after one. `previous` is the flag before it, and
+/// whether that is a switch without a value.
+fn surplus(word: &str, previous: Option<(&Flag, bool)>) -> FlagError {
+    let is_dash = |c| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
+    let follows_secret = previous.is_some_and(|(flag, _)| row::is_secret(flag.key));
+    let shown = match word.starts_with(is_dash) {
+        true => &without_value(word),
+        false if follows_secret => "...",
+        false => redacted(word),
+    };
+    let what = format!("Error: Unexpected argument {}", Quoted(shown));
+    let name = shown.trim_start_matches(is_dash);
+    FlagError::Value(match previous {
+        _ if !word.starts_with('-') && name != shown => {
+            format!("{what}: it begins with a typographic dash; write -{name}")
+        }
+        Some((flag, true)) if go::parse_bool(word).is_some() || flag.key == "store" => {
+            format!("{what}: write -{}={shown}", flag.name)
+        }
+        _ => format!("{what}: the agent takes flags alone"),
     })
+}
+
+/// A mistyped flag for an error message. Its value is omitted if it may be a secret.
+fn without_value(word: &str) -> String {
+    let Some(at) = word.find(['=', ' ', ':']) else { return word.to_owned() };
+    let (name, value) = (&word[..=at], &word[at + 1..]);
+    let is_secret = name.contains("encrypt") || row::is_secret(name) || may_hold_secret(value);
+    if is_secret { format!("{name}...") } else { word.to_owned() }
 }
 
 impl Flags {
@@ -84,8 +102,7 @@ impl Flags {
     pub fn parse<S: AsRef<str>>(words: impl IntoIterator<Item = S>) -> Result<Flags, FlagError> {
         let (mut flags, known) = (Flags::default(), Flags::all());
         let mut words = words.into_iter();
-        // The last flag, if it was a switch without a value.
-        let mut switch = None;
+        let mut previous = None;
         while let Some(word) = words.next() {
             let word = word.as_ref();
             if word.is_empty() {
@@ -99,7 +116,7 @@ impl Flags {
                 }
             }
             let Some(rest) = word.strip_prefix('-').filter(|rest| !rest.is_empty()) else {
-                return Err(surplus(word, switch));
+                return Err(surplus(word, previous));
             };
             let rest = rest.strip_prefix('-').unwrap_or(rest);
             let (name, value) = match rest.split_once('=') {
@@ -107,15 +124,19 @@ impl Flags {
                 None => (rest, None),
             };
             if name.is_empty() || name.starts_with('-') {
-                return Err(FlagError::Usage(format!("bad flag syntax: {word}")));
+                return Err(FlagError::Usage(format!("bad flag syntax: {}", without_value(word))));
             }
             let Some(flag) = known.iter().find(|flag| flag.name == name) else {
                 return Err(match name {
                     "h" | "help" => FlagError::Help,
+                    // A flag and its value were passed as one argument.
+                    _ if name.contains([' ', ':']) => {
+                        FlagError::Usage(unknown::flag_error(&without_value(rest)))
+                    }
                     _ => FlagError::Usage(unknown::flag_error(name)),
                 });
             };
-            switch = (flag.value.is_empty() && value.is_none()).then_some(flag.name);
+            previous = Some((flag, flag.value.is_empty() && value.is_none()));
             let value = match value {
                 Some(value) => value,
                 None if flag.value.is_empty() => "true".to_owned(),
@@ -173,21 +194,23 @@ impl Flags {
     /// # Errors
     /// A file cannot be read or understood.
     pub fn read(&self) -> Result<Settings, ConfigError> {
-        let mut settings = file::read_sources(&self.sources, &mut Err)?;
-        settings.merge(self.settings.clone());
-        Ok(settings)
+        sources::read(&self.sources, &self.settings, &mut Err)
     }
 
     /// Like `read`, but skips invalid files and returns their errors.
     pub(crate) fn read_all(&self) -> (Settings, Vec<ConfigError>) {
         let mut problems = Vec::new();
-        let mut settings = file::read_sources(&self.sources, &mut |problem| {
+        let settings = sources::read(&self.sources, &self.settings, &mut |problem| {
             problems.push(problem);
             Ok(())
         })
         .unwrap_or_default();
-        settings.merge(self.settings.clone());
         (settings, problems)
+    }
+
+    /// Whether a configuration file or directory is in `dir`.
+    pub(crate) fn reads_from(&self, dir: &str) -> bool {
+        self.sources.iter().any(|(Source::File(path) | Source::Dir(path))| path.starts_with(dir))
     }
 
     /// Whether `-check-config` was given.
@@ -288,7 +311,10 @@ mod tests {
                 &["-node=a", "b", "-encrypt=k"],
                 "Error: Unexpected argument \"b\": the agent takes flags alone",
             ),
-            (&["--", "-encrypt=k"], "Error: Unexpected argument \"-encrypt=k\": the agent takes flags alone"),
+            (
+                &["--", "-encrypt=k"],
+                "Error: Unexpected argument \"-encrypt=...\": the agent takes flags alone",
+            ),
             (&["-"], "Error: Unexpected argument \"-\": the agent takes flags alone"),
         ];
         for (words, expected) in cases {

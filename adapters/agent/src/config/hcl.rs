@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Number, Value, json};
 
+use super::row::is_secret;
 use crate::text;
 
 /// Maximum nesting of objects and lists.
@@ -99,17 +100,18 @@ impl<'a> Parser<'a> {
 
     /// `key = value`, or a block: `key "label" { ... }`.
     fn entry(&mut self, map: &mut Map<String, Value>) -> Result<(), String> {
-        let key = self.key()?;
+        let name = self.key()?;
+        let key = shown_key(&name);
         let mut labels = Vec::new();
         loop {
             self.skip()?;
             if self.take("=") || labels.is_empty() && self.take(":") {
                 self.skip()?;
-                let value = self.value(&key)?;
+                let value = self.value(key)?;
                 if !labels.is_empty() {
                     return self.wrong(format!("'{key}' is a block with a label, and takes no '='"));
                 }
-                return match map.insert(key.clone(), value) {
+                return match map.insert(name.clone(), value) {
                     None => Ok(()),
                     Some(_) => {
                         self.wrong(format!("the key '{key}' stands there twice, the second time before here"))
@@ -120,7 +122,7 @@ impl<'a> Parser<'a> {
                 let body = self.object()?;
                 let block =
                     labels.into_iter().rev().fold(body, |inner, label: String| json!({ label: inner }));
-                add(map, key, block);
+                add(map, name, block);
                 return Ok(());
             }
             if self.peek().is_none_or(|c| !is_key_start(c)) {
@@ -161,13 +163,13 @@ impl<'a> Parser<'a> {
             Some('{') => self.object(),
             Some('[') => self.deeper(|parser| parser.list(key)),
             Some('<') if self.rest().starts_with("<<") => self.heredoc(key).map(Value::from),
-            Some('0'..='9' | '-' | '+' | '.') => self.number(),
+            Some('0'..='9' | '-' | '+' | '.') => self.number(key),
             _ => match self.take_while(is_in_key) {
                 "true" => Ok(true.into()),
                 "false" => Ok(false.into()),
                 "null" => Ok(Value::Null),
                 "" => self.wrong(format!("'{key}' needs a value")),
-                _ => Err(computed(key)),
+                _ => self.wrong(computed(key)),
             },
         }
     }
@@ -191,7 +193,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn number(&mut self) -> Result<Value, String> {
+    fn number(&mut self, key: &str) -> Result<Value, String> {
         let start = self.at;
         let word = self.take_while(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '+' | '_'));
         let hex = word.strip_prefix("0x").and_then(|digits| i64::from_str_radix(digits, 16).ok());
@@ -202,7 +204,8 @@ impl<'a> Parser<'a> {
         number.map(Value::from).ok_or(()).or_else(|()| {
             self.at = start;
             // A long one may be a secret without its quotes.
-            let shown = if word.len() > 16 { "this".to_owned() } else { format!("'{word}'") };
+            let shown =
+                if word.len() > 16 || is_secret(key) { "this".to_owned() } else { format!("'{word}'") };
             self.wrong(format!("{shown} is no number; a text stands in quotes"))
         })
     }
@@ -237,7 +240,7 @@ impl<'a> Parser<'a> {
                 return Ok(plain);
             }
             if self.rest().starts_with(plain) {
-                return Err(computed(key));
+                return self.wrong(computed(key));
             }
         }
         Ok(["$", "%"].into_iter().find(|sign| self.take(sign)).unwrap_or_default())
@@ -297,10 +300,18 @@ impl<'a> Parser<'a> {
         let text: String =
             lines.iter().map(|line| format!("{}\n", line.get(common..).unwrap_or_default())).collect();
         if text.replace("$${", "").contains("${") {
-            return Err(computed(key));
+            return self.wrong(computed(key));
         }
         Ok(text.replace("$${", "${"))
     }
+}
+
+/// A key for an error message. A secret that was pasted on a line by itself is parsed as a key, so one that looks
+/// random is omitted.
+fn shown_key(key: &str) -> &str {
+    let unusual = key.chars().filter(|c| c.is_ascii_uppercase() || c.is_ascii_digit()).count();
+    let is_mixed = key.contains(|c: char| c.is_ascii_lowercase() || c.is_ascii_digit());
+    if unusual > 3 && is_mixed { "..." } else { key }
 }
 
 fn is_key_start(c: char) -> bool {

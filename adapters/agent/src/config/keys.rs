@@ -59,6 +59,11 @@ pub(super) fn load_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, Strin
 /// # Errors
 /// The file is missing, is not a JSON list of strings, or has no usable key. There is no fallback to plain text.
 pub(super) fn read_keyring(path: &Path) -> Result<FileContent<Vec<Bytes>>, String> {
+    let name = path.to_string_lossy();
+    let is_key = decode_key(&name).is_ok_and(|key| matches!(key.len(), 16 | 32));
+    if (is_key || name.starts_with('[')) && !path.exists() {
+        return Err("'keyring_file' must be the path of a file, but looks like a key".to_owned());
+    }
     let (text, no_text) = salvage::text_of(path).map_err(|error| error.replacen("open ", "stat ", 1))?;
     let wrong = |what: &str| format!("Failed to decode keyring file {}: {what}", path.display());
     let (keys, fault) = match serde_json::from_str::<Vec<String>>(&text) {

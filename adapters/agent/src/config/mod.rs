@@ -15,6 +15,7 @@ pub(crate) mod fuzz;
 mod hcl;
 mod http;
 mod keys;
+mod load;
 mod mdns;
 mod net;
 #[cfg(test)]
@@ -23,7 +24,9 @@ mod registry;
 mod resolve;
 mod row;
 mod salvage;
+mod seeds;
 mod settings;
+mod sources;
 mod tags;
 mod timings;
 mod unknown;
@@ -48,6 +51,7 @@ pub use self::registry::{HttpConfig, RegistryConfig, RestConfig, StoreConfig};
 #[allow(deprecated)]
 pub use self::resolve::Live;
 pub use self::resolve::{AgentConfig, ReloadableConfig, resolve};
+pub(crate) use self::seeds::{SeedHost, SeedList, seed_host};
 pub use self::tags::render_tags;
 pub use self::timings::TimingSettings;
 pub use self::values::Settings;

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use if_addrs::Interface;
 use tidings_net::text::is_numeric;
 
+use crate::quote::may_hold_secret;
+
 /// The gossip port where none is given.
 pub(super) const GOSSIP_PORT: u16 = 7946;
 
@@ -24,6 +26,7 @@ pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, 
     if text.starts_with("unix:/") {
         return Err(format!("address {text}: only -http-addr and -rpc-addr take a socket file"));
     }
+    reject_secret(text)?;
     let (host, port) = split_host_port(text, default)?;
     if host.is_empty() {
         return Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port));
@@ -37,6 +40,17 @@ pub(crate) fn resolve_with_port(text: &str, default: u16) -> Result<SocketAddr, 
     let found: Vec<SocketAddr> = (host, port).to_socket_addrs().map(Iterator::collect).unwrap_or_default();
     let first_v4 = found.iter().find(|addr| addr.is_ipv4()).or(found.first());
     first_v4.copied().ok_or_else(|| format!("lookup {host}: no such host"))
+}
+
+/// Rejects an address that may contain a credential, so that it is neither looked up nor quoted.
+///
+/// # Errors
+/// It may contain one, and so cannot be valid.
+pub(super) fn reject_secret(address: &str) -> Result<(), String> {
+    if may_hold_secret(address) {
+        return Err("write only HOST:PORT, without credentials or options".to_owned());
+    }
+    Ok(())
 }
 
 fn split_host_port(text: &str, default: u16) -> Result<(&str, u16), String> {
@@ -111,6 +125,11 @@ fn choose_address(interface: &str, addresses: &[IpAddr], bind: Option<IpAddr>) -
             .copied()
             .ok_or_else(|| format!("Failed to find usable address for interface '{interface}'")),
     }
+}
+
+/// The IPv6 wildcard address in place of the IPv4 one. It accepts both IP versions.
+pub(super) fn with_ipv6_wildcard(addr: SocketAddr) -> SocketAddr {
+    if addr.ip().is_unspecified() { (Ipv6Addr::UNSPECIFIED, addr.port()).into() } else { addr }
 }
 
 fn is_link_local(ip: IpAddr) -> bool {

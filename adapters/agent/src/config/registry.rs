@@ -175,6 +175,17 @@ impl RegistryConfig {
         }
     }
 
+    /// Warns about an etcd URL that is valid, but probably not what was meant.
+    pub(super) fn warn_of_store(&self, settings: &Settings, notice: &mut dyn FnMut(&str)) {
+        let path = settings.store.splitn(4, '/').nth(3).unwrap_or_default();
+        if matches!(self.store, Some(StoreConfig::Etcd(_))) && path.contains('@') {
+            notice(
+                "Warning: the URL in 'store' has an '@' after a '/', so part of its password may be taken for the \
+                 host. Write '/' as %2F and '@' as %40, or set 'store.password'",
+            );
+        }
+    }
+
     /// Whether there is anything to register with, to look up or to restore.
     #[must_use]
     pub fn is_on(&self) -> bool {
@@ -230,11 +241,10 @@ fn store(settings: &Settings) -> Result<Option<StoreConfig>, ConfigError> {
             wrong("-store writes keys, sessions and locks to disk: set -data-dir".to_owned())
         }
         (Some(true), _) => Ok(Some(StoreConfig::Disk)),
-        // A URL may contain a password.
-        (None, other) => wrong(format!(
-            "Invalid store: '{}': it must be true, false or etcd://HOST:2379",
-            other.split_once("://").map_or(other, |(scheme, _)| scheme)
-        )),
+        // The value may contain a password.
+        (None, _) => wrong(
+            "Invalid store: it must be true, false, or a URL that begins with etcd:// or etcds://".to_owned(),
+        ),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tidings_client::socket_path;
 use tidings_core::config::Coalesce;
-use tidings_core::{Config, ConfigError as CoreError};
+use tidings_core::{Config, ConfigError as CoreError, JoinFailure};
 
 use super::control::{self, EncryptionConfig};
 use super::definitions::Defined;
@@ -16,14 +17,19 @@ use super::dns::DnsConfig;
 use super::error::ConfigError;
 use super::mdns::{self, MdnsConfig};
 use super::registry::{self, RegistryConfig};
+use super::seeds::ConfiguredSeeds;
 use super::values::Settings;
 use super::{keys, net, row, tags};
 use crate::handlers::EventScript;
 use crate::hostname::hostname;
 use crate::log::{Facility, Level};
+use crate::quote::{may_hold_secret, redacted};
 
 /// Shortest time between retried joins, and shortest broadcast time-out.
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
+
+/// Maximum bytes of `cluster_name`, which every packet carries.
+const CLUSTER_NAME_MAX: usize = 63;
 
 /// How long a user event waits at most for an earlier one.
 pub(super) const EVENT_ORDER: Duration = Duration::from_secs(1);
@@ -61,7 +67,10 @@ pub struct AgentConfig {
     pub start_join: Vec<String>,
     /// Members to join in the background, retried until one join succeeds.
     pub retry_join: Vec<String>,
-    /// Time between two such attempts, at least 1 s.
+    /// Entries that were removed from those two lists because they can never be valid. Each has the entry's position
+    /// instead of its text, which may be a secret.
+    pub invalid_seeds: Vec<JoinFailure>,
+    /// Time between two attempts at `retry_join`, at least 1 s.
     pub retry_interval: Duration,
     /// Retries after which the agent exits; 0: no limit.
     pub retry_max_attempts: u64,
@@ -105,7 +114,7 @@ pub type Live = ReloadableConfig;
 /// # Errors
 /// The first invalid setting.
 pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<AgentConfig, ConfigError> {
-    settings.warn_of_unread(notice);
+    settings.warn_of_files(notice);
     let live = ReloadableConfig::new(settings)?;
     let given = if settings.bind.is_empty() { None } else { Some(net::resolve_address(&settings.bind)) };
     if !settings.interface.is_empty() {
@@ -146,9 +155,14 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
     let mdns = mdns::config(settings)?;
     let registry = RegistryConfig::new(settings)?;
     registry.warn_of_unused(settings, notice);
+    registry.warn_of_store(settings, notice);
     registry.access.warn(settings, notice);
     control::warn_if_uncontrollable(settings, registry.http.is_some(), notice);
     registry.fill_core(&mut core);
+    let seeds = ConfiguredSeeds::new(settings, notice);
+    if socket_path(&settings.rpc_addr).is_none() {
+        reject_secret("rpc_addr", &settings.rpc_addr)?;
+    }
 
     let path = |text: &str| if text.is_empty() { None } else { Some(PathBuf::from(text)) };
     Ok(AgentConfig {
@@ -163,10 +177,11 @@ pub fn resolve(settings: &Settings, notice: &mut dyn FnMut(&str)) -> Result<Agen
         tags_file: path(&settings.tags_file),
         snapshot: path(&settings.snapshot_path),
         syslog: syslog(settings)?,
-        statsd: sink("statsd_addr", &settings.statsd_addr)?,
-        statsite: sink("statsite_addr", &settings.statsite_addr)?,
-        start_join: settings.start_join.clone(),
-        retry_join: settings.retry_join.clone(),
+        statsd: sink("statsd_addr", &settings.statsd_addr, notice)?,
+        statsite: sink("statsite_addr", &settings.statsite_addr, notice)?,
+        start_join: seeds.start_join,
+        retry_join: seeds.retry_join,
+        invalid_seeds: seeds.invalid,
         retry_interval: waits.retry,
         retry_max_attempts: u64::try_from(settings.retry_max_attempts).unwrap_or(0),
         replay_on_join: settings.replay_on_join,
@@ -188,15 +203,37 @@ fn syslog(settings: &Settings) -> Result<Option<Facility>, ConfigError> {
     Facility::parse(name).map(Some).ok_or_else(unknown)
 }
 
-/// Validates the address of a metrics sink.
-fn sink(key: &'static str, addr: &str) -> Result<Option<String>, ConfigError> {
-    let has_port =
-        addr.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    if !addr.is_empty() && !has_port {
-        let reason = format!("'{key}' is {addr:?}, but must be HOST:PORT");
+fn reject_secret(key: &'static str, addr: &str) -> Result<(), ConfigError> {
+    net::reject_secret(addr)
+        .map_err(|advice| format!("Invalid '{key}': {advice}"))
+        .map_err(ConfigError::setting(key))
+}
+
+/// Validates the address of a metrics sink. One that has a port but can never resolve only causes a warning, because
+/// earlier versions start with it.
+fn sink(key: &'static str, addr: &str, notice: &mut dyn FnMut(&str)) -> Result<Option<String>, ConfigError> {
+    if addr.is_empty() {
+        return Ok(None);
+    }
+    if !addr.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()) {
+        let reason = format!("'{key}' is {:?}, but must be HOST:PORT", redacted(addr));
         return Err(ConfigError::Setting { key, reason });
     }
-    Ok(Some(addr.to_owned()).filter(|addr| !addr.is_empty()))
+    if may_hold_secret(addr) || addr.contains(['/', ',', ' ']) {
+        notice(&format!("Warning: '{key}' is ignored: write one HOST:PORT, without a scheme or credentials"));
+        return Ok(None);
+    }
+    Ok(Some(addr.to_owned()))
+}
+
+fn cluster_name(name: &str) -> Result<String, ConfigError> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if name.len() > CLUSTER_NAME_MAX || !name.chars().all(is_allowed) {
+        let reason =
+            format!("Invalid cluster_name: use up to {CLUSTER_NAME_MAX} letters, digits, '-', '_' and '.'");
+        return Err(ConfigError::Setting { key: "cluster_name", reason });
+    }
+    Ok(name.to_owned())
 }
 
 impl ReloadableConfig {
@@ -309,6 +346,7 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
         core.protocol = settings.protocol.clamp(0, 255) as u8;
     }
     core.security.keys = key.into_iter().collect();
+    core.security.label = cluster_name(&settings.cluster_name)?;
     core.security.persist_keyring = !settings.keyring_file.is_empty();
     let encryption = EncryptionConfig::new(settings);
     core.security.verify_incoming = encryption.verify_incoming;
@@ -337,90 +375,12 @@ fn fill_core(core: &mut Config, settings: &Settings, key: Option<Bytes>) -> Resu
 }
 
 impl AgentConfig {
-    /// Reads the keyring and tags files into the configuration. Log lines about it go to `log`.
-    ///
-    /// # Errors
-    /// A file is unusable, or is combined with a setting that it replaces.
-    pub fn load_files(&mut self, log: &mut dyn FnMut(String)) -> Result<(), ConfigError> {
-        self.load_files_at(&mut |_, line| log(line))
-    }
-
-    /// The same, with the level of each line.
-    ///
-    /// # Errors
-    /// As for [`load_files`](Self::load_files).
-    pub(crate) fn load_files_at(&mut self, log: &mut dyn FnMut(Level, String)) -> Result<(), ConfigError> {
-        self.check_tags_alone()?;
-        if let Some(path) = &self.tags_file {
-            let existed = path.exists();
-            let loaded = tags::load_tags(path).map_err(ConfigError::setting("tags_file"))?;
-            let tags = loaded.value.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-            if let Some(warning) = loaded.set_aside(path, &tags::render_tags(tags)) {
-                log(Level::Warn, warning);
-            }
-            self.live.tags = loaded.value;
-            self.core.tags = tags::to_core(&self.live.tags);
-            if existed {
-                let count = self.live.tags.len();
-                log(Level::Info, format!("Restored {count} tag(s) from {}", path.display()));
-            }
-        }
-        self.check_keyring_alone()?;
-        if let Some(path) = &self.keyring_file {
-            let loaded = keys::load_keyring(path).map_err(ConfigError::setting("keyring_file"))?;
-            if let Some(warning) = loaded.set_aside(path, &keys::render_keyring(&loaded.value)) {
-                log(Level::Warn, warning);
-            }
-            self.core.security.keys = loaded.value;
-            let count = self.core.security.keys.len();
-            log(Level::Info, format!("Restored keyring with {count} keys from {}", path.display()));
-        }
-        Ok(())
-    }
-
-    /// Validates the files that [`load_files`](Self::load_files) reads, without changing them.
-    pub(crate) fn check_files(&mut self) -> Vec<ConfigError> {
-        let mut problems = Vec::new();
-        let damaged = |key, path: &Path, damage: Option<String>| {
-            damage.map(|damage| ConfigError::Setting { key, reason: format!("{}: {damage}", path.display()) })
-        };
-        problems.extend(self.check_tags_alone().err());
-        if let Some(path) = &self.tags_file {
-            match tags::read_tags(path) {
-                Ok(loaded) => {
-                    problems.extend(damaged("tags_file", path, loaded.damage));
-                    self.core.tags = tags::to_core(&loaded.value);
-                }
-                Err(reason) => problems.push(ConfigError::Setting { key: "tags_file", reason }),
-            }
-        }
-        problems.extend(self.check_keyring_alone().err());
-        if let Some(path) = &self.keyring_file {
-            match keys::read_keyring(path) {
-                Ok(loaded) => {
-                    problems.extend(damaged("keyring_file", path, loaded.damage));
-                    self.core.security.keys = loaded.value;
-                }
-                Err(reason) => problems.push(ConfigError::Setting { key: "keyring_file", reason }),
-            }
-        }
-        problems
-    }
-
-    fn check_tags_alone(&self) -> Result<(), ConfigError> {
-        if self.tags_file.is_none() || self.live.tags.is_empty() {
-            return Ok(());
-        }
-        let reason = "Tags config not allowed while using tag files".to_owned();
-        Err(ConfigError::Setting { key: "tags", reason })
-    }
-
-    fn check_keyring_alone(&self) -> Result<(), ConfigError> {
-        if self.keyring_file.is_none() || self.core.security.keys.is_empty() {
-            return Ok(());
-        }
-        let reason = "Encryption key not allowed while using a keyring".to_owned();
-        Err(ConfigError::Setting { key: "encrypt_key", reason })
+    /// Gossips over both IP versions instead of only IPv4, if `bind` is a wildcard address.
+    pub(crate) fn listen_on_ipv6(&mut self) {
+        self.bind = net::with_ipv6_wildcard(self.bind);
+        self.core.advertise = net::with_ipv6_wildcard(self.core.advertise);
+        // Whether other hosts can reach the DNS server depends on the advertised address.
+        self.registry.fill_core(&mut self.core);
     }
 
     /// Runs the core's validation.

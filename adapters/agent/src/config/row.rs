@@ -23,6 +23,7 @@ pub(super) struct Setting {
     pub(super) range: Option<(usize, usize)>,
     pub(super) unit: Option<&'static str>,
     pub(super) is_reloadable: bool,
+    pub(super) is_set_once: bool,
 }
 
 impl Setting {
@@ -31,7 +32,17 @@ impl Setting {
         slot: fn(&mut Settings) -> Slot<'_>,
         help: &'static str,
     ) -> Self {
-        Setting { key, slot, help, flag: None, default: "", range: None, unit: None, is_reloadable: false }
+        Setting {
+            key,
+            slot,
+            help,
+            flag: None,
+            default: "",
+            range: None,
+            unit: None,
+            is_reloadable: false,
+            is_set_once: false,
+        }
     }
 
     pub(super) const fn flag(self, name: &'static str, placeholder: &'static str) -> Self {
@@ -55,6 +66,12 @@ impl Setting {
     /// A reload applies the setting, through [`ReloadableConfig`](super::ReloadableConfig).
     pub(super) const fn reloadable(self) -> Self {
         Setting { is_reloadable: true, ..self }
+    }
+
+    /// Files that give the setting different values cause a warning. This is for the agent's identity, its secrets and
+    /// its storage, where an override is almost always an accident.
+    pub(super) const fn set_once(self) -> Self {
+        Setting { is_set_once: true, ..self }
     }
 
     /// The value or else the default, as a text for comparisons.
@@ -116,6 +133,14 @@ pub(super) fn groups() -> impl Iterator<Item = &'static str> {
 
 pub(super) fn find(key: &str) -> Option<&'static Setting> {
     all().find(|setting| setting.key == key)
+}
+
+/// Whether messages must hide every value of this key.
+pub(super) fn is_secret(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    ["password", "token", "encrypt_key", "wan_encrypt", "rpc_auth", "secret"]
+        .iter()
+        .any(|word| key.contains(word))
 }
 
 fn row(key: &'static str) -> &'static Setting {

@@ -28,12 +28,16 @@ const CONSUL_ONLY: &str = "Accepted for Consul's files, and ignored: every agent
 /// All settings, under the headings of the reference page.
 pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "Node" {
-        "node_name" => Text(node_name), "Unique name of this member; the host name by default", flag("node", "name");
+        "node_name" => Text(node_name), "Unique name of this member; the host name by default", flag("node", "name"),
+            set_once();
         "tags" => Map(tags), "Tags of this member", flag("tag", "k=v"), reloadable();
         "tags_file" => Text(tags_file), "JSON file that persists the tags; excludes -tag", flag("tags-file", "file");
         "role" => Text(role), "Deprecated form of -tag role=NAME", flag("role", "name"), reloadable();
-        "datacenter" => Text(datacenter), "Name of the data centre", flag("datacenter", "name"), default("dc1");
-        "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir");
+        "datacenter" => Text(datacenter), "Name of the data centre", flag("datacenter", "name"), default("dc1"),
+            set_once();
+        "cluster_name" => Text(cluster_name), "Gossip only with agents that have the same cluster name",
+            flag("cluster-name", "name"), set_once();
+        "data_dir" => Text(data_dir), "Directory for persistent data", flag("data-dir", "dir"), set_once();
         "dev" => Bool(dev), "Development mode: loopback only, HTTP and DNS on, nothing on disk", flag("dev", "");
     }
     "Gossip" {
@@ -54,9 +58,9 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     }
     "Encryption" {
         "encrypt_key" => Text(encrypt_key), "Gossip encryption key: 16, 24 or 32 bytes in base64",
-            flag("encrypt", "key"), reloadable();
+            flag("encrypt", "key"), reloadable(), set_once();
         "keyring_file" => Text(keyring_file), "JSON list of gossip keys, rewritten when they change",
-            flag("keyring-file", "file");
+            flag("keyring-file", "file"), set_once();
         "encrypt_verify_incoming" => Switch(control.encrypt_verify_incoming), "With a key, reject unencrypted gossip",
             default("true"), reloadable();
         "encrypt_verify_outgoing" => Switch(control.encrypt_verify_outgoing), "With a key, encrypt outgoing gossip",
@@ -108,21 +112,23 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
     "RPC" {
         "rpc_addr" => Text(rpc_addr), "RPC address: host:port, unix:///PATH or off",
             flag("rpc-addr", "addr"), default("127.0.0.1:7373");
-        "rpc_auth" => Text(rpc_auth), "Key that RPC clients must send; with `access` a reload applies it";
+        "rpc_auth" => Text(rpc_auth), "Key that RPC clients must send; a reload replaces it", set_once();
         "rpc_socket_mode" => Text(control.rpc_socket_mode), "Octal permissions of the RPC and HTTP socket files",
             default("0600");
     }
     "HTTP" {
         "http_addr" => Text(http_addr), "Serve the HTTP API at this address; port 8500 if omitted",
             flag("http-addr", "addr");
-        "http_token" => Text(http_token), "Token that HTTP and REST clients must send", flag("http-token", "text");
+        "http_token" => Text(http_token), "Token that HTTP and REST clients must send", flag("http-token", "text"),
+            set_once();
         "http_cert_file" => Text(http_cert_file), "Serve HTTP over TLS with the certificate in this PEM file",
             flag("http-cert-file", "file");
-        "http_key_file" => Text(http_key_file), "PEM file with the private key for TLS", flag("http-key-file", "file");
+        "http_key_file" => Text(http_key_file), "PEM file with the private key for TLS", flag("http-key-file", "file"),
+            set_once();
         "http_client_ca_file" => Text(http_client_ca_file),
             "PEM file of CAs whose client certificates replace the token", flag("http-client-ca-file", "file");
         "http_open" => Bool(http_open), "Accept writes over HTTP from other hosts without a token (insecure)",
-            flag("http-open", "");
+            flag("http-open", ""), set_once();
         "http_control" => Switch(control.http_control), "Serve the control API at `/v1/control/`", default("true");
         "ui" => Bool(ui), "Serve the web UI at /ui/ on the HTTP address", flag("ui", "");
         "http_config.response_headers" => Map(http.response_headers), "Headers added to every response";
@@ -146,10 +152,11 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
         "checks" => Definitions(definitions), "The same as `check`", reloadable();
         "node_meta" => Map(node_meta), "Metadata of this node in the catalog", flag("node-meta", "k=v");
         "enable_script_checks" => Bool(enable_script_checks),
-            "Checks, and handlers that clients add, may run programs on this host", flag("enable-script-checks", "");
+            "Checks, and handlers that clients add, may run programs on this host", flag("enable-script-checks", ""),
+            set_once();
         "enable_local_script_checks" => Bool(enable_local_script_checks),
             "Checks in configuration files may run programs on this host",
-            flag("enable-local-script-checks", ""), reloadable();
+            flag("enable-local-script-checks", ""), reloadable(), set_once();
         "discard_check_output" => Bool(discard_check_output), "Do not store the output of checks";
         "check_output_max_size" => Int(check_output_max_size), "Maximum stored output of a check",
             default("4096"), range(1, Allowed::OUTPUT_LIMIT), unit("bytes");
@@ -202,19 +209,19 @@ pub(super) static SECTIONS: &[(&str, &[Setting])] = table! {
             flag("wan-advertise", "addr");
         "wan_join" => Texts(wan.join), "Gateways of other datacenters to join, with retries", flag("wan-join", "addr");
         "wan_encrypt" => Texts(wan.keys), "Keys that all gateways share, in base64; the first encrypts",
-            flag("wan-encrypt", "key");
+            flag("wan-encrypt", "key"), set_once();
         "translate_wan_addrs" => Bool(wan.translate_addresses),
             "Answers from other datacenters show the `wan` addresses of nodes and services";
     }
     "Key-value store" {
         "store" => Choice(store), "Store keys, sessions and locks in the data directory, or at etcd://HOST:2379",
-            flag("store", "");
+            flag("store", ""), set_once();
         "store.endpoints" => Texts(etcd.endpoints), "Addresses of the etcd servers";
-        "store.user" => Text(etcd.user), "User name for etcd";
-        "store.password" => Text(etcd.password), "Password for etcd";
+        "store.user" => Text(etcd.user), "User name for etcd", set_once();
+        "store.password" => Text(etcd.password), "Password for etcd", set_once();
         "store.ca_file" => Text(etcd.ca_file), "PEM file of the CAs that sign etcd's certificates";
         "store.cert_file" => Text(etcd.cert_file), "PEM file with the client certificate for etcd";
-        "store.key_file" => Text(etcd.key_file), "PEM file with the private key of that certificate";
-        "store.prefix" => Text(etcd.prefix), "Prefix of all keys [in etcd](../docs/store.md)";
+        "store.key_file" => Text(etcd.key_file), "PEM file with the private key of that certificate", set_once();
+        "store.prefix" => Text(etcd.prefix), "Prefix of all keys [in etcd](../docs/store.md)", set_once();
     }
 };

@@ -138,6 +138,8 @@ pub struct Settings {
     pub etcd: EtcdSettings,
     /// Name of the data centre; `dc1` by default.
     pub datacenter: String,
+    /// Label on all gossip, so that only agents with the same name can join. Empty: none.
+    pub cluster_name: String,
     /// Domain of names in DNS; `consul` by default.
     pub domain: String,
     /// Settings of DNS.
@@ -160,6 +162,8 @@ pub struct Settings {
     pub definitions: Vec<Definition>,
     /// Files in configuration directories that were skipped because of their names.
     pub unread: Vec<PathBuf>,
+    /// Warnings about files that are empty or contradict each other.
+    pub file_warnings: Vec<String>,
 }
 
 impl Settings {
@@ -234,18 +238,24 @@ impl Settings {
             .map(|row| row.key)
             // With rules these are tokens like the others.
             .filter(|key| later.access.blocks.is_empty() || !matches!(*key, "http_token" | "rpc_auth"))
+            // A reload replaces the RPC key, but a lost file must not remove it.
+            .filter(|key| *key != "rpc_auth" || later.rpc_auth.is_empty())
             .chain((self.timings != later.timings).then_some("timings"))
             .collect()
     }
 
-    /// Warns of each skipped file in the configuration directories.
-    pub(crate) fn warn_of_unread(&self, notice: &mut dyn FnMut(&str)) {
+    /// Warns about files that were skipped, are empty, or contradict each other.
+    pub(crate) fn warn_of_files(&self, notice: &mut dyn FnMut(&str)) {
         for path in &self.unread {
-            notice(&format!(
-                "Warning: '{}' is not read: configuration files end in .json or .hcl",
-                path.display()
-            ));
+            let is_broken_link = path.is_symlink() && !path.exists();
+            let why = if is_broken_link {
+                "it is a link to a file that is missing or inaccessible"
+            } else {
+                "configuration files end in .json or .hcl"
+            };
+            notice(&format!("Warning: '{}' is not read: {why}", path.display()));
         }
+        self.file_warnings.iter().for_each(|warning| notice(warning));
     }
 
     /// Merges `later` into this: a zero, empty or `false` value never overrides, lists are appended, maps are merged

@@ -8,6 +8,7 @@ use tidings_core::federation::wan_config;
 use tidings_core::registry::service::Meta;
 
 use super::error::ConfigError;
+use super::seeds::SeedList;
 use super::values::Settings;
 use super::{keys, net};
 
@@ -42,7 +43,7 @@ pub struct WanConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GatewayConfig {
     pub(crate) bind: SocketAddr,
-    advertise: SocketAddr,
+    pub(crate) advertise: SocketAddr,
     pub(crate) seeds: Vec<String>,
     keys: Vec<Bytes>,
 }
@@ -113,10 +114,27 @@ impl GatewayConfig {
                           (agents without it are \"dc1\")";
             return Err(wrong("wan_bind", reason.to_owned()));
         }
-        Ok(GatewayConfig { bind, advertise, seeds: settings.wan.join.clone(), keys })
+        let seeds = SeedList::of_setting("wan_join", &settings.wan.join).valid;
+        Ok(GatewayConfig { bind, advertise, seeds, keys })
     }
 
-    /// The configuration of the node in the WAN pool, beside this one at home.
+    /// A warning if the WAN pool shares a key with the cluster's keyring. It is not an error, because `tidings keys`
+    /// can add a key at any time, and that must not prevent the next start.
+    pub(super) fn shared_key_warning(&self, keyring: &[Bytes]) -> Option<&'static str> {
+        self.keys.iter().any(|key| keyring.contains(key)).then_some(
+            "'wan_encrypt' has a key that is also in 'keyring_file', so the gateways of every datacenter could join \
+             this cluster. Create a separate key with `tidings keygen`",
+        )
+    }
+
+    /// Listens on both IP versions instead of only IPv4, if `wan_bind` is a wildcard address.
+    pub(crate) fn listen_on_ipv6(&mut self) {
+        self.bind = net::with_ipv6_wildcard(self.bind);
+        self.advertise = net::with_ipv6_wildcard(self.advertise);
+    }
+
+    /// The configuration of the node in the WAN pool, beside this one at home. It has no label: `cluster_name` differs
+    /// between datacenters, and `wan_encrypt` decides who may join the pool.
     pub(crate) fn core(&self, lan: &Config, datacenter: &str) -> Config {
         let mut core = wan_config(&lan.name, datacenter, self.advertise);
         core.security.keys.clone_from(&self.keys);

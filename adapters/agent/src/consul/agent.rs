@@ -11,6 +11,7 @@ use super::{json, judge};
 use crate::access::{Need, Resource};
 use crate::log::Level;
 use crate::operations::stats;
+use crate::quote::redacted;
 use crate::version::{COMMIT, VERSION as OWN_VERSION};
 use crate::web::answer::{Answer, Body};
 use crate::web::request::Request;
@@ -165,7 +166,7 @@ pub(super) async fn join(api: &ConsulApi, request: &Request) -> Answer {
     }
     match control.join(vec![address.to_owned()], false).await {
         Ok(_) => Answer::done(),
-        Err(error) => failed(format!("Failed to join {address}: {error}")),
+        Err(error) => failed(format!("Failed to join {}: {error}", redacted(address))),
     }
 }
 

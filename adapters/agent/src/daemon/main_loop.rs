@@ -268,7 +268,7 @@ async fn read_again(
 ) -> Result<(ReloadableConfig, AccessConfig, Settings), ReloadError> {
     let read = tokio::task::spawn_blocking(move || {
         let settings = flags.read()?;
-        settings.warn_of_unread(&mut |notice| console.headline(notice));
+        settings.warn_of_files(&mut |notice| console.headline(notice));
         let live = ReloadableConfig::new(&settings)?;
         live.encryption.checked()?;
         // Also validates settings that need a restart, so that the next start does not fail.

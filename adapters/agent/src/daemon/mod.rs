@@ -246,6 +246,10 @@ fn expect_joins(state: &JoinState, config: &AgentConfig, members: &SnapshotMembe
                 state.begin(method, seeds.iter().cloned());
             }
         }
+        // The agent was meant to have peers, even if none of its seeds can be tried.
+        if config.retry_join.is_empty() && config.start_join.is_empty() && !config.invalid_seeds.is_empty() {
+            state.set_failures(JoinMethod::RetryJoin, &config.invalid_seeds);
+        }
         if config.mdns.is_some() {
             state.begin(JoinMethod::Mdns, []);
         }

@@ -5,6 +5,7 @@ use std::fmt;
 use tidings_core::{Event, MemberEventKind};
 
 use super::plan::{self, Action, HandlerSpec};
+use crate::quote::{may_hold_secret, redacted};
 
 /// One element of a filter: a kind of event, and perhaps its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,7 +136,7 @@ impl EventScript {
         let filters = words(filter)
             .map(EventFilter::parse_for_handler)
             .collect::<Result<Vec<_>, _>>()
-            .map_err(|InvalidFilter(word)| format!("Event '{word}' invoking '{}'", plan.action))?;
+            .map_err(|InvalidFilter(word)| unknown_event(&word, &plan.action.to_string()))?;
         let script = plan.text();
         Ok(filters.into_iter().map(|filter| EventScript { filter, script: script.clone() }).collect())
     }
@@ -150,6 +151,15 @@ impl EventScript {
     pub(crate) fn shown(&self) -> String {
         self.plan().action.to_string()
     }
+}
+
+/// Serf's error for an unknown event type, without secrets. A command or URL that has no filter is split at its own first
+/// `=`, which puts the start of it in `word` and perhaps a token in `action`.
+fn unknown_event(word: &str, action: &str) -> String {
+    if may_hold_secret(word) || word.contains([' ', '/', '?']) {
+        return "Event '...' invoking '...': the text before the first '=' must be an event type".to_owned();
+    }
+    format!("Event '{word}' invoking '{}'", redacted(action))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use tidings_core::CommandError;
 use tidings_tokio::Error;
 
 use crate::child_process;
-use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, hint_of, resolve};
+use crate::config::{AgentConfig, FlagError, Flags, HttpConfig, SeedList, Settings, hint_of, resolve};
 use crate::control::join_state::JoinMethod;
 pub use crate::daemon::Agent;
 pub use crate::daemon::error::{Interface, Refused, ReloadError, ServicesError, StartError};
@@ -112,6 +112,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     let console = &outputs.out;
     let settings = flags.read()?;
     let mut config = resolve(&settings, &mut |notice| console.headline(notice))?;
+    check_start_join(&settings)?;
     if flags.has_secret() && config.registry.access.tokens.is_some() {
         console
             .headline("Warning: other users of this host can read -http-token: set 'http_token' in a file");
@@ -126,7 +127,7 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     let mut signals = Signals::listen().map_err(StartError::Signals)?;
     tokio::select! {
         biased;
-        () = address::wait_for_network(&config, console) => {}
+        () = address::prepare_network(&mut config, console) => {}
         () = termination(&mut signals) => return Ok(signals::exit_status()),
     }
     let agent =
@@ -174,6 +175,18 @@ async fn start_and_run(flags: &Flags, outputs: &Outputs) -> Result<u8, StartErro
     Ok(main_loop.run_until_exit(agent, &mut signals).await)
 }
 
+/// An agent must not run alone if it was told to join at start.
+///
+/// # Errors
+/// `start_join` has only invalid addresses.
+fn check_start_join(settings: &Settings) -> Result<(), StartError> {
+    let seeds = SeedList::of_setting("start_join", &settings.start_join);
+    if seeds.valid.is_empty() && !seeds.invalid.is_empty() {
+        return Err(StartError::Join(CommandError::Join(seeds.invalid).into()));
+    }
+    Ok(())
+}
+
 /// Waits for a signal that ends the agent.
 async fn termination(signals: &mut Signals) {
     while !matches!(signals.next().await, AgentSignal::Interrupt | AgentSignal::Terminate) {}
@@ -183,6 +196,9 @@ fn describe(console: &Console, config: &AgentConfig, agent: &Agent) {
     let node = agent.control().node();
     let line = |label: &str, value: &str| console.detail(&format!("{label:>27}: {value}"));
     line("Node name", &format!("'{}'", EscapedText(&config.core.name)));
+    if !config.core.security.label.is_empty() {
+        line("Cluster name", &format!("'{}'", config.core.security.label));
+    }
     line("Bind addr", &format!("'{}'", node.local_addr()));
     if let Some(advertise) = config.advertise {
         console.detail(&format!("Advertise addr: '{advertise}'"));

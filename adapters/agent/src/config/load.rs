@@ -1,0 +1,104 @@
+//! Loads the keyring file and the tags file into a resolved configuration.
+
+use std::path::Path;
+
+use super::error::ConfigError;
+use super::resolve::AgentConfig;
+use super::{keys, tags};
+use crate::log::Level;
+
+impl AgentConfig {
+    /// Reads the keyring and tags files into the configuration. Log lines about it go to `log`.
+    ///
+    /// # Errors
+    /// A file is unusable, or is combined with a setting that it replaces.
+    pub fn load_files(&mut self, log: &mut dyn FnMut(String)) -> Result<(), ConfigError> {
+        self.load_files_at(&mut |_, line| log(line))
+    }
+
+    /// The same, with the level of each line.
+    ///
+    /// # Errors
+    /// As for [`load_files`](Self::load_files).
+    pub(crate) fn load_files_at(&mut self, log: &mut dyn FnMut(Level, String)) -> Result<(), ConfigError> {
+        self.check_tags_alone()?;
+        if let Some(path) = &self.tags_file {
+            let existed = path.exists();
+            let loaded = tags::load_tags(path).map_err(ConfigError::setting("tags_file"))?;
+            let tags = loaded.value.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+            if let Some(warning) = loaded.set_aside(path, &tags::render_tags(tags)) {
+                log(Level::Warn, warning);
+            }
+            self.live.tags = loaded.value;
+            self.core.tags = tags::to_core(&self.live.tags);
+            if existed {
+                let count = self.live.tags.len();
+                log(Level::Info, format!("Restored {count} tag(s) from {}", path.display()));
+            }
+        }
+        self.check_keyring_alone()?;
+        if let Some(path) = &self.keyring_file {
+            let loaded = keys::load_keyring(path).map_err(ConfigError::setting("keyring_file"))?;
+            if let Some(warning) = loaded.set_aside(path, &keys::render_keyring(&loaded.value)) {
+                log(Level::Warn, warning);
+            }
+            self.core.security.keys = loaded.value;
+            let count = self.core.security.keys.len();
+            log(Level::Info, format!("Restored keyring with {count} keys from {}", path.display()));
+            if let Some(warning) = self.shared_key_warning() {
+                log(Level::Warn, warning.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Validates the files that [`load_files`](Self::load_files) reads, without changing them.
+    pub(crate) fn check_files(&mut self) -> Vec<ConfigError> {
+        let mut problems = Vec::new();
+        let damaged = |key, path: &Path, damage: Option<String>| {
+            damage.map(|damage| ConfigError::Setting { key, reason: format!("{}: {damage}", path.display()) })
+        };
+        problems.extend(self.check_tags_alone().err());
+        if let Some(path) = &self.tags_file {
+            match tags::read_tags(path) {
+                Ok(loaded) => {
+                    problems.extend(damaged("tags_file", path, loaded.damage));
+                    self.core.tags = tags::to_core(&loaded.value);
+                }
+                Err(reason) => problems.push(ConfigError::Setting { key: "tags_file", reason }),
+            }
+        }
+        problems.extend(self.check_keyring_alone().err());
+        if let Some(path) = &self.keyring_file {
+            match keys::read_keyring(path) {
+                Ok(loaded) => {
+                    problems.extend(damaged("keyring_file", path, loaded.damage));
+                    self.core.security.keys = loaded.value;
+                }
+                Err(reason) => problems.push(ConfigError::Setting { key: "keyring_file", reason }),
+            }
+        }
+        problems
+    }
+
+    /// A warning if the loaded keyring contains a key of the WAN pool.
+    pub(crate) fn shared_key_warning(&self) -> Option<&'static str> {
+        self.registry.wan.gateway.as_ref()?.shared_key_warning(&self.core.security.keys)
+    }
+
+    fn check_tags_alone(&self) -> Result<(), ConfigError> {
+        if self.tags_file.is_none() || self.live.tags.is_empty() {
+            return Ok(());
+        }
+        let reason = "Tags config not allowed while using tag files".to_owned();
+        Err(ConfigError::Setting { key: "tags", reason })
+    }
+
+    fn check_keyring_alone(&self) -> Result<(), ConfigError> {
+        if self.keyring_file.is_none() || self.core.security.keys.is_empty() {
+            return Ok(());
+        }
+        let reason = "Encryption key not allowed while using a keyring".to_owned();
+        Err(ConfigError::Setting { key: "encrypt_key", reason })
+    }
+}

@@ -1,0 +1,215 @@
+//! Rejects join addresses that can never be valid, before they reach DNS or the log.
+//!
+//! Such a value is often a credential: Consul's cloud auto-join strings contain API keys. So no message here quotes any
+//! part of it.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use thiserror::Error;
+use tidings_core::JoinFailure;
+use tidings_net::text::is_numeric;
+
+use super::values::Settings;
+
+/// Stands in for the entries of `retry_join` if all are invalid. The node rejects it without a DNS lookup.
+const PLACEHOLDER: &str = "(invalid address)";
+/// Maximum bytes of a DNS name.
+const NAME_MAX: usize = 253;
+
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+enum InvalidSeed {
+    #[error("it is empty")]
+    Empty,
+    #[error("cloud auto-join (provider=...) is not supported; list IP addresses or DNS names instead")]
+    AutoJoin,
+    #[error("it is a URL or has credentials; write only HOST or HOST:PORT")]
+    Url,
+    #[error("it is a template that was not expanded; write HOST or HOST:PORT")]
+    Template,
+    #[error("it contains a comma or a space; give each address as a separate list entry, flag or argument")]
+    List,
+    #[error("its port is not a number from 1 to 65535; write HOST, HOST:PORT or [IPV6]:PORT")]
+    Port,
+    #[error("it is not an IP address; write four decimal numbers from 0 to 255, without leading zeros")]
+    Numeric,
+    #[error("it is not a host name or an IP address; write HOST, HOST:PORT or [IPV6]:PORT")]
+    Host,
+}
+
+/// The host of a valid join address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SeedHost<'a> {
+    Ip(IpAddr),
+    Name(&'a str),
+}
+
+/// The host of `[NODE/]HOST[:PORT]`, or `None` if the address is invalid.
+pub(crate) fn seed_host(seed: &str) -> Option<SeedHost<'_>> {
+    parse(seed).ok()
+}
+
+fn parse(seed: &str) -> Result<SeedHost<'_>, InvalidSeed> {
+    let (node, address) = seed.split_once('/').unwrap_or(("", seed));
+    let host = parse_address(address);
+    // A node name may be any text. But a secret may contain a slash, and what follows it may look like a host name.
+    match host {
+        Ok(SeedHost::Ip(_)) => host,
+        _ if seed.to_ascii_lowercase().contains("provider=") => Err(InvalidSeed::AutoJoin),
+        Ok(SeedHost::Name(_)) if node.contains('=') => Err(InvalidSeed::Host),
+        Ok(SeedHost::Name(_)) => host,
+        Err(_) if seed.is_empty() => Err(InvalidSeed::Empty),
+        Err(_) if seed.contains("://") || seed.contains('@') => Err(InvalidSeed::Url),
+        Err(_) if seed.contains(['{', '$']) => Err(InvalidSeed::Template),
+        Err(_) if seed.contains(|c: char| c == ',' || c.is_whitespace()) => Err(InvalidSeed::List),
+        Err(_) => host,
+    }
+}
+
+fn parse_address(address: &str) -> Result<SeedHost<'_>, InvalidSeed> {
+    if let Ok(addr) = address.parse::<SocketAddr>() {
+        return if addr.port() == 0 { Err(InvalidSeed::Port) } else { Ok(SeedHost::Ip(addr.ip())) };
+    }
+    if let Some(ip) = parse_ip(address) {
+        return Ok(SeedHost::Ip(ip));
+    }
+    let host = match address.rsplit_once(':') {
+        Some((host, port)) if matches!(port.parse::<u16>(), Ok(1..)) => host,
+        Some(_) => return Err(InvalidSeed::Port),
+        None => address,
+    };
+    let is_label =
+        |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || c == '-' || c == '_');
+    match parse_ip(host) {
+        Some(ip @ IpAddr::V6(_)) if host.starts_with('[') => Ok(SeedHost::Ip(ip)),
+        _ if host.len() > NAME_MAX || !host.strip_suffix('.').unwrap_or(host).split('.').all(is_label) => {
+            Err(InvalidSeed::Host)
+        }
+        _ if is_numeric(host) && host.starts_with(|c: char| c.is_ascii_digit()) => Err(InvalidSeed::Numeric),
+        _ if is_numeric(host) => Err(InvalidSeed::Host),
+        _ => Ok(SeedHost::Name(host)),
+    }
+}
+
+/// Parses an IP address, which may have brackets and an IPv6 zone.
+fn parse_ip(text: &str) -> Option<IpAddr> {
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    match bare.split_once('%') {
+        None => bare.parse().ok(),
+        Some((_, zone)) if zone.is_empty() || zone.contains([':', '[', ']', ' ', '/', ',']) => None,
+        Some((ip, _)) => ip.parse::<Ipv6Addr>().ok().map(IpAddr::V6),
+    }
+}
+
+/// A list of join addresses, split by validity.
+pub(crate) struct SeedList {
+    pub(crate) valid: Vec<String>,
+    /// Each names the position of an address instead of its text.
+    pub(crate) invalid: Vec<JoinFailure>,
+}
+
+impl SeedList {
+    /// Splits the arguments of a join command.
+    pub(crate) fn of_command(seeds: &[String]) -> SeedList {
+        SeedList::new(seeds, "")
+    }
+
+    /// Splits the value of a configuration key.
+    pub(crate) fn of_setting(key: &str, seeds: &[String]) -> SeedList {
+        SeedList::new(seeds, &format!(" of '{key}'"))
+    }
+
+    fn new(seeds: &[String], origin: &str) -> SeedList {
+        let mut list = SeedList { valid: Vec::new(), invalid: Vec::new() };
+        for (number, seed) in (1..).zip(seeds) {
+            match parse(seed) {
+                Ok(_) => list.valid.push(seed.clone()),
+                Err(error) => {
+                    let address = format!("address {number}{origin}");
+                    list.invalid
+                        .push(JoinFailure { reason: format!("Cannot join {address}: {error}"), address });
+                }
+            }
+        }
+        list
+    }
+}
+
+/// The configured addresses for joining the local cluster.
+pub(super) struct ConfiguredSeeds {
+    pub(super) start_join: Vec<String>,
+    pub(super) retry_join: Vec<String>,
+    pub(super) invalid: Vec<JoinFailure>,
+}
+
+impl ConfiguredSeeds {
+    /// Warns about each invalid address, including those of `wan_join`.
+    pub(super) fn new(settings: &Settings, notice: &mut dyn FnMut(&str)) -> ConfiguredSeeds {
+        let start = SeedList::of_setting("start_join", &settings.start_join);
+        let mut retry = SeedList::of_setting("retry_join", &settings.retry_join);
+        let wan = SeedList::of_setting("wan_join", &settings.wan.join);
+        // Without a valid address in `start_join`, the caller reports an error instead.
+        let skipped = if start.valid.is_empty() { &[][..] } else { &start.invalid };
+        for failure in skipped.iter().chain(&retry.invalid).chain(&wan.invalid) {
+            notice(&format!("Warning: {failure}"));
+        }
+        if retry.valid.is_empty() && !retry.invalid.is_empty() && settings.retry_max_attempts > 0 {
+            // The operator asked for an exit if the agent cannot join, so the attempts must still run out.
+            retry.valid.push(PLACEHOLDER.to_owned());
+        }
+        let invalid = [start.invalid, retry.invalid].concat();
+        ConfiguredSeeds { start_join: start.valid, retry_join: retry.valid, invalid }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_that_the_node_accepts_is_valid() {
+        for seed in [
+            "10.0.0.1",
+            "10.0.0.1:99",
+            "[10.0.0.1]",
+            "web 1,a=b/10.0.0.1:99",
+            "::1",
+            "[::1]",
+            "[::1]:99",
+            "[fe80::1%2]:99",
+            "fe80::1%eth0",
+            "web/[fe80::1%eth0.7]:99",
+        ] {
+            assert!(matches!(parse(seed), Ok(SeedHost::Ip(_))), "{seed}");
+        }
+        for (seed, name) in [("db", "db"), ("web 1/db_1.example.:99", "db_1.example."), ("1st:1", "1st")] {
+            assert_eq!(parse(seed), Ok(SeedHost::Name(name)), "{seed}");
+        }
+    }
+
+    #[test]
+    fn each_mistake_gets_its_own_advice() {
+        use InvalidSeed::{AutoJoin, Empty, Host, List, Numeric, Port, Template, Url};
+        for (seed, expected) in [
+            ("", Empty),
+            ("provider=aws secret_access_key=abc/def", AutoJoin),
+            ("region=x provider=aws", AutoJoin),
+            ("secret_access_key=abc/def", Host),
+            ("http://db:7946", Url),
+            ("user:pass/word@db", Url),
+            ("{{ GetPrivateIP }}", Template),
+            ("$SEED", Template),
+            ("a,b", List),
+            ("10.0.0.1:1, 10.0.0.2:1", List),
+            ("db:0", Port),
+            ("10.0.0.1:0", Port),
+            ("db:99999", Port),
+            ("10.0.0.011", Numeric),
+            ("10.0.0.0/24", Numeric),
+            ("a..b", Host),
+            (":99", Host),
+            ("[db%eth0]:99", Host),
+        ] {
+            assert_eq!(parse(seed), Err(expected), "{seed}");
+        }
+    }
+}

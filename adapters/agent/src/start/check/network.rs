@@ -1,0 +1,149 @@
+//! Checks the addresses that the agent listens on and connects to.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, ToSocketAddrs as _};
+
+use nix::unistd::Uid;
+use socket2::{Domain, Socket, Type};
+use tidings_client::socket_path;
+use tidings_core::registry::check::{Action, Probe};
+
+use super::Findings;
+use crate::checks::http;
+use crate::config::{AgentConfig, SeedHost, Settings, resolve_with_port, seed_host};
+use crate::errors::reason;
+use crate::listen;
+use crate::start::address::{self, IpVersions};
+use crate::start::{Interface, StartError, check_start_join};
+
+/// Checks the addresses of the servers, but not that their ports are free: the agent being replaced may still hold them.
+pub(super) fn check_listeners(config: &AgentConfig, found: &mut Findings) {
+    let listeners = listeners(config, found);
+    for (index, &(key, addr)) in listeners.iter().enumerate() {
+        if is_foreign(addr) {
+            found.add(&format!("'{key}' is {addr}, but this host has no address {}", addr.ip()), None);
+        }
+        for (other, other_addr) in listeners[..index].iter().filter(|(_, other)| overlap(addr, *other)) {
+            let problem =
+                format!("'{other}' ({other_addr}) and '{key}' ({addr}) use the same port; change one");
+            found.add(&problem, None);
+        }
+    }
+}
+
+/// Checks that the agent will find an address to advertise.
+pub(super) fn check_host_address(config: &AgentConfig, found: &mut Findings) {
+    let has_address = |advertise: SocketAddr, bind: SocketAddr| {
+        !advertise.ip().is_unspecified() || !bind.ip().is_unspecified() || IpVersions::of_host().any()
+    };
+    if !has_address(config.core.advertise, config.bind) {
+        let problem = "this host has no network address for other members to use; set 'bind' or 'advertise'";
+        if address::joins_later(config) {
+            found.warn(&format!("Warning: the agent will wait, because {problem}"));
+        } else {
+            found.add(&format!("Cannot start: {problem}"), None);
+        }
+    } else if config.registry.wan.gateway.as_ref().is_some_and(|it| !has_address(it.advertise, it.bind)) {
+        found.add(&"This host has no network address for other gateways to use; set 'wan_advertise'", None);
+    }
+}
+
+/// Warns about ports that this user may not open. It is not an error, since the service may be granted the capability.
+pub(super) fn check_privileged_ports(config: &AgentConfig, found: &mut Findings) {
+    let limit = fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start");
+    let Some(limit) = limit.ok().and_then(|text| text.trim().parse::<u16>().ok()) else { return };
+    for (key, addr) in listeners(config, found) {
+        if !Uid::effective().is_root() && (1..limit).contains(&addr.port()) {
+            let port = addr.port();
+            found.warn(&format!(
+                "Warning: port {port} of '{key}' requires the capability CAP_NET_BIND_SERVICE"
+            ));
+        }
+    }
+}
+
+/// The TCP addresses that the agent listens on, by configuration key. Each UDP server has the same address for TCP.
+fn listeners(config: &AgentConfig, found: &mut Findings) -> Vec<(&'static str, SocketAddr)> {
+    let (rpc, registry) = (config.rpc_addr.as_str(), &config.registry);
+    let rpc = (!listen::is_off(rpc) && socket_path(rpc).is_none()).then(|| listen::look_up(rpc));
+    let rpc = rpc.and_then(|addr| found.add_if_failed(addr.map_err(StartError::listen(Interface::Rpc))));
+    let all = [
+        ("bind", Some(config.bind)),
+        ("rpc_addr", rpc),
+        ("http_addr", registry.http.as_ref().filter(|it| it.rules.socket().is_none()).map(|it| it.addr)),
+        ("rest_addr", registry.rest.as_ref().map(|it| it.addr)),
+        ("dns_addr", registry.dns.as_ref().map(|it| it.addr)),
+        ("wan_bind", registry.wan.gateway.as_ref().map(|it| it.bind)),
+    ];
+    all.into_iter().filter_map(|(key, addr)| Some((key, addr?))).collect()
+}
+
+/// Whether the kernel refuses to bind this IP address. The socket has an arbitrary port, and never listens.
+fn is_foreign(addr: SocketAddr) -> bool {
+    let mut any_port = addr;
+    any_port.set_port(0);
+    let socket = Socket::new(Domain::for_address(addr), Type::STREAM, None);
+    socket
+        .and_then(|socket| socket.bind(&any_port.into()))
+        .is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
+}
+
+/// Whether two sockets cannot listen at the same time.
+fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
+    let covers = |a: SocketAddr, b: SocketAddr| a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4());
+    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
+}
+
+/// Resolves remote host names. Those that are retried only cause warnings.
+pub(super) fn check_peers(settings: &Settings, config: &AgentConfig, found: &mut Findings) {
+    found.add_if_failed(check_start_join(settings));
+    for member in &config.start_join {
+        if let Err(problem) = look_up(member) {
+            found.add(&format!("Failed to join {member}: {problem}"), None);
+        }
+    }
+    let gateways = config.registry.wan.gateway.as_ref().map_or(&[][..], |gateway| &gateway.seeds);
+    for (key, members) in [("retry_join", &config.retry_join[..]), ("wan_join", gateways)] {
+        for member in members {
+            if let Err(problem) = look_up(member) {
+                found.warn(&format!("Warning: '{member}' of {key} cannot be found yet: {problem}"));
+            }
+        }
+    }
+    for (key, addr) in [("statsd_addr", &config.statsd), ("statsite_addr", &config.statsite)] {
+        if let Some(addr) = addr
+            && let Err(error) = addr.to_socket_addrs()
+        {
+            found.warn(&format!("Warning: '{addr}' of {key} cannot be found yet: {}", reason(&error)));
+        }
+    }
+}
+
+fn look_up(member: &str) -> Result<(), String> {
+    match seed_host(member) {
+        Some(SeedHost::Name(name)) => resolve_with_port(name, 0).map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Warns about health checks whose target can never be reached. A target may contain a password, so it is not quoted.
+pub(super) fn check_probes(config: &AgentConfig, found: &mut Findings) {
+    for check in config.live.defined.checks.values() {
+        if let Probe::Run { action, .. } = &check.probe
+            && let Some(problem) = invalid_target(action)
+        {
+            found.warn(&format!("Warning: check \"{}\" can never pass: {problem}", check.id));
+        }
+    }
+}
+
+fn invalid_target(action: &Action) -> Option<&'static str> {
+    let has_port = |addr: &str| addr.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    match action {
+        Action::Tuned { action, .. } => invalid_target(action),
+        Action::Http { url, .. } if http::parse(url).is_err() => Some("'http' is not an HTTP or HTTPS URL"),
+        Action::Tcp { address } if !has_port(address) => Some("'tcp' is not HOST:PORT"),
+        _ => None,
+    }
+}
