@@ -8,6 +8,12 @@
 # The name of this member, unique in the cluster. By default the host's name.
 #node_name = "web-1"
 
+# The same on all hosts of the cluster. Set it in only one file.
+#datacenter = "dc1"
+
+# Keeps unencrypted clusters on one network from merging. It excludes all agents without the same name, including Serf's.
+#cluster_name = "shop-prod"
+
 # The address for gossip, by TCP and UDP. By default all addresses, of which a private one is advertised.
 #bind = "10.0.0.1:7946"
 
@@ -43,8 +49,8 @@ dns_addr = "127.0.0.1:8600"
 # On exactly one host: keeps the keys, sessions and locks of the cluster in /var/lib/tidings.
 #store = true
 
-# On three hosts of each data centre, to find the services of the others. All gateways share one key of their own.
-#datacenter = "dc1"
+# On three hosts of each datacenter, to find the services of the others. All gateways share a separate key. They also
+# need `datacenter`, above.
 #wan_bind = "0.0.0.0:8302"
 #wan_encrypt = ["WAN KEY"]
 #wan_join = ["192.0.2.1", "192.0.2.2", "192.0.2.3"]
