@@ -8,10 +8,12 @@ use super::client::{Client, RetryPolicy};
 use super::error::EtcdError;
 use super::messages::{
     CREATE, Compare, DeleteRangeRequest, EQUAL, GREATER, KeyValue, LESS, LeaseGrantWithId, LeaseRequest,
-    LeaseResponse, LeaseRevokeResponse, MOD, PutRequest, RangeRequest, Request, TxnRequest, TxnResponse,
-    WatchCreate, WatchRequest, WatchResponse,
+    LeaseResponse, LeaseRevokeResponse, MOD, PutRequest, RangeRequest, RangeWithHeader, Request, TxnRequest,
+    TxnResponse, WatchCreate, WatchRequest, WatchResponse,
 };
 
+const RANGE: &str = "/etcdserverpb.KV/Range";
+const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
@@ -43,7 +45,10 @@ impl Client {
                 ..range.clone()
             };
             let success = some.iter().map(|range| Request::Range(at(range)).into()).collect();
-            let answer = self.txn(&TxnRequest { compare: Vec::new(), success }, retry).await?;
+            let answer = match self.txn(&TxnRequest { compare: Vec::new(), success }, retry).await {
+                Err(error) if error.is_full() => return self.ranges_one_by_one(ranges, retry).await,
+                answer => answer?,
+            };
             // Later batches are read at the revision of the first.
             if found.revision == 0 {
                 found.revision = answer.revision();
@@ -53,6 +58,31 @@ impl Client {
         }
         found.ranges.resize(ranges.len(), Vec::new());
         Ok(found)
+    }
+
+    /// Reads without a transaction. etcd 3.4 rejects even read-only transactions once its file has outgrown the quota.
+    async fn ranges_one_by_one(
+        &self,
+        ranges: Vec<RangeRequest>,
+        retry: RetryPolicy,
+    ) -> Result<Found, EtcdError> {
+        let mut found = Found { revision: 0, ranges: Vec::with_capacity(ranges.len()) };
+        for range in ranges {
+            let revision = if range.revision == 0 { found.revision } else { range.revision };
+            let range = RangeRequest { revision, serializable: retry == RetryPolicy::Stale, ..range };
+            let response: RangeWithHeader = self.unary(RANGE, &range, retry).await?;
+            if found.revision == 0 {
+                found.revision = response.header.map_or(0, |header| header.revision);
+            }
+            found.ranges.push(response.kvs);
+        }
+        Ok(found)
+    }
+
+    /// Deletes a key unconditionally. Unlike a transaction, this always works on a full etcd.
+    pub async fn delete(&self, key: Bytes) -> Result<(), EtcdError> {
+        let request = DeleteRangeRequest { key, range_end: Bytes::new() };
+        self.unary(DELETE_RANGE, &request, RetryPolicy::Repeatable).await
     }
 
     pub async fn txn(&self, txn: &TxnRequest, retry: RetryPolicy) -> Result<TxnResponse, EtcdError> {

@@ -13,7 +13,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use prost::Message;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::dial;
@@ -145,7 +145,7 @@ impl Channel {
         }
         // Without a message the status is in the headers.
         refused(&head.headers)?;
-        Ok(ResponseStream { body, received: BytesMut::new(), _sender: sender, _open: open })
+        Ok(ResponseStream { body, received: BytesMut::new(), failover: None, _sender: sender, _open: open })
     }
 
     /// A call with one answer.
@@ -167,6 +167,8 @@ impl Channel {
 pub struct ResponseStream {
     body: Incoming,
     received: BytesMut,
+    /// The index of the client's current endpoint, and that of this stream's endpoint.
+    failover: Option<(watch::Receiver<usize>, usize)>,
     /// hyper sends keep-alives only while a sender exists.
     _sender: SendRequest<RequestBody>,
     /// Ends the stream of requests when it is dropped.
@@ -228,6 +230,12 @@ impl Body for RequestBody {
 }
 
 impl ResponseStream {
+    /// Makes the stream fail once the client has connected to another endpoint. A watch on a paused member would
+    /// otherwise miss all changes until the keep-alive times out.
+    pub(super) fn end_on_failover(&mut self, current: watch::Receiver<usize>, own: usize) {
+        self.failover = Some((current, own));
+    }
+
     /// The next message; `None`: that was the last one.
     ///
     /// # Errors
@@ -240,7 +248,14 @@ impl ResponseStream {
                 let message = A::decode(message);
                 return message.map(Some).map_err(|error| CallError::Lost(error.to_string()));
             }
-            let Some(frame) = self.body.frame().await else { return Ok(None) };
+            let frame = tokio::select! {
+                biased;
+                frame = self.body.frame() => frame,
+                true = has_failed_over(&mut self.failover) => {
+                    return Err(CallError::Lost("the client has failed over to another member".to_owned()));
+                }
+            };
+            let Some(frame) = frame else { return Ok(None) };
             let frame = frame.map_err(|error| CallError::Lost(cause(&error)))?;
             match frame.into_data() {
                 Ok(data) => self.received.extend_from_slice(&data),
@@ -248,6 +263,12 @@ impl ResponseStream {
             }
         }
     }
+}
+
+/// Waits until the client uses another endpoint than the stream. Returns `false` if that can never happen.
+async fn has_failed_over(failover: &mut Option<(watch::Receiver<usize>, usize)>) -> bool {
+    let Some((current, own)) = failover else { return false };
+    current.wait_for(|current| current != own).await.is_ok()
 }
 
 /// Why a call failed, if it did.

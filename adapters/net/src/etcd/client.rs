@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use prost::Message;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::channel::{CallError, Channel, Metadata, Requests, ResponseStream};
 use super::error::{EtcdError, Recovery};
 use super::messages::{AuthenticateRequest, AuthenticateResponse, StatusRequest, StatusResponse};
+use super::race::first_success;
 use super::settings::EtcdConfig;
 use crate::tls::Security;
 
@@ -19,6 +20,12 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
 /// A request that is cancelled sooner causes no failover.
 const FAILOVER_AFTER: Duration = Duration::from_millis(400);
+/// How long a hedged request waits for a member before it is also sent to the next one.
+const HEDGE_DELAY: Duration = Duration::from_millis(500);
+/// Maximum number of copies of a hedged request. They span an etcd leader election, which takes 1 to 2 s by default.
+const HEDGE_COPIES: usize = 6;
+/// How long a connection attempt runs alone before the next endpoint is tried as well.
+const CONNECT_STAGGER: Duration = Duration::from_millis(250);
 /// Time-out of a request that cannot be retried. etcd itself gives up after 7 s.
 const WRITE_TIME: Duration = Duration::from_secs(10);
 /// Pauses between attempts, from the first to the longest.
@@ -60,12 +67,17 @@ type EventListener = Box<dyn Fn(ConnectionEvent<'_>) + Send + Sync>;
 
 /// Clones share one connection.
 #[derive(Clone)]
-pub struct Client(Arc<Inner>);
+pub struct Client {
+    inner: Arc<Inner>,
+    is_hedged: bool,
+}
 
 struct Inner {
     config: EtcdConfig,
     listener: EventListener,
     state: Mutex<State>,
+    /// Index of the endpoint that was connected last.
+    endpoint: watch::Sender<usize>,
 }
 
 impl Inner {
@@ -93,6 +105,9 @@ struct State {
 /// An authenticated connection to one member.
 struct ServerConnection {
     channel: Channel,
+    /// Index of the endpoint.
+    endpoint: usize,
+    opened: Instant,
     token: Mutex<Option<String>>,
     /// New requests go to another member. Those in flight may finish here.
     is_left: AtomicBool,
@@ -126,7 +141,18 @@ impl Client {
     /// A client that connects at the first request, and reports connection events to `listener`.
     pub fn new(config: EtcdConfig, listener: impl Fn(ConnectionEvent<'_>) + Send + Sync + 'static) -> Client {
         let state = State { link: None, next: 0, unavailable: None, pause: PAUSE, is_outage_reported: false };
-        Client(Arc::new(Inner { config, listener: Box::new(listener), state: Mutex::new(state) }))
+        let (listener, state, endpoint) = (Box::new(listener), Mutex::new(state), watch::Sender::new(0));
+        Client { inner: Arc::new(Inner { config, listener, state, endpoint }), is_hedged: false }
+    }
+
+    /// A client on the same connection for small, urgent requests, such as lease renewals. If a retryable request has no
+    /// response after half a second, a copy goes to the next member, and the first response counts.
+    ///
+    /// Waiting for a timeout would take too long: a paused member accepts connections but never responds, and the other
+    /// members lose the requests that they forward to a paused etcd leader.
+    #[must_use]
+    pub fn hedged(&self) -> Client {
+        Client { inner: self.inner.clone(), is_hedged: true }
     }
 
     /// A call with one answer.
@@ -174,7 +200,43 @@ impl Client {
         requests: Requests,
         retry: RetryPolicy,
     ) -> Result<(A, ResponseStream), EtcdError> {
-        let deadline = Instant::now() + self.0.config.patience;
+        let deadline = Instant::now() + self.inner.config.patience;
+        if !self.is_hedged || retry == RetryPolicy::Once {
+            return self.with_retries(method, message, requests, retry, deadline).await;
+        }
+        let copies = (0..HEDGE_COPIES).map(|copy| async move {
+            if copy > 0 {
+                self.leave_slow_member();
+            }
+            match self.with_retries(method, message, requests, retry, deadline).await {
+                Err(error @ EtcdError::Away(_)) => Err(error),
+                // A rejection is a response too.
+                response => Ok(response),
+            }
+        });
+        first_success(copies, HEDGE_DELAY).await.unwrap_or_else(|errors| {
+            Err(errors.into_iter().next().unwrap_or_else(|| EtcdError::Away("no answer in time".to_owned())))
+        })
+    }
+
+    /// Sends new requests to the next member, unless another request has just failed over or is doing so now.
+    fn leave_slow_member(&self) {
+        if self.inner.config.endpoints.len() > 1
+            && let Ok(state) = self.inner.state.try_lock()
+            && let Some(link) = state.link.as_ref().filter(|link| link.opened.elapsed() > FAILOVER_AFTER)
+        {
+            link.leave();
+        }
+    }
+
+    async fn with_retries<A: Message + Default>(
+        &self,
+        method: &str,
+        message: &impl Message,
+        requests: Requests,
+        retry: RetryPolicy,
+        deadline: Instant,
+    ) -> Result<(A, ResponseStream), EtcdError> {
         let mut pause = PAUSE;
         loop {
             let error = match self.attempt(method, message, requests, retry, deadline).await {
@@ -209,7 +271,7 @@ impl Client {
         let start = Instant::now();
         let end = match retry {
             RetryPolicy::Once => start + WRITE_TIME,
-            RetryPolicy::Stale | RetryPolicy::Repeatable => deadline.min(start + self.0.answer_time()),
+            RetryPolicy::Stale | RetryPolicy::Repeatable => deadline.min(start + self.inner.answer_time()),
         };
         let mut guard = ResponseGuard { link: Some(&link), since: start };
         let answered = timeout_at(end, async {
@@ -223,7 +285,10 @@ impl Client {
         let answered = answered.await.unwrap_or_else(silent);
         guard.link = None;
         let error = match answered {
-            Ok(answered) => return Ok(answered),
+            Ok((first, mut answers)) => {
+                answers.end_on_failover(self.inner.endpoint.subscribe(), link.endpoint);
+                return Ok((first, answers));
+            }
             Err(error) => error,
         };
         let (words, was_done) = match error {
@@ -245,7 +310,7 @@ impl Client {
 
     /// The current connection, or a new one to the first member that accepts it.
     async fn link(&self) -> Result<Arc<ServerConnection>, EtcdError> {
-        let Inner { config, listener, state } = &*self.0;
+        let Inner { config, listener, state, endpoint } = &*self.inner;
         let mut state = state.lock().await;
         if let Some(link) = state.link.as_ref().filter(|link| link.is_good()) {
             return Ok(link.clone());
@@ -256,26 +321,38 @@ impl Client {
         {
             return Err(error.clone());
         }
+        let (first, count) = (state.next, config.endpoints.len());
+        // Advance first, so that a caller that cancels tries the next endpoint.
+        state.next += 1;
+        let attempts = (first..first + count).map(|index| async move {
+            self.open(index % count).await.map_err(|error| (&config.endpoints[index % count], error))
+        });
+        let failures = match first_success(attempts, CONNECT_STAGGER).await {
+            Ok((link, version)) => {
+                listener(ConnectionEvent::Found {
+                    version: &version,
+                    endpoint: &config.endpoints[link.endpoint],
+                });
+                endpoint.send_replace(link.endpoint);
+                let link = Arc::new(link);
+                (state.link, state.next, state.unavailable) = (Some(link.clone()), link.endpoint + 1, None);
+                (state.pause, state.is_outage_reported) = (PAUSE, false);
+                return Ok(link);
+            }
+            Err(failures) => failures,
+        };
+        // The same order next time keeps the error message the same.
+        state.next = first;
         let (mut silent, mut refused) = (Vec::new(), None);
-        for _ in &config.endpoints {
-            let endpoint = &config.endpoints[state.next % config.endpoints.len()];
-            // Advance first, so that a caller that cancels tries the next endpoint.
-            state.next += 1;
-            match self.open(endpoint).await {
-                Ok((link, version)) => {
-                    listener(ConnectionEvent::Found { version: &version, endpoint });
-                    let link = Arc::new(link);
-                    (state.link, state.unavailable) = (Some(link.clone()), None);
-                    (state.pause, state.is_outage_reported) = (PAUSE, false);
-                    return Ok(link);
-                }
-                Err(CallError::Status(status)) if status.remedy() == Recovery::None => {
+        for (endpoint, error) in failures {
+            match error {
+                CallError::Status(status) if status.remedy() == Recovery::None => {
                     refused = Some(EtcdError::Refused(format!("{} ({endpoint})", status.words)));
                 }
-                Err(CallError::NotSent(words) | CallError::Lost(words)) => {
+                CallError::NotSent(words) | CallError::Lost(words) => {
                     silent.push(format!("{endpoint}: {words}"));
                 }
-                Err(CallError::Status(status)) => silent.push(format!("{endpoint}: {}", status.words)),
+                CallError::Status(status) => silent.push(format!("{endpoint}: {}", status.words)),
             }
         }
         let error = refused.unwrap_or_else(|| EtcdError::Away(silent.join("; ")));
@@ -288,11 +365,12 @@ impl Client {
         Err(error)
     }
 
-    /// Connects to an endpoint, and checks that it is etcd.
-    async fn open(&self, endpoint: &str) -> Result<(ServerConnection, String), CallError> {
-        let deadline = Instant::now() + self.0.open_time();
-        let security = self.0.config.security.as_ref();
-        let channel = Channel::open(endpoint, security, deadline).await.map_err(CallError::NotSent)?;
+    /// Connects to the endpoint with this index, and checks that it is etcd.
+    async fn open(&self, endpoint: usize) -> Result<(ServerConnection, String), CallError> {
+        let deadline = Instant::now() + self.inner.open_time();
+        let security = self.inner.config.security.as_ref();
+        let channel = Channel::open(&self.inner.config.endpoints[endpoint], security, deadline).await;
+        let channel = channel.map_err(CallError::NotSent)?;
         let no_answer = |words: &str| {
             let hint = match security {
                 None => "; if it requires TLS, write etcds://",
@@ -312,17 +390,18 @@ impl Client {
             Err(CallError::Status(_)) => "of an unknown version".to_owned(),
         };
         let token = Mutex::new(self.authenticate(&channel).await?);
-        Ok((ServerConnection { channel, token, is_left: AtomicBool::new(false) }, version))
+        let (opened, is_left) = (Instant::now(), AtomicBool::new(false));
+        Ok((ServerConnection { channel, endpoint, opened, token, is_left }, version))
     }
 
     /// Gets a token, if credentials are configured.
     async fn authenticate(&self, channel: &Channel) -> Result<Option<String>, CallError> {
-        let Some(login) = &self.0.config.login else { return Ok(None) };
+        let Some(login) = &self.inner.config.login else { return Ok(None) };
         let request = AuthenticateRequest { name: login.user.clone(), password: login.password.clone() };
         let metadata = Metadata::default();
         // Password hashing is slow on purpose, and the member is known to answer.
         let response =
-            timeout(self.0.config.patience, channel.unary(AUTHENTICATE, &request, &metadata)).await;
+            timeout(self.inner.config.patience, channel.unary(AUTHENTICATE, &request, &metadata)).await;
         let response =
             response.map_err(|_| CallError::NotSent("no answer to name and password in time".to_owned()))?;
         match response {
@@ -342,7 +421,7 @@ impl Client {
         refused: Option<String>,
         words: String,
     ) -> Attempt {
-        if self.0.config.login.is_none() {
+        if self.inner.config.login.is_none() {
             return Attempt::Last(EtcdError::Refused(format!("{words}: it requires a user and a password")));
         }
         let mut token = link.token.lock().await;

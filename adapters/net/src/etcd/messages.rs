@@ -58,6 +58,15 @@ pub struct RangeResponse {
     pub kvs: Vec<KeyValue>,
 }
 
+/// The response to a range request outside a transaction. The released [`RangeResponse`] cannot get another field.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct RangeWithHeader {
+    #[prost(message, optional, tag = "1")]
+    pub(super) header: Option<Header>,
+    #[prost(message, repeated, tag = "2")]
+    pub(super) kvs: Vec<KeyValue>,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub struct PutRequest {
     #[prost(bytes = "bytes", tag = "1")]

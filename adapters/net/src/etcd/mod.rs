@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `settings` | endpoints and credentials |
 //! | [`messages`], `channel` | etcd's messages; gRPC over one connection |
-//! | `client`, `error` | several members, tokens, and what may be sent again |
+//! | `client`, `race`, `error` | several members, tokens, and what may be sent again |
 //! | [`calls`] | ranges, transactions, leases and watches |
 
 pub mod calls;
@@ -12,6 +12,7 @@ mod channel;
 mod client;
 mod error;
 pub mod messages;
+mod race;
 mod settings;
 
 #[doc(hidden)]
