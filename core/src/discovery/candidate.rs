@@ -22,7 +22,8 @@ pub enum ElectionRequest {
     Turn,
     /// Renew the lease. The response counts only if a quorum still has the lease.
     Hold,
-    /// Release the lease, and stop waiting for leadership.
+    /// Release the lease, and stop waiting for leadership. A leader also sends this if its lease is already gone, to
+    /// report that its work has ended.
     Resign,
 }
 
@@ -241,11 +242,14 @@ impl Candidate {
         }
     }
 
-    /// The lease has ended, and another candidate may lead by now.
+    /// The store no longer has the lease.
     fn lose_lease(&mut self, now: Time) {
         // The store has answered, so earlier failures no longer count.
         self.backoff.reset();
-        (self.confirmed, self.due) = (None, self.backoff.retry(now));
+        // A former leader still resigns once its work has ended, because its successor may be waiting for that.
+        if self.led.is_none() {
+            (self.confirmed, self.due) = (None, self.backoff.retry(now));
+        }
         self.lead = LeadState::Due(Time::MAX);
         if let ElectionState::Leading { .. } = self.standing {
             self.standing = ElectionState::Lost;

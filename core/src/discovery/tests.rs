@@ -188,7 +188,14 @@ fn a_lost_lease_ends_leadership_or_restarts_the_wait() {
     let mut candidate = leading();
     candidate.poll_request(at(3.0));
     candidate.handle_outcome(at(3.1), Outcome::Gone);
-    assert!(candidate.standing(at(3.1)) == ElectionState::Lost && candidate.is_over());
+    assert_eq!((candidate.standing(at(3.1)), candidate.poll_request(at(3.1))), (ElectionState::Lost, None));
+    let mut still_working = candidate.clone();
+    assert!(still_working.poll_request(at(15.1)).is_none() && still_working.is_over());
+    // The successor waits until it is told that the work has ended.
+    candidate.work_ended(at(4.0));
+    assert_eq!(candidate.poll_request(at(4.0)), Some(ElectionRequest::Resign));
+    candidate.handle_outcome(at(4.1), Outcome::Done);
+    assert!(candidate.is_over());
 
     let mut candidate = Candidate::new(TTL, [1; 32], at(0.0));
     candidate.poll_request(at(0.0));
