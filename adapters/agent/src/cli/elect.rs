@@ -78,7 +78,8 @@ async fn run_in(discovery: &Discovery, flags: &Flags, terminal: &mut Terminal<'_
     let proposal = flags.proposal.clone().unwrap_or_else(hostname);
     let election = discovery.election(name).ttl(flags.ttl).proposal(proposal);
     let mut signals = Signals::all()?;
-    let mut term = Term { name, ttl: flags.ttl, command, signals: &mut signals, terminal };
+    let mut term =
+        Term { name, ttl: flags.ttl, is_last: flags.once, command, signals: &mut signals, terminal };
     loop {
         flags.progress(term.terminal, format_args!("Waiting to lead '{}'", EscapedText(name)));
         let leadership = match term.wait(&election).await? {
@@ -145,6 +146,8 @@ async fn observe(
 struct Term<'a, 'b> {
     name: &'a str,
     ttl: Duration,
+    /// The process exits after this term.
+    is_last: bool,
     command: &'a [OsString],
     signals: &'a mut Signals,
     terminal: &'a mut Terminal<'b>,
@@ -190,8 +193,11 @@ impl Term<'_, '_> {
         child.stop(leadership.end_by().into()).await;
         if ended.is_some() {
             self.resign(leadership).await;
+        } else if self.is_last {
+            // The successor may be waiting for this, and a resignation in the background would end with the process.
+            let _ = timeout(RESIGN_TIMEOUT, leadership.resign()).await;
         }
-        // Lost leadership is released as soon as the store is available again.
+        // Otherwise lost leadership is released as soon as the store is available again.
         ended
     }
 

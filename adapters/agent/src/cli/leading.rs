@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use tidings_client::discovery::{Election, Leadership};
-use tokio::time::interval;
+use tokio::time::{interval, sleep};
 
 use super::child::Child;
 use super::discovery::with_advice;
@@ -15,6 +15,8 @@ use super::terminal::Terminal;
 
 /// How often the guard's deadline is extended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Minimum time between two warnings about the store.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What ended a wait for the command.
 pub(super) enum End {
@@ -44,9 +46,15 @@ pub(super) async fn watch(child: &mut Child, leadership: &Leadership, signals: &
     }
 }
 
-/// Warns once if the store is unavailable for the election.
+/// Warns when the store fails the election's requests, and again if the reason changes.
 pub(super) async fn warn(election: &Election, terminal: &mut Terminal<'_>) -> ! {
-    let why = election.trouble().await.to_string();
-    terminal.warn(format_args!("{}; waiting for it", with_advice(&why)));
-    std::future::pending().await
+    let mut reported = None;
+    loop {
+        let error = election.trouble().await;
+        if reported.as_ref() != Some(&error) {
+            terminal.warn(format_args!("{}; waiting for it", with_advice(&error.to_string())));
+            reported = Some(error);
+        }
+        sleep(WARNING_INTERVAL).await;
+    }
 }

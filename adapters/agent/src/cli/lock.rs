@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use clap::Parser;
 use nix::sys::signal::Signal;
-use tidings_client::discovery::{Election, Leadership};
+use tidings_client::discovery::{Election, Error, Leadership};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::child::Child;
+use super::discovery::with_advice;
 use super::flags::Switch as _;
 use super::leading::{self, End};
 use super::signals::{self, Signals};
@@ -96,16 +97,28 @@ pub(crate) async fn run(flags: Flags, terminal: &mut Terminal<'_>) -> Result<u8,
     let election = Election::lock(vars, &prefix, flags.n, &session)?.ttl(TTL);
     let mut signals = Signals::with_pause()?;
     flags.progress(terminal, format_args!("Waiting for the lock '{}'", EscapedText(&prefix)));
+    let (name, wait_timeout) = (EscapedText(&prefix), duration::format(flags.wait_timeout()));
     match flags.wait(&election, &mut signals, terminal).await? {
         Ok(leadership) => flags.run_under(&prefix, leadership, command, &mut signals, terminal).await,
-        Err(Some(signal)) => Ok(signals::status(signal as i32)),
-        Err(None) => {
-            let (prefix, wait_timeout) = (EscapedText(&prefix), duration::format(flags.wait_timeout()));
-            let _ =
-                writeln!(terminal.stderr, "Error: the lock '{prefix}' was not free within {wait_timeout}");
+        Err(NotAcquired::Signal(signal)) => Ok(signals::status(signal as i32)),
+        Err(NotAcquired::Held) => {
+            let _ = writeln!(terminal.stderr, "Error: the lock '{name}' was not free within {wait_timeout}");
             Ok(NOT_FREE)
         }
+        Err(NotAcquired::StoreFailed(error)) => Err(Failure::Line(format!(
+            "Error: could not acquire the lock '{name}' within {wait_timeout}: {}",
+            with_advice(&error.to_string())
+        ))),
     }
+}
+
+/// Why the wait for the lock ended without it.
+enum NotAcquired {
+    Signal(Signal),
+    /// The timeout passed while others held the lock.
+    Held,
+    /// The timeout passed while the store was failing requests, so the lock may well have been free.
+    StoreFailed(Error),
 }
 
 impl Flags {
@@ -120,18 +133,22 @@ impl Flags {
         self.timeout.max(self.r#try)
     }
 
-    /// Waits for the lock. Otherwise returns the signal that arrived first, or `None` on time-out.
+    /// Waits for the lock, a signal or the timeout.
     async fn wait(
         &self,
         election: &Election,
         signals: &mut Signals,
         terminal: &mut Terminal<'_>,
-    ) -> Result<Result<Leadership, Option<Signal>>, Failure> {
-        let (deadline, mut ended_by) = (Instant::now() + self.wait_timeout(), None);
+    ) -> Result<Result<Leadership, NotAcquired>, Failure> {
+        let (deadline, mut ended_by) = (Instant::now() + self.wait_timeout(), NotAcquired::Held);
         let cancelled = async {
             tokio::select! {
-                signal = signals.end() => ended_by = Some(signal),
-                () = sleep_until(deadline), if !self.wait_timeout().is_zero() => {}
+                signal = signals.end() => ended_by = NotAcquired::Signal(signal),
+                () = sleep_until(deadline), if !self.wait_timeout().is_zero() => {
+                    if let Some(error) = election.last_error().borrow().clone() {
+                        ended_by = NotAcquired::StoreFailed(error);
+                    }
+                }
             }
         };
         let leadership = tokio::select! {

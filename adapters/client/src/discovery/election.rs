@@ -1,16 +1,18 @@
 //! Leader election.
 
+mod task;
+
 use std::fmt;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use tidings_core::Time;
-use tidings_core::discovery::{Candidate, ElectionRequest, ElectionState, Outcome};
+use tidings_core::discovery::{Candidate, ElectionState};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use self::task::Task;
 use super::clock::{Clock, seed};
 use super::error::Error;
 use super::leaders::Leaders;
@@ -44,12 +46,14 @@ pub struct Election {
     valid: Result<(), Error>,
     proposal: Vec<u8>,
     ttl: Duration,
+    last_error: watch::Sender<Option<Error>>,
 }
 
 impl Election {
     pub(super) fn new(store: Arc<dyn Store>, name: &str) -> Election {
         let valid = instance::name("the name of an election", name);
-        Election { store, name: name.to_owned(), valid, proposal: Vec::new(), ttl: Duration::from_secs(15) }
+        let (ttl, last_error) = (Duration::from_secs(15), watch::Sender::new(None));
+        Election { store, name: name.to_owned(), valid, proposal: Vec::new(), ttl, last_error }
     }
 
     /// The lock under a prefix, at the agent that the variables name, with up to `holders` holders and this session name.
@@ -86,7 +90,8 @@ impl Election {
     /// Joins the election, and waits until this candidate leads. Dropping the future withdraws it.
     ///
     /// # Errors
-    /// The store refuses, or does not support elections. While it is unavailable, this waits.
+    /// The store refuses, or does not support elections. While it is unavailable, this waits, and
+    /// [`last_error`](Self::last_error) has the reason.
     pub async fn lead(&self) -> Result<Leadership, Error> {
         self.lead_unless(std::future::pending::<()>()).await?.ok_or(Error::Gone)
     }
@@ -110,8 +115,7 @@ impl Election {
         let (state_tx, mut state) = watch::channel(State::default());
         let clock = Clock::start();
         let candidate = Candidate::new(ttl, seed(), clock.now());
-        let task = Task { election: self.clone(), clock, candidate, seat: None, state_tx };
-        tokio::spawn(task.run(guard_rx));
+        tokio::spawn(Task::new(self.clone(), clock, candidate, state_tx).run(guard_rx));
         let mut cancel = std::pin::pin!(cancel);
         loop {
             let now = state.borrow_and_update().clone();
@@ -135,13 +139,30 @@ impl Election {
         }
     }
 
-    /// Completes with the reason if the store cannot hold this election now. Only for `tidings elect` and `tidings lock`.
+    /// The error that a candidate is retrying, such as an unreachable store or an agent whose store is full. It is `None`
+    /// while requests succeed, so a candidate that waits then is waiting for another leader. Clones share this value.
+    #[must_use]
+    pub fn last_error(&self) -> watch::Receiver<Option<Error>> {
+        self.last_error.subscribe()
+    }
+
+    /// Completes with the reason once the store cannot hold this election. Only for `tidings elect` and `tidings lock`.
     #[doc(hidden)]
     pub async fn trouble(&self) -> Error {
         let read = async { elections(&*self.store)?.leader(&self.name, None).await };
-        match timed(EXIT_TIMEOUT, read).await {
-            Err(error) if !error.is_final() => error,
-            _ => std::future::pending().await,
+        // A candidate's requests may time out before the store gives its reason, so this read waits longer.
+        if let Err(error) = timed(EXIT_TIMEOUT, read).await
+            && !error.is_final()
+        {
+            return error;
+        }
+        let mut last_error = self.last_error();
+        loop {
+            if let Some(error) = last_error.borrow_and_update().clone() {
+                return error;
+            }
+            // This election owns a sender, so the channel stays open.
+            let _ = last_error.changed().await;
         }
     }
 
@@ -300,120 +321,6 @@ impl fmt::Debug for Leadership {
     }
 }
 
-struct Task {
-    election: Election,
-    clock: Clock,
-    candidate: Candidate,
-    seat: Option<Lease>,
-    state_tx: watch::Sender<State>,
-}
-
-/// A request in flight. It yields the lease if it created one.
-type RequestFuture = Pin<Box<dyn Future<Output = Result<Option<Lease>, Error>> + Send>>;
-type LeadFuture = Pin<Box<dyn Future<Output = Result<u64, Error>> + Send>>;
-
-impl Task {
-    async fn run(mut self, mut guard_rx: watch::Receiver<()>) {
-        let (mut in_flight, mut wait_for_lead): (Option<RequestFuture>, Option<LeadFuture>) = (None, None);
-        let mut is_active = true;
-        loop {
-            let now = self.clock.now();
-            while let Some(request) = self.candidate.poll_request(now) {
-                match request {
-                    ElectionRequest::Turn => wait_for_lead = Some(self.wait_for_lead()),
-                    ElectionRequest::Hold => in_flight = Some(self.send(request)),
-                    ElectionRequest::Stand | ElectionRequest::Resign => {
-                        (in_flight, wait_for_lead) = (Some(self.send(request)), None)
-                    }
-                }
-            }
-            self.publish(None);
-            if self.candidate.is_over() {
-                return;
-            }
-            let next = self.candidate.poll_timeout().map(|time| self.clock.instant(time));
-            tokio::select! {
-                () = dropped(&mut guard_rx), if is_active => {
-                    is_active = false;
-                    let now = self.clock.now();
-                    self.candidate.resign(now);
-                    self.candidate.work_ended(now);
-                }
-                answer = maybe(&mut in_flight) => {
-                    in_flight = None;
-                    self.take(answer);
-                }
-                answer = maybe(&mut wait_for_lead) => {
-                    wait_for_lead = None;
-                    let now = self.clock.now();
-                    self.candidate.handle_turn(now, answer.as_ref().copied().map_err(Error::outcome));
-                    if let Err(error) = answer {
-                        self.give_up(now, error);
-                    }
-                }
-                () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
-            }
-        }
-    }
-
-    fn take(&mut self, answer: Result<Option<Lease>, Error>) {
-        let now = self.clock.now();
-        match answer {
-            Ok(seat) => {
-                self.seat = seat.or(self.seat.take());
-                self.candidate.handle_outcome(now, Outcome::Done);
-            }
-            Err(error) => {
-                self.candidate.handle_outcome(now, error.outcome());
-                self.give_up(now, error);
-            }
-        }
-    }
-
-    /// Ends a candidacy that the store refuses. A leader continues: it must stop its work first, and the store may accept
-    /// a renewal before the TTL expires.
-    fn give_up(&mut self, now: Time, error: Error) {
-        if error.is_final() && self.candidate.end_by().is_none() {
-            self.publish(Some(error));
-            self.candidate.resign(now);
-        }
-    }
-
-    fn send(&self, request: ElectionRequest) -> RequestFuture {
-        let (election, seat, time_limit) =
-            (self.election.clone(), self.seat.clone(), self.candidate.patience());
-        let in_flight = async move {
-            let elections = elections(&*election.store)?;
-            match (request, &seat) {
-                (ElectionRequest::Stand, _) => {
-                    return elections.stand(&election.name, &election.proposal, election.ttl).await.map(Some);
-                }
-                (ElectionRequest::Resign, Some(seat)) => elections.resign(seat).await?,
-                (_, Some(seat)) => elections.hold(seat).await?,
-                (_, None) => return Err(Error::Gone),
-            }
-            Ok(None)
-        };
-        Box::pin(timed(time_limit, in_flight))
-    }
-
-    fn wait_for_lead(&self) -> LeadFuture {
-        let (store, seat) = (self.election.store.clone(), self.seat.clone());
-        Box::pin(async move { elections(&*store)?.turn(seat.as_ref().ok_or(Error::Gone)?).await })
-    }
-
-    fn publish(&self, error: Option<Error>) {
-        let standing = self.candidate.standing(self.clock.now());
-        self.state_tx.send_if_modified(|state| {
-            let is_new = state.standing != standing || error.is_some();
-            (state.standing, state.end_by) = (standing, self.candidate.end_by());
-            state.seat.clone_from(&self.seat);
-            state.error = error.or(state.error.take());
-            is_new
-        });
-    }
-}
-
 /// Withdraws a candidate that never led, and waits briefly for the store.
 async fn withdraw(guard: watch::Sender<()>, state: &mut watch::Receiver<State>) {
     drop(guard);
@@ -423,16 +330,4 @@ async fn withdraw(guard: watch::Sender<()>, state: &mut watch::Receiver<State>) 
 /// Waits for the task, which ends with its lease.
 async fn over(state: &mut watch::Receiver<State>) {
     while state.changed().await.is_ok() {}
-}
-
-/// Completes when the other side is dropped.
-async fn dropped(guard_rx: &mut watch::Receiver<()>) {
-    while guard_rx.changed().await.is_ok() {}
-}
-
-async fn maybe<T>(future: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>) -> T {
-    match future {
-        Some(future) => future.await,
-        None => std::future::pending().await,
-    }
 }

@@ -17,21 +17,51 @@ const KEYS_AT_ONCE: usize = 40;
 /// Attempts under contention.
 const ATTEMPTS: usize = 50;
 
+/// The outcome of a clean-up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cleanup {
+    Done,
+    /// The session was a lease whose holder may still be working. A timer frees its keys later.
+    Postponed,
+}
+
 impl Backend {
-    /// Releases or deletes the keys of a destroyed session, and starts their lock delays. Values are rewritten with their
-    /// keys, so this may take several transactions.
+    /// Frees the keys of a session that has vanished from etcd, unless it is too early for that.
+    ///
+    /// # Errors
+    /// As for [`free_keys`](Self::free_keys).
+    pub(super) async fn clean_up(&self, id: SessionId) -> Result<Cleanup, EtcdError> {
+        let session = RangeRequest { keys_only: true, ..one(self.layout.session(id)) };
+        let ranges = vec![session, prefix(self.layout.hold(id, b""))];
+        let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
+        let (session, holds) = (&found.ranges[0], &found.ranges[1]);
+        if !session.is_empty() {
+            return Ok(Cleanup::Done);
+        }
+        let lease = holds.iter().filter_map(|kv| read_hold(kv).ok()).find(|hold| hold.is_lease);
+        if lease.is_some_and(|hold| self.leases.must_wait(id, hold.lock_delay)) {
+            return Ok(Cleanup::Postponed);
+        }
+        if !holds.is_empty() {
+            self.free_keys(id).await?;
+        }
+        self.leases.forget(id);
+        Ok(Cleanup::Done)
+    }
+
+    /// Releases or deletes the keys of a session now, and starts their lock delays. Values are rewritten with their keys,
+    /// so this may take several transactions.
     ///
     /// # Errors
     /// Some keys stay locked. Unreadable or oversized ones are skipped, and the last such error is returned.
-    pub(super) async fn clean_up(&self, id: SessionId) -> Result<(), EtcdError> {
+    pub(super) async fn free_keys(&self, id: SessionId) -> Result<(), EtcdError> {
         let mut rest = prefix(self.layout.hold(id, b""));
         let (mut count, mut attempts, mut left_out) = (KEYS_AT_ONCE, 0, None);
         while attempts < ATTEMPTS {
             rest.limit = i64::try_from(count).unwrap_or(i64::MAX);
-            let session = RangeRequest { keys_only: true, ..one(self.layout.session(id)) };
-            let found = self.client.ranges(vec![session, rest.clone()], RetryPolicy::Repeatable).await?;
-            let [session, holds] = &found.ranges[..] else { return Ok(()) };
-            if !session.is_empty() || holds.is_empty() {
+            let found = self.client.ranges(vec![rest.clone()], RetryPolicy::Repeatable).await?;
+            let holds = &found.ranges[0];
+            if holds.is_empty() {
                 return left_out.map_or(Ok(()), Err);
             }
             match self.free(id, holds).await {
@@ -49,15 +79,14 @@ impl Backend {
         Err(EtcdError::Contended)
     }
 
-    /// Releases as many of these keys as fit into one transaction. Returns their number: 0 if a key or the session changed
-    /// concurrently.
+    /// Releases as many of these keys as fit into one transaction. Returns their number: 0 if a key changed concurrently.
     async fn free(&self, id: SessionId, holds: &[KeyValue]) -> Result<usize, EtcdError> {
         let layout = &self.layout;
         let keys: Vec<_> =
             holds.iter().filter_map(|kv| layout.hold_at(&kv.key).map(|(_, key)| (key, kv))).collect();
         let ranges = keys.iter().map(|(key, _)| one(layout.key(key))).collect();
         let found = self.client.ranges(ranges, RetryPolicy::Repeatable).await?;
-        let (mut conditions, mut writes) = (vec![unchanged(layout.session(id), 0)], Vec::new());
+        let (mut conditions, mut writes) = (Vec::new(), Vec::new());
         let (mut delay, mut freed, mut bytes) = (None, 0, 0);
         for ((key, hold), kvs) in keys.iter().zip(&found.ranges) {
             let kv = kvs.first();
@@ -71,7 +100,7 @@ impl Backend {
                         put(layout.key(key), write_entry(&Entry { session: None, ..entry }), 0)
                     }
                 });
-                if !hold.lock_delay.is_zero() {
+                if !hold.lock_delay.is_zero() && !hold.is_lease {
                     // All were locked by one session, which has one lock-delay.
                     let lease = match delay {
                         Some(lease) => lease,

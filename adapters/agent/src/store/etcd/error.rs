@@ -12,6 +12,7 @@ impl From<EtcdError> for StoreError {
             EtcdError::Away(_) => StoreError::NoLeader,
             EtcdError::Unknown(why) => StoreError::Unknown(why),
             EtcdError::TooLarge(_) => StoreError::TooLarge(words),
+            _ if error.is_full() => StoreError::Etcd(format!("{words}: {}", EtcdError::FULL_ADVICE)),
             EtcdError::Refused(_) | EtcdError::Contended | EtcdError::Record(_) => StoreError::Etcd(words),
         }
     }

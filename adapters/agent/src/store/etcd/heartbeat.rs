@@ -1,4 +1,5 @@
-//! Background tasks: this agent's heartbeat, and the watch that cleans up after deleted sessions and nodes.
+//! Background tasks: this agent's heartbeat, the watch that cleans up after deleted sessions and nodes, and the timer
+//! for postponed clean-ups.
 
 use std::time::Duration;
 
@@ -34,6 +35,14 @@ pub(super) async fn run(backend: Backend) {
             loop {
                 failures.log(&backend.log, backend.follow().await);
                 sleep(PAUSE).await;
+            }
+        },
+        async {
+            loop {
+                let session = backend.leases.next_due().await;
+                while backend.clean_up_or_log(session).await.is_err() {
+                    sleep(PAUSE).await;
+                }
             }
         }
     );
@@ -74,20 +83,22 @@ impl Backend {
         let lease = self.client.grant(NODE_TTL).await?;
         let heartbeat = txn(Vec::new(), vec![put(self.layout.node(&self.node), write_mark(), lease)]);
         self.client.txn(&heartbeat, RetryPolicy::Repeatable).await?;
-        while self.client.keep_alive(lease).await? {
+        while self.client.hedged().keep_alive(lease).await? {
             sleep(HEARTBEAT_INTERVAL).await;
         }
         Ok(())
     }
 
-    /// Watches sessions and nodes, and cleans up after deleted ones.
+    /// Watches nodes, renewals and sessions, and cleans up after deleted ones.
     async fn follow(&self) -> Result<(), EtcdError> {
         let (key, range_end) = (self.layout.nodes(), end_of(&self.layout.sessions()));
         let create = WatchCreate { key, range_end, start_revision: 0 };
         let (mut response, mut answers) = self.client.watch(create).await?;
+        self.catch_up_on_renewals().await?;
         // Catches up on deletions before the watch.
         self.sweep().await?;
         while !response.canceled {
+            self.observe_renewals(&response.events);
             for event in &response.events {
                 if let Some(kv) = &event.kv {
                     self.on_change(kv, event.kind == DELETED).await?;

@@ -10,6 +10,7 @@
 //! | `read_set`, `transact`, `key_locks` | transactions on keys |
 //! | `read` | reads and blocking queries |
 //! | `sessions`, `cleanup` | sessions, and the release of their keys |
+//! | `leases`, `handover` | keeps the locks of a lease session held if etcd revokes its lease early |
 //! | `heartbeat`, `session_cache` | this agent's heartbeat; the watch on sessions and nodes |
 //! | `checks` | invalidates sessions whose checks fail |
 //! | `holders` | which agent acquired each lock, and when |
@@ -20,10 +21,12 @@ mod backup;
 mod checks;
 mod cleanup;
 mod error;
+mod handover;
 mod health;
 mod heartbeat;
 mod holders;
 mod key_locks;
+mod leases;
 mod read;
 mod read_set;
 mod records;
@@ -42,6 +45,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::health::EtcdHealth;
 use self::key_locks::KeyLocks;
+use self::leases::Leases;
 use self::records::KeyLayout;
 use self::session_cache::SessionCache;
 use super::{ReadResult, ReadTarget, StoreError, WaitOptions};
@@ -67,6 +71,7 @@ struct Backend {
     rng: Arc<SharedRng>,
     cache: Arc<SessionCache>,
     key_locks: Arc<KeyLocks>,
+    leases: Arc<Leases>,
 }
 
 impl Etcd {
@@ -92,6 +97,7 @@ impl Etcd {
             rng,
             cache: Arc::default(),
             key_locks: Arc::default(),
+            leases: Arc::new(Leases::new()),
         };
         let heartbeat = tokio::spawn(heartbeat::run(backend.clone()));
         Etcd { backend, heartbeat }

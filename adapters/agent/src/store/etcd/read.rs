@@ -94,7 +94,10 @@ impl Backend {
         if matches!(target, ReadTarget::Page { .. }) {
             return self.read_page(range.clone(), policy).await;
         }
-        let found = self.client.ranges(vec![range.clone()], policy).await?;
+        // Lock holders read their key with each renewal. A prefix may be too large to request twice.
+        let is_small = matches!(target, ReadTarget::Key(_) | ReadTarget::Session(_));
+        let client = if is_small { &self.client.hedged() } else { &self.client };
+        let found = client.ranges(vec![range.clone()], policy).await?;
         let (mut entries, mut sessions) = (Vec::new(), Vec::new());
         for kv in found.ranges.iter().flatten() {
             match target {

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::Time;
-use tidings_core::store::{Change, Commit, Condition, Entry, Operation, Session, SessionId, Store};
+use tidings_core::store::{Change, Commit, Condition, Entry, Operation, SessionId, Store};
 use tidings_net::etcd::calls::{one, prefix};
 use tidings_net::etcd::messages::RangeRequest;
 use tidings_net::etcd::{EtcdError, RetryPolicy};
 
 use super::Backend;
-use super::records::{KeyLayout, read_entry, read_session};
+use super::records::{KeyLayout, StoredSession, read_entry, read_session};
 
 /// The lock delay in the temporary store, whose clock never advances.
 const DELAYED: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ pub(super) struct ReadSet {
     /// The revision at which all records were read.
     pub(super) revision: i64,
     pub(super) entries: BTreeMap<Bytes, Entry>,
-    sessions: BTreeMap<SessionId, Session>,
+    pub(super) sessions: BTreeMap<SessionId, StoredSession>,
     delays: Vec<Bytes>,
 }
 
@@ -79,7 +79,8 @@ impl ReadSet {
     /// A store with only these records. Its next index is one above the revision.
     pub(super) fn store(&self) -> Store {
         let delays = self.delays.iter().map(|key| Change::Delay { key: key.clone(), time: DELAYED });
-        let changes = delays.chain(self.sessions.values().cloned().map(Change::Begin));
+        let changes =
+            delays.chain(self.sessions.values().map(|stored| Change::Begin(stored.session.clone())));
         let changes = changes.chain(self.entries.values().cloned().map(Change::Put));
         let mut store = Store::new();
         store.apply(Time::ZERO, Commit { index: self.revision.unsigned_abs(), changes: changes.collect() });
@@ -128,7 +129,7 @@ impl Backend {
                     }
                     Dependency::Delay(key) => delays.push(key.clone()),
                     Dependency::Session(id) => {
-                        sessions.insert(*id, read_session(&self.layout, kv)?.session);
+                        sessions.insert(*id, read_session(&self.layout, kv)?);
                     }
                 }
             }

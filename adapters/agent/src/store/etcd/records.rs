@@ -7,6 +7,7 @@
 //! | `k/<key>` | an entry |
 //! | `s/<session>` | a session, on a lease of twice its TTL if it has one |
 //! | `h/<session>/<key>` | the session holds this key; what to do with it when `s/` is deleted |
+//! | `r/<session>` | rewritten at each renewal of a lease session that holds a key; on the session's lease |
 //! | `d/<key>` | a lock delay, for the duration of its lease |
 //! | `n/<node>` | the node's agent is alive, for the duration of its lease |
 //!
@@ -62,6 +63,14 @@ impl KeyLayout {
         self.at(&[b"s/"])
     }
 
+    pub(super) fn renewal(&self, id: SessionId) -> Bytes {
+        self.at(&[b"r/", id.to_string().as_bytes()])
+    }
+
+    pub(super) fn renewals(&self) -> Bytes {
+        self.at(&[b"r/"])
+    }
+
     pub(super) fn node(&self, node: &str) -> Bytes {
         self.at(&[b"n/", node.as_bytes()])
     }
@@ -87,6 +96,11 @@ impl KeyLayout {
     /// The session whose record this is.
     pub(super) fn session_at(&self, etcd_key: &[u8]) -> Option<SessionId> {
         str::from_utf8(self.name(b"s/", etcd_key)?).ok()?.parse().ok()
+    }
+
+    /// The session whose renewal record this is.
+    pub(super) fn renewal_at(&self, etcd_key: &[u8]) -> Option<SessionId> {
+        str::from_utf8(self.name(b"r/", etcd_key)?).ok()?.parse().ok()
     }
 
     /// Parses an `h/` key into its session and key.
@@ -146,6 +160,9 @@ struct HoldRecord {
     lock_delay_ns: u64,
     #[prost(bool, tag = "2")]
     deletes: bool,
+    /// Version 0.2.0 skips this field and applies an ordinary lock delay, which is slower but safe.
+    #[prost(bool, tag = "3")]
+    is_lease: bool,
     /// The agent through which the key was acquired. Empty up to version 0.2.0.
     #[prost(string, tag = "14")]
     agent: String,
@@ -159,6 +176,8 @@ struct HoldRecord {
 pub(super) struct HeldKey {
     pub(super) lock_delay: Duration,
     pub(super) behavior: Behavior,
+    /// The session is a lease: `lock_delay` counts from its last renewal, and the key stays locked until then.
+    pub(super) is_lease: bool,
 }
 
 /// A session with its etcd metadata.
@@ -280,14 +299,32 @@ pub(super) fn read_session(layout: &KeyLayout, kv: &KeyValue) -> Result<StoredSe
     Ok(StoredSession { session, node_revision: record.node_revision, lease: kv.lease })
 }
 
+/// Whether the session was created with `Lease`. Every other session belongs to a node.
+pub(super) fn is_lease(session: &Session) -> bool {
+    session.node.is_empty() && !session.ttl.is_zero()
+}
+
+fn lock_delay_ns(session: &Session) -> u64 {
+    // A session expires after twice its TTL.
+    let lock_delay = if is_lease(session) { session.ttl * 2 } else { session.lock_delay };
+    nanos(lock_delay.min(LOCK_DELAY_MAX))
+}
+
 pub(super) fn write_hold(session: &Session, agent: &str) -> Bytes {
-    let lock_delay_ns = nanos(session.lock_delay.min(LOCK_DELAY_MAX));
+    let (lock_delay_ns, is_lease) = (lock_delay_ns(session), is_lease(session));
     written(&HoldRecord {
         lock_delay_ns,
         deletes: session.behavior == Behavior::Delete,
+        is_lease,
         agent: agent.to_owned(),
         acquired_ms: Utc::now().timestamp_millis(),
     })
+}
+
+/// Marks a hold record that version 0.2.0 wrote as that of a lease. `None`: it is marked already, or unreadable.
+pub(super) fn upgrade_hold(kv: &KeyValue, session: &Session) -> Option<Bytes> {
+    let record = read::<HoldRecord>(kv).ok().filter(|record| !record.is_lease)?;
+    Some(written(&HoldRecord { lock_delay_ns: lock_delay_ns(session), is_lease: true, ..record }))
 }
 
 /// An empty record: only its existence matters.
@@ -296,8 +333,8 @@ pub(super) fn write_mark() -> Bytes {
 }
 
 pub(super) fn read_hold(kv: &KeyValue) -> Result<HeldKey, EtcdError> {
-    let HoldRecord { lock_delay_ns, deletes, .. } = read(kv)?;
-    Ok(HeldKey { lock_delay: Duration::from_nanos(lock_delay_ns), behavior: behavior(deletes) })
+    let HoldRecord { lock_delay_ns, deletes, is_lease, .. } = read(kv)?;
+    Ok(HeldKey { lock_delay: Duration::from_nanos(lock_delay_ns), behavior: behavior(deletes), is_lease })
 }
 
 pub(super) fn read_holder(kv: &KeyValue) -> Result<Holder, EtcdError> {
@@ -361,7 +398,10 @@ mod tests {
         let read = read_session(&layout, &kv(layout.session(session.id), write_session(&session, 8)));
         assert_eq!(read.unwrap(), StoredSession { session: session.clone(), node_revision: 8, lease: 5 });
         let hold = read_hold(&kv(Bytes::new(), write_hold(&session, "web-1"))).unwrap();
-        assert_eq!(hold, HeldKey { lock_delay: LOCK_DELAY_MAX, behavior: Behavior::Delete });
+        assert_eq!(hold, HeldKey { lock_delay: LOCK_DELAY_MAX, behavior: Behavior::Delete, is_lease: false });
+        let lease = Session { node: String::new(), lock_delay: Duration::ZERO, ..session };
+        let hold = read_hold(&kv(Bytes::new(), write_hold(&lease, "web-1"))).unwrap();
+        assert_eq!((hold.lock_delay, hold.is_lease), (Duration::from_secs(20), true));
     }
 
     #[test]

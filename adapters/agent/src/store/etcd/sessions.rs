@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Backend;
 use super::cleanup::seconds;
-use super::records::{StoredSession, read_session, write_session};
+use super::records::{StoredSession, is_lease, read_session, write_session};
 use crate::store::session_invalidation::SERF_HEALTH;
 
 /// How long creating a session is retried while its node record changes.
@@ -55,7 +55,10 @@ impl Backend {
     /// Restarts a session's TTL. `None`: there is no such session.
     pub(super) async fn renew(&self, id: SessionId) -> Result<Option<Session>, EtcdError> {
         let Some(stored) = self.session(id).await? else { return Ok(None) };
-        let lives = stored.lease == 0 || self.client.keep_alive(stored.lease).await?;
+        if is_lease(&stored.session) && !self.record_renewal(&stored).await? {
+            return Ok(None);
+        }
+        let lives = stored.lease == 0 || self.client.hedged().keep_alive(stored.lease).await?;
         Ok(lives.then_some(stored.session))
     }
 
@@ -66,10 +69,17 @@ impl Backend {
                 let end = txn(Vec::new(), vec![delete(self.layout.session(id))]);
                 self.client.txn(&end, RetryPolicy::Repeatable).await?;
             }
-            Some(StoredSession { lease, .. }) => self.client.revoke(lease).await?,
+            Some(StoredSession { lease, session, .. }) => {
+                if is_lease(&session) {
+                    // Once the lease is revoked, a 0.2.0 agent could free the keys first, with a lock delay. A failure
+                    // here must not keep the session alive; the second call below reports it.
+                    let _ = self.free_keys(id).await;
+                }
+                self.client.revoke(lease).await?;
+            }
             None => {}
         }
-        self.clean_up(id).await
+        self.free_keys(id).await
     }
 
     /// Destroys all sessions of a node that has left.
@@ -88,7 +98,8 @@ impl Backend {
     }
 
     async fn session(&self, id: SessionId) -> Result<Option<StoredSession>, EtcdError> {
-        let found = self.client.ranges(vec![one(self.layout.session(id))], RetryPolicy::Repeatable).await?;
+        let found =
+            self.client.hedged().ranges(vec![one(self.layout.session(id))], RetryPolicy::Repeatable).await?;
         found.ranges[0].first().map(|kv| read_session(&self.layout, kv)).transpose()
     }
 }

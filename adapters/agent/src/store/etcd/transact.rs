@@ -1,11 +1,14 @@
 //! Optimistic transactions: the core's rules run on a read set, and etcd commits the result if that set is unchanged.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tidings_core::Time;
-use tidings_core::store::{Change, Commit, Entry, Operation, Outcome, RESERVED, SessionId, Store, is_below};
+use tidings_core::store::{
+    Change, Commit, Entry, Failure, Operation, Outcome, RESERVED, SessionId, Store, is_below,
+};
 use tidings_net::etcd::calls::{
     TXN_MAX, delete, delete_below, end_of, nothing_newer, one, put, there, txn, unchanged,
 };
@@ -14,8 +17,9 @@ use tidings_net::etcd::{EtcdError, RetryPolicy};
 use tokio::time::{Instant, sleep};
 
 use super::Backend;
+use super::cleanup::Cleanup;
 use super::read_set::{Dependency, ReadSet};
-use super::records::{write_entry, write_hold};
+use super::records::{is_lease, write_entry, write_hold, write_mark};
 
 /// How long a transaction is retried under contention.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(7);
@@ -32,17 +36,20 @@ impl Backend {
         let mut pause = Duration::from_millis(1);
         let mut key_lock = self.key_locks.next(operations, false, deadline).await;
         let mut left_over = None;
+        // Ended leases whose keys stay locked for now.
+        let mut lingering = BTreeSet::new();
         loop {
             let found = self.read_set(operations).await?;
-            let destroyed = self.destroyed(&found, operations).await?;
+            let mut destroyed = self.destroyed(&found, operations).await?;
+            destroyed.retain(|id| !lingering.contains(id));
             if let (false, Some(error)) = (destroyed.is_empty(), left_over.take()) {
                 return Err(error);
             }
             if destroyed.is_empty() {
                 let mut store = found.store();
-                let (outcome, commit) = store.transact(Time::ZERO, operations);
+                let (outcome, commit) = store.transact(Time::ZERO, &fail_checks_of(&lingering, operations));
                 let Some(commit) = commit else { return Ok(outcome) };
-                let change = self.change(operations, &found, &store, &commit);
+                let change = self.change(operations, &found, &store, &commit, &lingering);
                 let answer = self.client.txn(&change, RetryPolicy::Once).await?;
                 if answer.succeeded {
                     return Ok(outcome.map(|results| settled(results, &commit, answer.revision())));
@@ -50,8 +57,12 @@ impl Backend {
             }
             // Cleans up destroyed sessions first, or one of their keys could be locked again without the lock delay.
             for session in destroyed {
-                // It may be another key that stays locked.
-                left_over = self.clean_up(session).await.err().or(left_over);
+                match self.clean_up(session).await {
+                    Ok(Cleanup::Done) => {}
+                    Ok(Cleanup::Postponed) => drop(lingering.insert(session)),
+                    // It may be another key that stays locked.
+                    Err(error) => left_over = Some(error),
+                }
             }
             if Instant::now() >= deadline {
                 return Err(EtcdError::Contended);
@@ -92,6 +103,7 @@ impl Backend {
         found: &ReadSet,
         store: &Store,
         commit: &Commit,
+        lingering: &BTreeSet<SessionId>,
     ) -> TxnRequest {
         let layout = &self.layout;
         let mut keys: BTreeMap<&Bytes, i64> = BTreeMap::new();
@@ -119,13 +131,19 @@ impl Backend {
             }
         }
         conditions.extend(keys.into_iter().map(|(key, revision)| unchanged(layout.key(key), revision)));
-        conditions.extend(sessions.into_iter().map(|id| there(layout.session(id))));
+        conditions.extend(sessions.difference(lingering).map(|id| there(layout.session(*id))));
         if conditions.len() + delays.len() > TXN_MAX {
             // No lock delay existed at the read.
             delays = vec![nothing_newer(layout.delay(b""), found.revision)];
         }
         conditions.extend(delays);
-        txn(conditions, self.writes(operations, found, store, commit))
+        let mut writes = self.writes(operations, found, store, commit);
+        // A lease's first renewal record keeps failover quick if the holder dies before it renews. It is optional.
+        let leases = found.sessions.values().filter(|stored| is_lease(&stored.session));
+        let leases = leases.filter(|stored| store.held_by(stored.session.id).next().is_some());
+        let records = leases.map(|stored| put(layout.renewal(stored.session.id), write_mark(), stored.lease));
+        writes.extend(records.take(TXN_MAX.saturating_sub(writes.len())));
+        txn(conditions, writes)
     }
 
     fn writes(
@@ -186,6 +204,20 @@ impl Backend {
         let ranges = [(tree.clone(), reserved.clone()), (end_of(&reserved), end_of(&tree))];
         ranges.map(|(key, range_end)| Request::Delete(DeleteRangeRequest { key, range_end })).into()
     }
+}
+
+/// Makes `check-session` fail for sessions that have ended, although their keys still name them.
+fn fail_checks_of<'a>(ended: &BTreeSet<SessionId>, operations: &'a [Operation]) -> Cow<'a, [Operation]> {
+    if ended.is_empty() {
+        return operations.into();
+    }
+    let checked = operations.iter().map(|operation| match operation {
+        Operation::CheckSession { session, .. } if ended.contains(session) => {
+            Operation::Invalid(Failure::InvalidSession(*session).to_string())
+        }
+        operation => operation.clone(),
+    });
+    checked.collect()
 }
 
 /// Replaces the commit's provisional index in the results with etcd's revision.

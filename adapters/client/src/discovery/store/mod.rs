@@ -120,8 +120,8 @@ pub struct Leader {
 
 /// Leader elections: each is a queue of candidates, and the first one leads.
 pub trait Elections: Send + Sync {
-    /// Joins an election at the end of the queue. The lease expires `ttl` after the last [`hold`](Self::hold), never
-    /// earlier.
+    /// Joins an election at the end of the queue. The lease expires `ttl` after the last [`hold`](Self::hold). If the store
+    /// can end it earlier, [`turn`](Self::turn) must keep the next candidate waiting until then.
     fn stand<'a>(&'a self, election: &'a str, proposal: &'a [u8], ttl: Duration) -> Boxed<'a, Lease>;
 
     /// Waits, without a time-out, until the candidate leads. Returns a fencing token greater than all earlier ones.
@@ -134,7 +134,7 @@ pub trait Elections: Send + Sync {
     /// [`Error::Gone`]: the lease no longer exists.
     fn hold<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
-    /// Withdraws a candidate, so that the next one leads at once.
+    /// Withdraws a candidate, so that the next one leads at once. A leader's lease may already be gone.
     fn resign<'a>(&'a self, seat: &'a Lease) -> Boxed<'a, ()>;
 
     /// How long after a renewal no other candidate can lead: `ttl`, unless the store may end a lease earlier.

@@ -7,10 +7,13 @@
 //! | `?layout=reception` | `/SERVICE/ID`, or with a prefix as above | `NAME/LEASE` |
 //! | `?layout=discoverd` | `/discover/services/SERVICE/HOST:PORT`, the attributes alone | `discover/services/NAME/LEASE` |
 //!
+//! A leader also writes two keys next to its election, which [`handover`] describes.
+//!
 //! `etcds://` is the same over TLS, with `ca`, `cert` and `key` as names of PEM files; `user:password@` precedes the
 //! hosts. Keys written through the v2 API are not visible.
 
 mod elections;
+mod handover;
 mod layout;
 
 use std::collections::BTreeSet;
@@ -80,6 +83,7 @@ impl Etcd {
 
     /// Converts an etcd error, and adds advice.
     fn error(&self, error: EtcdError) -> Error {
+        let is_full = error.is_full();
         match error {
             EtcdError::Refused(words) | EtcdError::TooLarge(words) => {
                 let (services, elections) = (self.layout.services(), self.layout.elections());
@@ -89,8 +93,8 @@ impl Etcd {
                     format!(
                         ": the user needs readwrite on keys that begin with {services:?} and {elections:?}"
                     )
-                } else if words.contains("space exceeded") {
-                    ": compact and defragment it, then `etcdctl alarm disarm`; or raise its quota".to_owned()
+                } else if is_full {
+                    format!(": {}", EtcdError::FULL_ADVICE)
                 } else {
                     String::new()
                 };
@@ -153,9 +157,9 @@ impl Etcd {
     /// Checks by a quorum read that a record is attached to its lease: otherwise [`Error::Gone`] or [`Error::Replaced`].
     async fn find(&self, lease: &Lease) -> Result<(), Error> {
         let (id, key) = parts(lease)?;
-        let (found, _) =
-            self.read_range(RangeRequest { keys_only: true, ..one(key.to_owned().into()) }).await?;
-        match found.first().map(|kv| kv.lease) {
+        let range = RangeRequest { keys_only: true, ..one(key.to_owned().into()) };
+        let found = self.client.hedged().ranges(vec![range], RetryPolicy::Repeatable).await;
+        match found.map_err(|error| self.error(error))?.ranges[0].first().map(|kv| kv.lease) {
             Some(found) if found == id => Ok(()),
             // A record without a lease has no owner.
             None | Some(0) => Err(Error::Gone),
@@ -163,16 +167,14 @@ impl Etcd {
         }
     }
 
-    async fn renew(&self, lease: &Lease) -> Result<(), Error> {
-        let (id, _) = parts(lease)?;
-        let is_there = self.client.keep_alive(id).await.map_err(|error| self.error(error))?;
+    async fn renew(&self, id: i64) -> Result<(), Error> {
+        let is_there = self.client.hedged().keep_alive(id).await.map_err(|error| self.error(error))?;
         if is_there { Ok(()) } else { Err(Error::Gone) }
     }
 
     /// Revokes a lease and deletes its keys. A replaced record is no longer among them.
-    async fn end(&self, lease: &Lease) -> Result<(), Error> {
-        let (id, _) = parts(lease)?;
-        self.client.revoke(id).await.map_err(|error| self.error(error))
+    async fn end(&self, id: i64) -> Result<(), Error> {
+        self.client.hedged().revoke(id).await.map_err(|error| self.error(error))
     }
 }
 
@@ -203,13 +205,14 @@ impl Store for Etcd {
 
     fn keep<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
         Box::pin(async {
-            let (renewed, found) = tokio::join!(self.renew(lease), self.find(lease));
+            let (id, _) = parts(lease)?;
+            let (renewed, found) = tokio::join!(self.renew(id), self.find(lease));
             found.and(renewed)
         })
     }
 
     fn remove<'a>(&'a self, lease: &'a Lease) -> Boxed<'a, ()> {
-        Box::pin(self.end(lease))
+        Box::pin(async { self.end(parts(lease)?.0).await })
     }
 
     fn read<'a>(&'a self, service: &'a str, after: Option<Version>) -> Boxed<'a, (Vec<Instance>, Version)> {
